@@ -7,11 +7,10 @@ import (
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 )
 
 // flannelIsStale reports whether flannel has told the other nodes an address that this machine no longer has.
-func (n node) flannelIsStale(own []nodeip.Address) bool {
+func (n node) flannelIsStale(own []ownAddress) bool {
 	return slices.ContainsFunc([]string{"public-ip", "public-ipv6"}, func(name string) bool {
 		const prefix = "flannel.alpha.coreos.com/"
 		notes := n.Annotations
@@ -21,8 +20,8 @@ func (n node) flannelIsStale(own []nodeip.Address) bool {
 }
 
 // has reports whether address is among own.
-func has(own []nodeip.Address, address string) bool {
-	return slices.ContainsFunc(own, func(a nodeip.Address) bool { return a.Addr().String() == address })
+func has(own []ownAddress, address string) bool {
+	return slices.ContainsFunc(own, func(a ownAddress) bool { return a.Addr().String() == address })
 }
 
 // restartStaleFlannel deletes this node's pod of the built-in network if the node's address has changed: it reads

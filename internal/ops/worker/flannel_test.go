@@ -3,12 +3,10 @@ package worker
 import (
 	"net/netip"
 	"testing"
-
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 )
 
 func TestFlannelIsStale(t *testing.T) {
-	own := []nodeip.Address{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}, {Prefix: netip.MustParsePrefix("fd00::1/64")}}
+	own := []ownAddress{{Prefix: netip.MustParsePrefix("10.0.0.1/24")}, {Prefix: netip.MustParsePrefix("fd00::1/64")}}
 	for _, c := range []struct {
 		notes map[string]string
 		stale bool

@@ -21,8 +21,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/ops/worker/kernel"
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -93,7 +91,7 @@ func (r *run) settle() error {
 		r.record.Socket = r.cfg.Socket
 	}
 	if r.cfg.NodeIP != "" {
-		if _, err := nodeip.Parse(r.cfg.NodeIP); err != nil {
+		if _, err := parseNodeIPs(r.cfg.NodeIP); err != nil {
 			return exitcode.Errorf(exitcode.Usage, "--node-ip: %w", err).WithHint("--node-ip 10.0.0.21, or --node-ip 10.0.0.21,fd00::21")
 		}
 		r.record.NodeIP = strings.ReplaceAll(r.cfg.NodeIP, " ", "")
@@ -395,7 +393,7 @@ func (r *run) plan(ctx context.Context) error {
 		note(StepBalancer, "lead pods' connections to %s through the balancer, with an interface and an nftables table named %s", r.settings.Service, podsName)
 	}
 	if r.settings != nil {
-		note(StepMachine, "set %s, now and at every boot", strings.Join(kernel.Keys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), ", "))
+		note(StepMachine, "set %s, now and at every boot", strings.Join(sysctlKeys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), ", "))
 		if edit, err := r.planRuntime(); err != nil {
 			return err
 		} else if edit != nil && len(edit.Changes) > 0 {

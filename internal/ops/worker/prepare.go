@@ -18,7 +18,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/worker/containerd"
-	"github.com/hactl/hactl/internal/ops/worker/kernel"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -45,7 +44,7 @@ TransmitChecksumOffload=false
 func (r *run) prepare(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	r.record.Settings, r.record.Pending = r.settings.For(r.record.Node), true
-	err := kernel.Apply(ctx, l, r.kernelNeeds(), r.record.Kernel, func(before kernel.Before) error {
+	err := applySysctls(ctx, l, r.kernelNeeds(), r.record.Kernel, func(before sysctls) error {
 		r.record.Kernel = before
 		return r.record.write(l)
 	})
@@ -82,11 +81,11 @@ func (r *run) warnOfCgroupfs() {
 	}
 }
 
-func (r *run) kernelNeeds() kernel.Needs {
+func (r *run) kernelNeeds() kernelNeeds {
 	has := func(is4 bool) bool {
 		return slices.ContainsFunc(r.settings.Ranges, func(p netip.Prefix) bool { return p.Addr().Is4() == is4 })
 	}
-	return kernel.Needs{IPv4: has(true), IPv6: has(false), Interface: r.iface}
+	return kernelNeeds{IPv4: has(true), IPv6: has(false), Interface: r.iface}
 }
 
 // linkPlugins adds hactl-node's CNI plugins to the usual directory. Those that are there stay.
@@ -184,7 +183,7 @@ func (r *run) unprepare(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	if err := kernel.Undo(l, r.record.Kernel); err != nil {
+	if err := undoSysctls(l, r.record.Kernel); err != nil {
 		return "", err
 	}
 	kept, err := containerd.Undo(l, r.record.Containerd)

@@ -19,7 +19,6 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -58,11 +57,11 @@ func clientFile(l layout.Layout) string {
 }
 
 // lookUp returns the Node of this machine's name, which is empty if there is none, and this machine's addresses.
-func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []nodeip.Address, err error) {
+func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []ownAddress, err error) {
 	if err := api.Get(ctx, apiclient.Nodes, r.record.Node, &n); err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return n, nil, err
 	}
-	own, err = nodeip.Own()
+	own, err = ownAddresses()
 	return n, own, err
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/joining"
-	"github.com/hactl/hactl/internal/ops/worker/nodeip"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -46,13 +45,13 @@ func (r *run) learn() error {
 		r.addresses = r.record.NodeIP
 		return r.runtimeErr
 	}
-	own, err := nodeip.Own()
+	own, err := ownAddresses()
 	if err != nil {
 		return err
 	}
 	if r.unnamed && r.cfg.master == nil {
 		for _, m := range r.settings.Machines {
-			if at := parseAddresses(m.Addresses); len(at) > 0 && slices.ContainsFunc(own, func(a nodeip.Address) bool { return a.Addr() == at[0] }) {
+			if at := parseAddresses(m.Addresses); len(at) > 0 && slices.ContainsFunc(own, func(a ownAddress) bool { return a.Addr() == at[0] }) {
 				if r.record.Node, err = nameOf(m.Name, ""); err != nil {
 					return err
 				}
@@ -81,21 +80,21 @@ func parseAddresses(text string) (all []netip.Addr) {
 
 // chooseAddresses takes the node's addresses from --node-ip, else from cluster.yaml, else from the route to
 // the masters.
-func (r *run) chooseAddresses(own []nodeip.Address) error {
+func (r *run) chooseAddresses(own []ownAddress) error {
 	given := parseAddresses(cmp.Or(r.record.NodeIP, r.named.Addresses))
 	if len(given) == 0 {
 		var masters []string
 		for _, m := range r.cluster.Masters {
 			masters = append(masters, m.Address)
 		}
-		a, err := nodeip.Towards(masters)
+		a, err := sourceTowards(masters)
 		if err != nil {
 			return exitcode.Errorf(exitcode.Unreachable, "%w", err)
 		}
 		given = append(given, a)
 	}
-	own = nodeip.Without(own, r.cluster.FrontDoor.VIPs())
-	chosen, iface, err := nodeip.Choose(own, given, r.settings.Ranges)
+	own = withoutVirtual(own, r.cluster.FrontDoor.VIPs())
+	chosen, iface, err := chooseNodeIPs(own, given, r.settings.Ranges)
 	if err != nil {
 		return exitcode.Errorf(exitcode.Refused, "the address of node %s: %w", r.record.Node, err).
 			WithHint("correct its address or secondAddress in cluster.yaml, or: hactl join --worker --node-ip IP[,IP]")

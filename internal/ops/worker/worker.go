@@ -23,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker/containerd"
-	"github.com/hactl/hactl/internal/ops/worker/kernel"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -101,7 +100,7 @@ type Record struct {
 	Pending    bool              `json:"pending,omitempty"`    // they have not been applied completely
 	Configured bool              `json:"configured,omitempty"` // it is a node because of mastersAsNodes
 	Checked    bool              `json:"checked,omitempty"`    // bootstrap need not wait for its pods
-	Kernel     kernel.Before     `json:"kernel,omitempty"`
+	Kernel     sysctls           `json:"kernel,omitempty"`
 	Containerd containerd.Record `json:"containerd,omitzero"`
 }
 

@@ -1,4 +1,4 @@
-package nodeip
+package worker
 
 import (
 	"fmt"
@@ -7,13 +7,13 @@ import (
 	"testing"
 )
 
-func TestChoose(t *testing.T) {
-	var own []Address
+func TestChooseNodeIPs(t *testing.T) {
+	var own []ownAddress
 	for _, text := range []string{
 		"192.0.2.5/24 eth0", "10.0.0.21/24 eth1", "fe80::1/64 eth1", "fd00::10/128 eth1", "fd00::abcd/64 eth1 temporary", "fd00::21/64 eth1",
 	} {
 		f := strings.Fields(text)
-		own = append(own, Address{netip.MustParsePrefix(f[0]), f[1], len(f) > 2})
+		own = append(own, ownAddress{netip.MustParsePrefix(f[0]), f[1], len(f) > 2})
 	}
 	four, six := netip.MustParsePrefix("10.244.0.0/16"), netip.MustParsePrefix("fd10::/56")
 	for _, c := range []struct {
@@ -30,20 +30,20 @@ func TestChoose(t *testing.T) {
 		{"192.0.2.5", []netip.Prefix{four, six}, "eth0, which has 192.0.2.5, has no address of the other family"},
 		{"10.0.0.22", []netip.Prefix{four}, "10.0.0.22 is not an address of this machine"},
 	} {
-		given, err := Parse(c.given)
+		given, err := parseNodeIPs(c.given)
 		if err != nil {
 			t.Fatal(err)
 		}
-		chosen, iface, err := Choose(own, given, c.ranges)
+		chosen, iface, err := chooseNodeIPs(own, given, c.ranges)
 		if got := fmt.Sprint(chosen, " ", iface, " ", err); !strings.Contains(got, c.want) {
 			t.Errorf("%s for %v: %s, want %s", c.given, c.ranges, got, c.want)
 		}
 	}
 }
 
-func TestParseRefuses(t *testing.T) {
+func TestBadNodeIPsAreRefused(t *testing.T) {
 	for _, text := range []string{"", "w1", "0.0.0.0", "127.0.0.1", "fe80::1", "fd00::1%eth0", "10.0.0.1,10.0.0.2", "10.0.0.1,", "10.0.0.1 --x", "10.0.0.1,fd00::1,fd00::2"} {
-		if a, err := Parse(text); err == nil {
+		if a, err := parseNodeIPs(text); err == nil {
 			t.Errorf("%q: %v", text, a)
 		}
 	}

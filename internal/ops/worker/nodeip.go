@@ -1,6 +1,4 @@
-// Package nodeip chooses the addresses with which a kubelet registers its node. By itself a kubelet takes
-// that of the default route, which is often not on the cluster's network.
-package nodeip
+package worker
 
 import (
 	"encoding/hex"
@@ -15,22 +13,22 @@ import (
 	"github.com/hactl/hactl/internal/base/linux"
 )
 
-// Address is one of this machine's.
-type Address struct {
+// ownAddress is one of this machine's.
+type ownAddress struct {
 	netip.Prefix
 	Interface string
 	Transient bool // an IPv6 address that is temporary, deprecated or a duplicate
 }
 
-// Own lists this machine's addresses.
-func Own() ([]Address, error) {
+// ownAddresses lists this machine's addresses.
+func ownAddresses() ([]ownAddress, error) {
 	interfaces, err := net.Interfaces()
 	if err != nil {
 		return nil, err
 	}
 	table, _ := os.ReadFile("/proc/net/if_inet6") // missing without IPv6
 	transient := transients(string(table))
-	var all []Address
+	var all []ownAddress
 	for _, i := range interfaces {
 		addresses, err := i.Addrs()
 		if err != nil {
@@ -38,16 +36,16 @@ func Own() ([]Address, error) {
 		}
 		for _, a := range addresses {
 			if p, err := netip.ParsePrefix(a.String()); err == nil {
-				all = append(all, Address{p, i.Name, slices.Contains(transient, p.Addr())})
+				all = append(all, ownAddress{p, i.Name, slices.Contains(transient, p.Addr())})
 			}
 		}
 	}
 	return all, nil
 }
 
-// Without returns own without the virtual IPs, which the machine may have now, but a node must never have.
-func Without(own []Address, virtual []netip.Addr) []Address {
-	return slices.DeleteFunc(slices.Clone(own), func(a Address) bool { return slices.Contains(virtual, a.Addr()) })
+// withoutVirtual returns own without the virtual IPs, which the machine may have now, but a node must never have.
+func withoutVirtual(own []ownAddress, virtual []netip.Addr) []ownAddress {
+	return slices.DeleteFunc(slices.Clone(own), func(a ownAddress) bool { return slices.Contains(virtual, a.Addr()) })
 }
 
 // transients reads /proc/net/if_inet6.
@@ -66,9 +64,9 @@ func transients(table string) (found []netip.Addr) {
 	return found
 }
 
-// Towards returns the source address of connections to the first of hosts to which there is a route. It
+// sourceTowards returns the source address of connections to the first of hosts to which there is a route. It
 // sends nothing.
-func Towards(hosts []string) (netip.Addr, error) {
+func sourceTowards(hosts []string) (netip.Addr, error) {
 	for _, host := range hosts {
 		to, err := netip.ParseAddr(host)
 		if err != nil {
@@ -83,8 +81,8 @@ func Towards(hosts []string) (netip.Addr, error) {
 	return netip.Addr{}, fmt.Errorf("there is no route to %s", strings.Join(hosts, ", "))
 }
 
-// Parse reads one address, or two of different families with a comma between them.
-func Parse(text string) (addresses []netip.Addr, err error) {
+// parseNodeIPs reads one address, or two of different families with a comma between them.
+func parseNodeIPs(text string) (addresses []netip.Addr, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		a, err := netip.ParseAddr(strings.TrimSpace(part))
 		if a = a.Unmap(); err != nil || !a.IsGlobalUnicast() || a.Zone() != "" {
@@ -98,12 +96,13 @@ func Parse(text string) (addresses []netip.Addr, err error) {
 	return addresses, nil
 }
 
-// Choose returns the node's addresses, one for the family of each of the cluster's ranges, and the
+// chooseNodeIPs returns the node's addresses, one for the family of each of the cluster's ranges, and the
 // interface of the first given one. For a family that is not given, it takes a lasting address on that
-// interface. Only a dual-stack cluster requires that there is one.
-func Choose(own []Address, given []netip.Addr, ranges []netip.Prefix) (chosen []netip.Addr, iface string, err error) {
+// interface. Only a dual-stack cluster requires that there is one. By itself a kubelet takes the address of
+// the default route, which is often not on the cluster's network.
+func chooseNodeIPs(own []ownAddress, given []netip.Addr, ranges []netip.Prefix) (chosen []netip.Addr, iface string, err error) {
 	for _, a := range slices.Backward(given) {
-		i := slices.IndexFunc(own, func(o Address) bool { return o.Addr() == a })
+		i := slices.IndexFunc(own, func(o ownAddress) bool { return o.Addr() == a })
 		if i < 0 {
 			return nil, "", fmt.Errorf("%s is not an address of this machine", a)
 		}
@@ -127,7 +126,7 @@ func Choose(own []Address, given []netip.Addr, ranges []netip.Prefix) (chosen []
 
 // lasting returns an interface's address of a family. It prefers one with a subnet, since the others are
 // often virtual addresses that move between machines.
-func lasting(own []Address, iface string, is4 bool) (found netip.Addr, ok bool) {
+func lasting(own []ownAddress, iface string, is4 bool) (found netip.Addr, ok bool) {
 	for _, a := range own {
 		if a.Interface != iface || a.Addr().Is4() != is4 || a.Transient || !a.Addr().IsGlobalUnicast() {
 			continue

@@ -1,6 +1,4 @@
-// Package kernel makes a machine forward and filter its pods' packets, now and after every boot, and
-// undoes that.
-package kernel
+package worker
 
 import (
 	"context"
@@ -27,7 +25,7 @@ import (
 const (
 	sysctlFile  = "/etc/sysctl.d/hactl-node.conf"
 	modulesFile = "/etc/modules-load.d/hactl-node.conf"
-	mark        = "# Made by hactl for this node's pods; hactl leave removes it.\n"
+	sysctlMark  = "# Made by hactl for this node's pods; hactl leave removes it.\n"
 )
 
 const (
@@ -39,42 +37,42 @@ const (
 	acceptRA     = "/accept_ra"
 )
 
-// Needs is what a node's pods need of the kernel.
-type Needs struct {
+// kernelNeeds is what a node's pods need of the kernel.
+type kernelNeeds struct {
 	IPv4, IPv6 bool   // the families of their addresses
 	Interface  string // the one with the node's address
 }
 
-// Before has the previous values of the settings that hactl has changed, by their path in /proc/sys.
-type Before map[string]string
+// sysctls has the previous values of the settings that hactl has changed, by their path in /proc/sys.
+type sysctls map[string]string
 
 func procFile(l layout.Layout, key string) string { return filepath.Join(l.Under("/proc/sys"), key) }
 
-func read(l layout.Layout, key string) (string, error) {
+func readSysctl(l layout.Layout, key string) (string, error) {
 	text, err := os.ReadFile(procFile(l, key))
 	return strings.TrimSpace(string(text)), err
 }
 
-// wanted returns a setting's value on a node. With accept_ra 1, a machine that forwards ignores router
+// wantedSysctl returns a setting's value on a node. With accept_ra 1, a machine that forwards ignores router
 // advertisements, and loses its default route.
-func wanted(key string) string {
+func wantedSysctl(key string) string {
 	if strings.HasSuffix(key, acceptRA) {
 		return "2"
 	}
 	return "1"
 }
 
-// Keys returns the settings for n, in the order in which they must be set. It changes nothing.
-func Keys(l layout.Layout, n Needs, before Before) (keys []string) {
+// sysctlKeys returns the settings for n, in the order in which they must be set. It changes nothing.
+func sysctlKeys(l layout.Layout, n kernelNeeds, before sysctls) (keys []string) {
 	if n.IPv6 {
 		for key := range before {
 			if strings.HasSuffix(key, acceptRA) {
 				keys = append(keys, key)
 			}
 		}
-		if forwards, _ := read(l, forwardIPv6); forwards == "0" {
+		if forwards, _ := readSysctl(l, forwardIPv6); forwards == "0" {
 			for _, name := range append(advertised(l), n.Interface) {
-				if value, _ := read(l, "net/ipv6/conf/"+name+acceptRA); value == "1" {
+				if value, _ := readSysctl(l, "net/ipv6/conf/"+name+acceptRA); value == "1" {
 					keys = append(keys, "net/ipv6/conf/"+name+acceptRA)
 				}
 			}
@@ -102,40 +100,40 @@ func advertised(l layout.Layout) (names []string) {
 	return names
 }
 
-// Apply loads br_netfilter and changes the settings. Before it changes one, it calls save with all
-// previous values, which Undo and the next Apply need.
-func Apply(ctx context.Context, l layout.Layout, n Needs, before Before, save func(Before) error) error {
+// applySysctls makes the machine forward and filter its pods' packets, now and after every boot. Before it
+// changes a setting, it calls save with all previous values, which undoSysctls and the next call need.
+func applySysctls(ctx context.Context, l layout.Layout, n kernelNeeds, before sysctls, save func(sysctls) error) error {
 	if err := loadBridge(ctx, l); err != nil {
 		return err
 	}
-	keys, text, all := Keys(l, n, before), mark, Before{}
+	keys, text, all := sysctlKeys(l, n, before), sysctlMark, sysctls{}
 	maps.Copy(all, before)
 	var change []string
 	for _, key := range keys {
-		value, err := read(l, key)
+		value, err := readSysctl(l, key)
 		switch {
 		case errors.Is(err, fs.ErrNotExist) && strings.HasSuffix(key, acceptRA):
 			continue // the interface is gone
 		case err != nil:
 			return exitcode.Errorf(exitcode.Unhealthy, "pods need the kernel's setting %s: %w", key, err).WithHint("enable this address family in the kernel")
-		case value != wanted(key):
+		case value != wantedSysctl(key):
 			change = append(change, key)
 			if _, known := all[key]; !known {
 				all[key] = value
 			}
 		}
-		text += fmt.Sprintf("%s = %s\n", key, wanted(key)) // with slashes, since an interface's name may have dots
+		text += fmt.Sprintf("%s = %s\n", key, wantedSysctl(key)) // with slashes, since an interface's name may have dots
 	}
 	if err := save(all); err != nil {
 		return err
 	}
-	for path, text := range map[string]string{sysctlFile: text, modulesFile: mark + bridgeModule + "\n"} {
+	for path, text := range map[string]string{sysctlFile: text, modulesFile: sysctlMark + bridgeModule + "\n"} {
 		if err := atomicfile.MkdirWrite(l.Under(path), []byte(text), 0o644, 0o755); err != nil {
 			return err
 		}
 	}
 	for _, key := range change {
-		if err := os.WriteFile(procFile(l, key), []byte(wanted(key)+"\n"), 0o644); err != nil {
+		if err := os.WriteFile(procFile(l, key), []byte(wantedSysctl(key)+"\n"), 0o644); err != nil {
 			return err
 		}
 	}
@@ -145,7 +143,7 @@ func Apply(ctx context.Context, l layout.Layout, n Needs, before Before, save fu
 // loadBridge loads br_netfilter, unless it is loaded or built in. Without it, a pod cannot reach a
 // Service whose backend is on its own node.
 func loadBridge(ctx context.Context, l layout.Layout) error {
-	if _, err := read(l, bridgeIPv4); err == nil || l.Root != "" {
+	if _, err := readSysctl(l, bridgeIPv4); err == nil || l.Root != "" {
 		return nil
 	}
 	if out, err := exec.CommandContext(ctx, "modprobe", bridgeModule).CombinedOutput(); err != nil {
@@ -155,9 +153,9 @@ func loadBridge(ctx context.Context, l layout.Layout) error {
 	return nil
 }
 
-// Undo removes the files, and restores the settings that still have hactl's value. The module stays
+// undoSysctls removes the files, and restores the settings that still have hactl's value. The module stays
 // loaded, since others may use it.
-func Undo(l layout.Layout, before Before) error {
+func undoSysctls(l layout.Layout, before sysctls) error {
 	for _, path := range []string{sysctlFile, modulesFile} {
 		if err := ondisk.Remove(l.Under(path)); err != nil {
 			return err
@@ -168,7 +166,7 @@ func Undo(l layout.Layout, before Before) error {
 		keys[0], keys[i] = keys[i], keys[0]
 	}
 	for _, key := range keys {
-		if value, _ := read(l, key); value == wanted(key) {
+		if value, _ := readSysctl(l, key); value == wantedSysctl(key) {
 			if err := os.WriteFile(procFile(l, key), []byte(before[key]+"\n"), 0o644); err != nil {
 				return err
 			}
