@@ -265,6 +265,25 @@ func TestImportUnpacksAndSaysWhetherItPinned(t *testing.T) {
 	}
 }
 
+func TestEveryCtrUnpacksForAnotherSnapshotter(t *testing.T) {
+	const help = `*--help) echo '   --local   Run import locally';; `
+	for release, answers := range map[string]string{
+		"1.6": `*--local*) echo 'flag provided but not defined: -local' >&2; exit 1;;`,
+		"1.7": help,
+		"2":   help + `*--local*) ;; *import*) echo 'no unpack platforms defined' >&2; exit 1;;`,
+	} {
+		o, dir := fakeRuntime(t, false)
+		write(t, filepath.Join(dir, "ctr"), []byte("#!/bin/sh\necho \"$@\" >> "+dir+"/calls\ncat > /dev/null\ncase \"$*\" in "+answers+" esac\n"))
+		o.Stdin = bytes.NewReader(saved(runtime.GOARCH, `["app:1"]`))
+		if _, err := Import(t.Context(), o); err != nil {
+			t.Errorf("ctr %s: %v", release, err)
+		}
+		if flags := importLocally(t.Context(), "overlayfs"); flags != nil {
+			t.Errorf("ctr %s gets %v for the default snapshotter", release, flags)
+		}
+	}
+}
+
 func TestABadArchiveImportsNothing(t *testing.T) {
 	good := saved(runtime.GOARCH, `["app:1"]`)
 	for want, bad := range map[string][]byte{

@@ -81,7 +81,7 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 	unpack := []string{"--no-unpack"}
 	snapshotter, criErr := cri.Snapshotter(ctx, o.Socket)
 	if snapshotter != "" {
-		unpack = []string{"--snapshotter", snapshotter}
+		unpack = append(importLocally(ctx, snapshotter), "--snapshotter", snapshotter)
 	}
 	for i, f := range files {
 		fmt.Fprintf(o.Progress, "importing %s\n", plain.Line(o.Files[i]))
@@ -104,6 +104,19 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 			"when the disk is 85% full. Upgrade containerd, or keep the archive and import it again then"
 	}
 	return result, ctx.Err()
+}
+
+// importLocally returns the flag with which ctr unpacks by itself, if that is needed. Otherwise ctr 2 leaves it to
+// containerd's transfer service, which by default refuses other snapshotters than overlayfs. ctr 1.6 lacks the flag.
+func importLocally(ctx context.Context, snapshotter string) []string {
+	if snapshotter == "overlayfs" {
+		return nil
+	}
+	help, _ := exec.CommandContext(ctx, "ctr", "images", "import", "--help").Output() // the import reports a ctr that fails
+	if !slices.Contains(strings.Fields(string(help)), "--local") {
+		return nil
+	}
+	return []string{"--local"}
 }
 
 func (o ImportOptions) checkRuntime() error {
