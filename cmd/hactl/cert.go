@@ -158,8 +158,8 @@ type renewCAReport struct {
 }
 
 const afterRenewingCAs = `Run the same command on the other masters. The agents restart the components. Then:
+  nodes         if the Kubernetes CA had expired: hactl join --worker TOKEN on workers; hactl bootstrap on masters
   kubeconfigs   get new ones: hactl kubeconfig
-  nodes         if the Kubernetes CA had expired: hactl bootstrap on masters; hactl join --worker TOKEN on workers
   pods          restart those that use the API: kubectl rollout restart`
 
 func certRenewCA(c *cli.Context, e *env) error {
