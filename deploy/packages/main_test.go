@@ -220,6 +220,12 @@ func list(t *testing.T, name string, data []byte) (lines []string) {
 				lines = append(lines, "script "+what)
 			}
 		}
+		required, _ := r.Header.GetStrings(rpmutils.REQUIRENAME) // a package may require nothing
+		for _, name := range required {
+			if !strings.HasPrefix(name, "rpmlib(") {
+				lines = append(lines, "requires "+name)
+			}
+		}
 		slices.Sort(lines)
 		return lines
 	default:

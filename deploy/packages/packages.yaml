@@ -9,6 +9,9 @@ description: |-
   hactl makes machines with systemd the masters of a Kubernetes control plane: embedded etcd members, an
   election for what runs once, a load balancer, a watchdog, backups. Begin with: hactl bootstrap --help.
 recommends: [hactl-kube]
+overrides:
+  rpm:
+    depends: [findutils] # units give their files back to root with find, which every Debian has
 scripts:
   postinstall: files/hactl.postinst
   preremove: files/hactl.prerm
