@@ -28,7 +28,7 @@ type Host interface {
 
 // Roster is what the cluster says about its nodes. A list is nil if it is unknown.
 type Roster struct {
-	Nodes   []string // may include masters that are not nodes
+	Nodes   []string // from an older hactl, also masters and machines in maintenance that are not nodes
 	Revoked []string
 }
 
@@ -61,14 +61,17 @@ func askHactl(ctx context.Context, master Host) (Roster, error) {
 		return Roster{}, err
 	}
 	var l struct {
-		Machines []status.Maintenance
-		Revoked  []string
+		Machines       []status.Maintenance
+		Nodes, Revoked []string
 	}
 	if err := json.Unmarshal(out, &l); err != nil {
 		return Roster{}, fmt.Errorf("read what hactl maintenance ls has printed: %w", err)
 	}
+	if l.Nodes != nil {
+		return Roster{l.Nodes, l.Revoked}, nil
+	}
 	r := Roster{Nodes: []string{}, Revoked: l.Revoked}
-	for _, m := range l.Machines {
+	for _, m := range l.Machines { // an older hactl does not say which of them are nodes
 		r.Nodes = append(r.Nodes, m.Machine)
 	}
 	return r, nil

@@ -47,6 +47,7 @@ func TestEveryReleaseIsAskedAsWellAsItCanAnswer(t *testing.T) {
 	const (
 		current       = `echo '{"machines": [{"machine": "w1"}], "revoked": ["w2"]}'`
 		noneRevoked   = `echo '{"machines": [{"machine": "w1"}], "revoked": []}'`
+		deleted       = `echo '{"machines": [{"machine": "w3", "state": "ready"}], "nodes": [], "revoked": []}'`
 		noRevocations = `echo '{"machines": [{"machine": "w1"}]}'`
 		noCommand     = `echo 'unknown command' >&2; exit 2`
 		down          = `echo 'etcd has no leader' >&2; exit 5`
@@ -60,6 +61,7 @@ func TestEveryReleaseIsAskedAsWellAsItCanAnswer(t *testing.T) {
 	}{
 		"no kubectl is needed":            {map[string]string{"hactl": current}, whole, ""},
 		"nor if no node is revoked":       {map[string]string{"hactl": noneRevoked}, Roster{[]string{"w1"}, []string{}}, ""},
+		"in maintenance, but no node":     {map[string]string{"hactl": deleted}, Roster{[]string{}, []string{}}, ""},
 		"an older hactl":                  {map[string]string{"hactl": noRevocations, "kube/kubectl": answers}, whole, ""},
 		"an older hactl, without kubectl": {map[string]string{"hactl": noRevocations}, nodes, ErrTooOld.Error()},
 		"the oldest, and kubectl in PATH": {map[string]string{"hactl": noCommand, "kubectl": answers}, whole, ""},

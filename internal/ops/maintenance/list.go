@@ -14,7 +14,9 @@ import (
 type Listing struct {
 	Cluster  string               `json:"cluster"`
 	Machines []status.Maintenance `json:"machines"`
-	// Revoked is only listed with the machines in service. Commands on the administrator's machine ask for it before they log in to a worker.
+	// Nodes and Revoked are only listed with the machines in service. Commands on the administrator's machine ask for them
+	// before they log in to a worker. A machine stays in maintenance when its node is deleted, so Machines may have more.
+	Nodes   []string `json:"nodes,omitzero"`
 	Revoked []string `json:"revoked,omitzero"`
 }
 
@@ -47,7 +49,9 @@ func (s *session) list(ctx context.Context, inService bool) (*Listing, error) {
 	for _, m := range s.cluster.Masters {
 		add(m.Name, status.AsMaster)
 	}
+	l.Nodes = []string{}
 	for _, n := range nodes {
+		l.Nodes = append(l.Nodes, n.Metadata.Name)
 		if _, master := s.cluster.MasterByName(n.Metadata.Name); !master {
 			add(n.Metadata.Name, status.AsWorker)
 		}

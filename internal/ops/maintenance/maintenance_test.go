@@ -2,6 +2,7 @@ package maintenance
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -47,6 +48,19 @@ var stories = map[string]func(*world){
 		w.want("network")
 		if r := w.must(end, w1); r.Changed {
 			w.Errorf("repeated: %+v", r)
+		}
+	},
+	"a record outlasts its node, and is not listed as one": func(w *world) {
+		w.must(begin, w1)
+		for _, left := range []string{"[w2]", "[]"} {
+			w.change(func() { w.nodes = w.nodes[1:] })
+			w.must(func(s *session, ctx context.Context) (*Result, error) {
+				l, err := s.list(ctx, true)
+				if err == nil && (l.Machines[0].Machine != "w1" || l.Nodes == nil || fmt.Sprint(l.Nodes) != left) {
+					w.Errorf("%+v, want the nodes %s", l, left)
+				}
+				return nil, err
+			}, w1)
 		}
 	},
 	"a local volume is named before anything is evicted": func(w *world) {
