@@ -139,7 +139,9 @@ func (j *journey) commands(s site) {
 		{"hactl maintenance check m2; echo may", "may"},
 		{"hactl drill run --yes --for 1s --report drill.html kill-scheduler; cat drill.html", "<title>"},
 		{"unset HACTL_SUDO_PASSWORD_FILE; : >screen; (until grep -q password screen; do sleep 0.1; done; sleep 1; tr -d '\\r' <password) |\n" +
-			"script -qefc 'hactl apply --dry-run' screen; echo asked $(grep -c password screen), shown $(grep -c ecret screen)", "asked 1, shown 0"},
+			"script -qefc 'hactl apply --dry-run' screen\n" +
+			"echo asked $(grep -c 'password on the machines' screen), warned $(grep -c 'w1 gets the masters' screen), shown $(grep -c ecret screen)",
+			"asked 1, warned 1, shown 0"},
 		{"hactl dashboard >page 2>&1 & trap 'kill $!; cat page' EXIT\n" +
 			"until url=$(grep -o 'http://[^ ]*' page); do kill -0 $!; sleep 0.1; done; curl -sSfL -b '' $url", "<title>"},
 	} {
