@@ -52,7 +52,7 @@ func TestKubelet(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := upWith(t, cfg, controlPlaneOnly)
+	m := upWith(t, cfg, controlPlaneOnly) // the user installs and configures the kubelet
 	// The cluster signs its serving certificate, so that the API server trusts it.
 	options := node.Options{Image: image, Config: "serverTLSBootstrap: true\nauthentication: {x509: {clientCAFile: /etc/kubernetes/pki/ca.crt}}\n"}
 	if err := node.Install(t.Context(), m.Host(1), options); err != nil {

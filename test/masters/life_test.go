@@ -154,12 +154,11 @@ func TestPower(t *testing.T) {
 	m.addonsReady(t)
 }
 
-// Each unit is restarted and the others do not notice; the front door refuses no client. An
-// installed kubelet runs too, and systemd has no complaint about the units.
+// Each unit is restarted and the others do not notice; the front door refuses no client. The
+// kubelet runs too, and systemd has no complaint about the units.
 func TestUnits(t *testing.T) {
-	m := up(t, 1, controlPlaneOnly)
+	m := up(t, 1)
 	m.configure(t, "m1")
-	m.write(t, "m1", "/etc/systemd/system/kubelet.service", "[Service]\nExecStart=/usr/bin/sleep infinity\n[Install]\nWantedBy=multi-user.target\n", 0o644)
 	m.bootstrap(t, []string{"m1"})
 	m.healthy(t, "m1")
 	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl is-enabled kubelet && systemctl is-active kubelet"); o.code != 0 {
@@ -192,7 +191,9 @@ func TestUnits(t *testing.T) {
 			t.Errorf("the target's restart left %q alone", l)
 		}
 	}
-	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl stop hactl.target && ! pgrep -a '^(hactl|podmaster|kube-)' && systemctl start hactl.target"); o.code != 0 {
+	// The node's programs, and a backup that has begun, are not part of the target.
+	const left = "pgrep -a '^(hactl|podmaster|kube-)' | grep -v -e ' lb pods ' -e ' config fetch' -e '/kube-proxy ' -e ' backup save '"
+	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl stop hactl.target && ! "+left+" && systemctl start hactl.target"); o.code != 0 {
 		t.Errorf("left running by the target's stop: %v", o)
 	}
 	m.healthy(t, "m1")
