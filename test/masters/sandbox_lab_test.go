@@ -15,18 +15,19 @@ import (
 // renewed while it runs. Only the API server and the agent can write to the
 // folder of the audit log. The balancer keeps its settings.
 func TestSandboxes(t *testing.T) {
-	m := up(t, 1, controlPlaneOnly)
+	m := up(t, 1)
 	m.configure(t, "m1")
 	// A singleton that the user added, and another one for which the user has opened everything.
 	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/own.yaml", "singletons:\n- {name: kube-scheduler}\n- {name: kube-controller-manager}\n"+
 		"- {name: own, command: [/usr/bin/sleep, infinity]}\n- {name: opened, command: [/usr/bin/sleep, infinity]}\n", 0o644)
 	m.shell(t, "m1", "mkdir -p /etc/systemd/system/podmaster@opened.service.d")
 	m.write(t, "m1", "/etc/systemd/system/podmaster@opened.service.d/keys.conf", "[Service]\nInaccessiblePaths=\n", 0o644)
-	// The folders of one container runtime, and the socket of another one, which is directly in /run.
-	m.shell(t, "m1", "for d in /run/containerd /var/lib/kubelet; do mkdir -p $d && echo x > $d/there; done; "+
+	// containerd starts after the units, as it may at a boot. Another runtime has its socket directly in /run.
+	m.shell(t, "m1", "systemctl stop containerd && rm -r /run/containerd && "+
 		"systemd-run --unit runtime --socket-property=ListenStream=/run/docker.sock /usr/bin/true")
 	m.bootstrap(t, []string{"m1"})
 	m.healthy(t, "m1")
+	m.powersAreHidden(t)
 	m.drainOutlivesTheBalancer(t)
 	const pki = "/etc/kubernetes/pki/"
 	// The step that runs before etcd is outside its sandbox, since it signs with the CA's key.
@@ -56,15 +57,8 @@ func TestSandboxes(t *testing.T) {
 		t.Errorf("the agent's view is open to root's other processes: %v", o)
 	}
 	m.shell(t, "m1", "echo x > /var/lib/hactl/rehearsal/db") // as a test restore writes it
-	for _, unit := range []string{"hactl-etcd", "hactl-lb", "kube-apiserver", "podmaster@kube-scheduler", "podmaster@kube-controller-manager", "podmaster@own", "hactl-agent"} {
-		for _, test := range []string{
-			"-e /run/dbus/system_bus_socket", "-e /run/containerd/there", "-e /var/lib/kubelet/there",
-			"$(stat -c %a /run/systemd/private) != 0", "$(stat -c %a /run/docker.sock) != 0", // systemd puts a node there that nobody can open
-		} {
-			if reaches, may := m.inside(t, unit, "test "+test).code == 0, unit == "hactl-agent"; reaches != may {
-				t.Errorf("%s: %s: %v, want %v", unit, test, reaches, may)
-			}
-		}
+	m.powersAreHidden(t)
+	for _, unit := range sandboxed {
 		for _, data := range []string{"etcd/member/snap/db", "rehearsal/db"} {
 			if sees := m.inside(t, unit, "test -s /var/lib/hactl/"+data).code == 0; sees != (unit == "hactl-etcd" || unit == "hactl-agent") {
 				t.Errorf("%s sees %s: %v", unit, data, sees)
@@ -73,6 +67,26 @@ func TestSandboxes(t *testing.T) {
 		writes := m.inside(t, unit, "touch /var/log/hactl/planted").code == 0
 		if may := unit == "kube-apiserver" || unit == "hactl-agent"; writes != may {
 			t.Errorf("%s may write beside the audit log: %v, want %v", unit, writes, may)
+		}
+	}
+}
+
+// sandboxed are the units of TestSandboxes, except the one that the user has opened.
+var sandboxed = []string{
+	"hactl-etcd", "hactl-lb", "hactl-pods", "kube-apiserver", "podmaster@kube-scheduler", "podmaster@kube-controller-manager", "podmaster@own", "hactl-agent",
+}
+
+// powersAreHidden checks that only the agent sees systemd's and the runtimes' sockets, and the kubelet's files.
+func (m *masters) powersAreHidden(t *testing.T) {
+	t.Helper()
+	for _, unit := range sandboxed {
+		for _, test := range []string{
+			"-e /run/dbus/system_bus_socket", "-e /run/containerd/containerd.sock", "-e /var/lib/kubelet/pki/kubelet-client-current.pem",
+			"$(stat -c %a /run/systemd/private) != 0", "$(stat -c %a /run/docker.sock) != 0", // systemd puts a node there that nobody can open
+		} {
+			if reaches, may := m.inside(t, unit, "test "+test).code == 0, unit == "hactl-agent"; reaches != may {
+				t.Errorf("%s: %s: %v, want %v", unit, test, reaches, may)
+			}
 		}
 	}
 }

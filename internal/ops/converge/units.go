@@ -73,6 +73,11 @@ func (m *Master) units(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("apiServer.extraArgs.audit-log-path: %w", err)
 		}
 	}
+	if _, whole := m.Host.(machineHost); whole && m.Cluster.MastersAreNodes() {
+		if err := systemd.MakeKubeletDir(m.Layout); err != nil { // it must not hold up a repair; the node's step fails later
+			m.Say("%v", err)
+		}
+	}
 	if err := m.prioritize(ctx); err != nil {
 		return "", err
 	}

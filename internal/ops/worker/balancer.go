@@ -50,6 +50,9 @@ func (r *run) endpoint() string {
 // balancer writes the list of masters, and starts a balancer in front of them.
 func (r *run) balancer(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
+	if err := systemd.MakeKubeletDir(l); err != nil {
+		return "", err
+	}
 	if r.cfg.master != nil {
 		if err := r.record.write(l); err != nil {
 			return "", err

@@ -195,6 +195,9 @@ func (w *world) Start(_ context.Context, name string) error {
 		w.active[name] = time.Now()
 	}
 	l := w.cfg.Layout
+	if _, err := os.Stat(l.Under("/var/lib/kubelet/pods")); err != nil && name == balancerName+".service" {
+		return fmt.Errorf("the balancer's sandbox cannot hide the kubelet's files: %w", err)
+	}
 	if name != kubeletUnit {
 		return nil
 	}

@@ -50,9 +50,6 @@ func (r *run) tunnel(ctx context.Context) (err error) {
 	if settings == "" {
 		return r.removeUnit(ctx, tunnelUnit)
 	}
-	if err := os.MkdirAll(l.Under("/var/lib/kubelet/pods"), 0o750); err != nil { // its sandbox can only hide what exists
-		return err
-	}
 	return r.keepUnit(ctx, units.Unit{
 		Name: tunnelName, Description: "hactl: the API servers' way to the Services of cluster " + r.cluster.Name,
 		Exec:   append([]string{r.cfg.Hactl, "egress", "tunnel"}, l.RootArgs()...),

@@ -1,6 +1,7 @@
 package systemd
 
 import (
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -253,14 +254,20 @@ func (h hiding) data(l layout.Layout) hiding {
 func Powers() []string {
 	return []string{
 		"/run/dbus", privateSocket,
-		"/run/containerd", "/run/crio", "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
+		containerdRun, crioRun, "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
 		kubeletDir, // this also contains the pods' Secrets
 	}
 }
 
 func (h hiding) powers() hiding { return append(h, hide(Powers()...)...) }
 
-const kubeletDir = "/var/lib/kubelet"
+const kubeletDir, containerdRun, crioRun = "/var/lib/kubelet", "/run/containerd", "/run/crio"
+
+// MakeKubeletDir creates the kubelet's directory. It must precede the start of a future node's units, whose
+// sandboxes can only hide what exists.
+func MakeKubeletDir(l layout.Layout) error {
+	return os.MkdirAll(l.Under(kubeletDir+"/pods"), 0o750)
+}
 
 // secrets adds all key files of a master, except those that the unit uses without naming them,
 // given relative to the directory of kubeconfigs.
