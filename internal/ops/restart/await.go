@@ -1,6 +1,7 @@
 package restart
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 const (
 	quorumTimeout = 5 * time.Second // for etcd to show that it has a quorum
 	lookEvery     = 300 * time.Millisecond
+	// patience is how long a command keeps the lock, and so its place in the queue, while May refuses.
+	patience = 10 * time.Second
 )
 
 // Request is a command's request for a planned restart.
@@ -25,25 +28,33 @@ type Request struct {
 	Part    Part
 	Look    func(context.Context) (View, error) // need not fill in Quorum
 	Waiting func(why string)                    // is called repeatedly
+
+	patience time.Duration // replaces the constant, in tests
 }
 
 // Await waits until this master has the lock and May agrees. The same command often runs on all masters
 // simultaneously. Without a quorum there is no lock, and a restart may be what brings the quorum back:
 // then the returned Lock is nil. If ctx ends, the error says what Await was waiting for.
+//
+// What May waits for may need the lock, too: the repair of another master. So if May keeps refusing, Await
+// releases the lock and steps aside. Once May agrees, it begins anew, and asks again under the lock.
 func Await(ctx context.Context, r Request) (*Lock, error) {
 	var lock *Lock
+	var locked time.Time
+	aside := false
 	why := errors.New("etcd does not respond")
 	for {
 		quorum := hasQuorum(ctx, r.Client)
-		if quorum && lock == nil {
+		if quorum && lock == nil && !aside {
 			var err error
 			if lock, err = r.lock(ctx); err != nil {
 				return nil, err
 			}
+			locked = time.Now()
 		}
 		var v View
 		var err error
-		if lock != nil || r.Part == Etcd { // without a quorum no API server is ready
+		if lock != nil || aside || r.Part == Etcd { // without a quorum no API server is ready
 			v, err = r.Look(ctx)
 		}
 		if quorum && err == nil { // under the lock, nobody begins a master's maintenance
@@ -55,8 +66,16 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 			err = May(v, r.Part, Planned)
 		}
 		if ctx.Err() == nil { // otherwise everything seems to be down
+			if err == nil && aside {
+				aside = false
+				continue
+			}
 			if why = err; why == nil {
 				return lock, nil
+			}
+			if lock != nil && quorum && time.Since(locked) >= cmp.Or(r.patience, patience) {
+				lock.Release()
+				lock, aside = nil, true
 			}
 			r.Waiting(why.Error())
 		}

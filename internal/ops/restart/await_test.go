@@ -92,3 +92,42 @@ type failingReads struct{ clientv3.KV }
 func (failingReads) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
 	return nil, context.DeadlineExceeded
 }
+
+// m1 waits for m3, whose repair needs the lock. Then m3 fails again, just after m1 has seen it healthy.
+func TestAwaitLetsTheRepairPass(t *testing.T) {
+	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	r := request(client, m1, "++-", "++-", "+++", "++-", "+++")
+	look, locked := r.Look, ""
+	r.patience = time.Nanosecond
+	r.Look = func(ctx context.Context) (View, error) {
+		repair, err := Try(ctx, client)
+		repair.Release()
+		if locked += map[bool]string{true: "L", false: "-"}[errors.Is(err, ErrTaken)]; len(locked) > 10 {
+			t.Fatal("it waits forever")
+		}
+		return look(ctx)
+	}
+	lock, err := Await(t.Context(), r)
+	defer lock.Release()
+	if want := "L--L-L"; lock == nil || err != nil || locked != want {
+		t.Errorf("got %v, %v; the lock at each look: %s, want %s", lock, err, locked, want)
+	}
+}
+
+// A short refusal is usual after another master's restart, and does not cost the place in the queue.
+func TestAwaitKeepsItsPlace(t *testing.T) {
+	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	r := request(client, m1, "++-", "++-", "+++")
+	look := r.Look
+	r.patience = time.Hour
+	r.Look = func(ctx context.Context) (View, error) {
+		if got := holder(ctx, client); got != m1 {
+			t.Errorf("the holder is %q", got)
+		}
+		return look(ctx)
+	}
+	lock, err := Await(t.Context(), r)
+	if lock.Release(); lock == nil || err != nil {
+		t.Errorf("got %v, %v", lock, err)
+	}
+}

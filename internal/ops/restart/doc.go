@@ -5,7 +5,7 @@
 //
 //	watchdog, reboot    Permits       Probes.May, then Try, then the cluster's budget of restarts
 //	key rotation        TryFor        then Probes.May
-//	bootstrap, upgrade  Await         waits for the lock, then for May
+//	bootstrap, upgrade  Await         waits for the lock, then for May; lets others pass during a long no
 //	upgrade, drill      May           on a status report, before they begin
 //	maintenance         Needed        under the lock; until its end, May counts that master as down
 //
