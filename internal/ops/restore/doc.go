@@ -25,4 +25,5 @@
 //   - There are never two clusters: a restore refuses while an old member runs that does not take part. Only a
 //     practice copy, which cannot reach the original, may run beside it.
 //   - After an interruption at any point the same command continues, or Undo goes back.
+//   - An upgrade that was in progress in the backup is paused.
 package restore

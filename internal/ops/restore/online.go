@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
@@ -18,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -52,7 +54,41 @@ func (o *online) changes() []steps.Step {
 }
 
 // goal is a master that serves the restored cluster. The old data is only moved aside once all machines have met.
-func (o *online) goal() converge.Goal { return o.master.Goal(o.createOrJoin) }
+func (o *online) goal() converge.Goal {
+	return func(m *converge.Master) []steps.Step {
+		all := o.master.Goal(o.createOrJoin)(m)
+		i := slices.Index(steps.Names(all), journal.StepStart)
+		start := all[i].Do
+		all[i].Do = func(ctx context.Context) (string, error) {
+			if err := o.pauseUpgrade(ctx); err != nil {
+				o.say("could not see whether the backup has an unfinished upgrade; hactl upgrade status shows that: %v", err)
+			}
+			return start(ctx)
+		}
+		return all
+	}
+}
+
+// pauseUpgrade tells the user of an upgrade that was in progress in the backup. upgrade.Store returns it as paused.
+// That is written down before the agent starts, for masters with an older release.
+func (o *online) pauseUpgrade(ctx context.Context) error {
+	client, err := o.master.EtcdClient()
+	if err != nil {
+		return err
+	}
+	store := upgrade.Store{Client: client}
+	defer store.Close()
+	r, err := store.Read(ctx)
+	if errors.Is(err, upgrade.ErrNone) {
+		return nil
+	}
+	if err != nil || !r.UnderWay() || r.Paused == nil {
+		return err
+	}
+	o.say("the %s of %s to %s is unfinished, and paused: see hactl upgrade status", r.Kind().Noun(), r.Of(), plain.Text(r.To))
+	_, err = store.Change(ctx, func(*upgrade.Record) error { return nil })
+	return err
+}
 
 // online is a restore on a running machine, while its steps run.
 type online struct {

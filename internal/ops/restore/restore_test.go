@@ -110,11 +110,14 @@ func (m *machine) cutWhileMoving(database []byte) {
 	}
 }
 
-// databaseOf returns a database with one key, from a cluster of n masters that no longer exists.
+// databaseOf returns a database with one key and an unfinished upgrade, from a cluster of n masters that no longer exists.
 func databaseOf(t *testing.T, n int) []byte {
 	t.Helper()
 	c := etcdtest.Start(t, n, etcdtest.Options{})
 	if _, err := c.Client().Put(t.Context(), "kept", "before"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := c.Client().Put(t.Context(), layout.KeyUpgrade, `{"format": 1, "from": "v1.36.3", "to": "v1.37.3"}`); err != nil {
 		t.Fatal(err)
 	}
 	from, err := c.Client(c.Leader()).Snapshot(t.Context())
@@ -196,6 +199,9 @@ func areRestored(t *testing.T, ms []*machine) {
 		defer client.Close()
 		if got, err := client.Get(t.Context(), "kept"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("%s has %v, %v", m.Name, got, err)
+		}
+		if got, err := client.Get(t.Context(), layout.KeyUpgrade); err != nil || len(got.Kvs) != 1 || !bytes.Contains(got.Kvs[0].Value, []byte(`"by":"a restore"`)) {
+			t.Errorf("an older agent on %s would continue the upgrade: %v, %v", m.Name, got, err)
 		}
 		members, err := client.MemberList(t.Context())
 		if err != nil || len(members.Members) != len(ms) || slices.ContainsFunc(members.Members, (*etcdserverpb.Member).GetIsLearner) {

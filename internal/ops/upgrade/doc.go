@@ -14,12 +14,13 @@
 //   - The components of a cluster are never more than one minor version apart.
 //   - In an upgrade of two steps, no binary of the new minor release starts without emulating the old one,
 //     until a finalization begins, which is a record of its own (ADR 37).
-//   - If a part fails, the upgrade stops until a user decides how to continue.
+//   - If a part fails, the upgrade stops until a user decides how to continue. So it does after a restore
+//     or a recovery.
 //
 // This package has the record, whose Kind says what it does, and Decide, a pure function. The rest is in
 // its subpackages:
 //
-//	plan        the pre-upgrade checks
+//	plan        the pre-upgrade checks, and the order of the masters
 //	control     what a user does: start, pause, continue, finalize, roll back, show the progress
 //	rollout     what each master does
 //	artifacts   the binaries and packages, and how they reach each master

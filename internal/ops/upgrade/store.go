@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/connect"
 )
 
@@ -24,7 +25,7 @@ var ErrNone = errors.New("there is no upgrade")
 // callTimeout limits each call to etcd.
 const callTimeout = 5 * time.Second
 
-// Store keeps the record in etcd.
+// Store keeps the record in etcd. An unfinished one from before a restore or a recovery is returned as paused.
 type Store struct{ Client *clientv3.Client }
 
 // Connect loads the configuration of the master in l, and connects to its cluster's etcd. The caller
@@ -65,12 +66,48 @@ func (s Store) read(ctx context.Context, opts ...clientv3.OpOption) (Record, err
 	if err == nil && e.Revision == 0 {
 		err = ErrNone
 	}
+	if err == nil {
+		err = s.pauseIfRestored(ctx, &e.Value, e.Revision, opts...)
+	}
 	return e.Value, err
+}
+
+// pauseIfRestored pauses r, which was written at revision, if a new generation of the cluster has begun since.
+// Nobody has asked that one to upgrade. The masters' disks may be older or newer than r, so their versions
+// become unknown: whether the user continues or rolls back, every part is done.
+func (s Store) pauseIfRestored(ctx context.Context, r *Record, revision int64, opts ...clientv3.OpOption) error {
+	if !r.UnderWay() {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	later, err := s.Client.Get(ctx, layout.KeyGenerations, append(opts, clientv3.WithPrefix(), clientv3.WithMinCreateRev(revision+1))...)
+	if err != nil {
+		return fmt.Errorf("read the upgrade from etcd: %w", err)
+	}
+	if len(later.Kvs) == 0 {
+		return nil
+	}
+	var g etcddata.Generation
+	_ = json.Unmarshal(later.Kvs[0].Value, &g) // it only says why and when
+	r.Doing, r.Paused = nil, &Pause{By: "a restore", At: g.Began}
+	if g.Cause == etcddata.Recovering {
+		r.Paused.By = "a recovery"
+	}
+	for i, m := range r.Masters {
+		r.Masters[i] = Master{Name: m.Name}
+	}
+	return nil
 }
 
 // Change calls change to modify the record, writes the result to etcd, and returns it. If somebody
 // else has written the record meanwhile, it starts again with the new one. If there is no record,
 // change gets a zero one. If change returns an error, nothing is written.
 func (s Store) Change(ctx context.Context, change func(*Record) error) (Record, error) {
-	return s.key().Update(ctx, func(r *Record, _ int64) error { return change(r) })
+	return s.key().Update(ctx, func(r *Record, revision int64) error {
+		if err := s.pauseIfRestored(ctx, r, revision); err != nil {
+			return err
+		}
+		return change(r)
+	})
 }

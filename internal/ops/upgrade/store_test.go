@@ -4,7 +4,9 @@ import (
 	"errors"
 	"sync"
 	"testing"
+	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
 )
 
@@ -43,4 +45,43 @@ func TestStore(t *testing.T) {
 	if _, err := s.Read(t.Context()); err == nil || errors.Is(err, ErrNone) {
 		t.Errorf("a later format: %v", err)
 	}
+}
+
+func TestARestorePausesTheUpgrade(t *testing.T) {
+	ctx, now := t.Context(), time.Now()
+	s := Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()}
+	restore := func(id string) {
+		t.Helper()
+		if _, err := s.Client.Put(ctx, layout.KeyGenerations+id, `{"cause": "restored"}`); err != nil {
+			t.Fatal(err)
+		}
+	}
+	want := func(when string, do Do, steps int) {
+		t.Helper()
+		if r, err := s.Peek(ctx); err != nil || Decide(r, now).Do != do || len(r.Steps()) != steps {
+			t.Fatalf("%s: %v, %+v", when, err, r)
+		}
+	}
+	change := func(how func(*Record)) {
+		t.Helper()
+		if _, err := s.Change(ctx, func(r *Record) error { how(r); return nil }); err != nil {
+			t.Fatal(err)
+		}
+	}
+	restore("a")
+	change(func(r *Record) {
+		*r = begun(t, old, young, "m1", "m2")
+		r.Masters[0].Ready, r.Doing = young, &Doing{Master: "m2", Part: Programs}
+	})
+	want("it began after a restore", Work, 5)
+	restore("b")
+	want("after a restore", Stop, 6)
+	if _, err := s.Change(ctx, func(r *Record) error { _, err := r.Begin("m2", now); return err }); !errors.Is(err, ErrNotNext) {
+		t.Errorf("the master that was at work continues: %v", err)
+	}
+	change(func(r *Record) { r.Resume([]string{"m1", "m2"}, now) })
+	want("the user continues", Work, 6)
+	change(func(r *Record) { r.Masters[0].Ready, r.Ended = young, now })
+	restore("c")
+	want("it had ended", Nothing, 5)
 }
