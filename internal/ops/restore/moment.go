@@ -10,6 +10,7 @@ import (
 	"filippo.io/age"
 
 	"github.com/hactl/hactl/internal/backup/chain"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
@@ -59,8 +60,12 @@ func continuedMoment(l layout.Layout, from From) string {
 		return ""
 	}
 	switch last.InterruptedAt() {
-	case "", journal.StepPreflight, StepBackup:
+	case "":
 		return ""
+	case journal.StepPreflight, StepBackup: // an earlier run may have come further
+		if change, _ := checkpoint.Pending(l); change.Stage != checkpoint.Restoring || change.Backup != last.Restore.Backup {
+			return ""
+		}
 	}
 	return last.Restore.Moment
 }
