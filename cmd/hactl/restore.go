@@ -109,7 +109,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if err := worker.RefuseAsMaster(l); err != nil {
 		return err
 	}
-	o.Again, o.Foreign, o.Newest = overrides(c, e, "again"), overrides(c, e, "force-foreign"), overrides(c, e, "yes")
+	o.Again, o.Foreign, o.AcceptAmbiguous = overrides(c, e, "again"), overrides(c, e, "force-foreign"), overrides(c, e, "yes")
 	if name, dir := devMaster(l, e); name != "" {
 		o.StopHint = "hactl dev down" + dir + ", or with the --dir of another cluster that runs there; then the same command again"
 	}

@@ -48,7 +48,7 @@ func FromBackup(src *restore.Source) (*Restore, error) {
 	}
 	src.Files, src.Manifest.Members = nil, nil // the original members may keep running
 	run := func(ctx context.Context, machine converge.Config, without []string, timeout time.Duration) error {
-		_, err := restore.Run(ctx, restore.Options{Machine: machine, Without: without, Source: src, Newest: true, Timeout: timeout})
+		_, err := restore.Run(ctx, restore.Options{Machine: machine, Without: without, Source: src, AcceptAmbiguous: true, Timeout: timeout})
 		return err
 	}
 	return &Restore{src.ID, cluster, src.Secrets, run}, nil

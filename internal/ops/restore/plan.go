@@ -38,7 +38,7 @@ func (r *run) plan() (err error) {
 	if err != nil {
 		return err
 	}
-	if !r.Again && !r.Newest && !r.Machine.DryRun {
+	if !r.Again && !r.AcceptAmbiguous && !r.Machine.DryRun {
 		if err := r.refuseAmbiguousNewest(); err != nil {
 			return err
 		}

@@ -34,8 +34,8 @@ type Options struct {
 
 	Again   bool // restore even if this backup has been restored here before
 	Foreign bool // replace another cluster on this machine
-	// Newest accepts a destination's newest backup even if a freshly restored cluster made it.
-	Newest bool
+	// AcceptAmbiguous accepts a destination's newest backup even if a freshly restored cluster made it.
+	AcceptAmbiguous bool
 	// Timeout limits the steps after the backup was read, however long that took; 0: no limit.
 	Timeout time.Duration
 	// Confirm is asked before anything is changed; nil: the answer is yes.
