@@ -21,7 +21,7 @@ type Plan struct {
 	Program  string       `json:"program,omitempty"` // hactl; empty: Kubernetes
 	From     string       `json:"from"`              // the oldest running version; empty: unknown
 	To       string       `json:"to"`                // the new version; empty: unknown
-	Ready    bool         `json:"ready"`             // there are no errors, except ignored ones
+	Ready    bool         `json:"ready"`             // it is possible, and there are no errors, except ignored ones
 	Seconds  float64      `json:"seconds"`
 	Steps    []Step       `json:"steps"`
 	Findings finding.List `json:"findings"`
@@ -63,7 +63,8 @@ func New(f Facts, ignore []string) *Plan {
 	}
 	record, err := upgrade.New(p.From, p.To, Order(f.Report))
 	if err != nil {
-		return p // there is a finding about this
+		p.Ready = false // even if the finding about this is ignored
+		return p
 	}
 	for i := range record.Masters {
 		if m := &record.Masters[i]; versions[m.Name] == p.To {
@@ -73,6 +74,7 @@ func New(f Facts, ignore []string) *Plan {
 	if f.finalizesFirst() {
 		first, err := upgrade.NewFinal(f.emulated(), p.From, Order(f.Report))
 		if err != nil {
+			p.Ready = false
 			return p
 		}
 		p.First = &first
@@ -134,8 +136,11 @@ func (p *Plan) Err() error {
 	if p.Ready {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Unhealthy, "%s should not be upgraded now", p.Cluster).
-		WithHint("follow the advice above, or insist with --ignore %s", strings.Join(p.Findings.Errors(), ","))
+	err := exitcode.Errorf(exitcode.Unhealthy, "%s should not be upgraded now", p.Cluster)
+	if p.Record == nil && !p.Final {
+		return err.WithHint("follow the advice above; --ignore cannot make a step from %s to %s possible", orUnknown(p.From), orUnknown(p.To))
+	}
+	return err.WithHint("follow the advice above, or insist with --ignore %s", strings.Join(p.Findings.Errors(), ","))
 }
 
 // describe says for people what a step does.

@@ -136,7 +136,8 @@ func TestWhoInsists(t *testing.T) {
 		t.Errorf("a wrong name: %v", err)
 	}
 	// The check of the version cannot be ignored if a minor release would be skipped.
-	if p := New(readyFacts("v1.37.0"), []string{finding.All}); p.Record != nil || len(p.Steps) > 0 {
+	if p := New(readyFacts("v1.37.0"), []string{finding.All}); p.Record != nil || len(p.Steps) > 0 || p.Ready ||
+		exitcode.Of(p.Err()) != exitcode.Unhealthy || strings.Contains(exitcode.HintOf(p.Err()), "insist") {
 		t.Errorf("%+v", p)
 	}
 }
