@@ -149,15 +149,22 @@ func (m *host) awaitAgent(ctx context.Context, version string) error {
 	})
 }
 
-// running returns the files of the running binaries, by name. A spare runs no podmaster yet, so for it
-// that is the file in dir.
+// running returns the files of the running binaries, by name. Where no podmaster runs, that is the file in dir.
 func (m *host) running(ctx context.Context, dir string) (map[string]string, error) {
 	hactl, err := m.executable(ctx, master.Agent)
 	podmaster := filepath.Join(dir, "podmaster")
-	if err == nil && !m.spare {
-		podmaster, err = m.executable(ctx, master.Podmaster+m.cluster.Singletons[0].Name)
+	if unit := m.podmasterUnit(); err == nil && unit != "" {
+		podmaster, err = m.executable(ctx, unit)
 	}
 	return map[string]string{"hactl": hactl, "podmaster": podmaster}, err
+}
+
+// podmasterUnit returns a unit that runs podmaster on this master, or "".
+func (m *host) podmasterUnit() string {
+	if m.spare || len(m.cluster.Singletons) == 0 {
+		return ""
+	}
+	return master.Podmaster + m.cluster.Singletons[0].Name
 }
 
 // executable returns the binary of a unit's process, even if its file has been replaced.

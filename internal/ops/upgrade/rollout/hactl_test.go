@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
@@ -191,5 +192,15 @@ func TestThePackageManagerHearsOfIt(t *testing.T) {
 			t.Errorf("%s: installed %q, want %q (%v)", c.name, said, c.want, err)
 		}
 		_ = os.Remove(installed)
+	}
+}
+
+func TestAMasterWithoutSingletonsRunsNoPodmaster(t *testing.T) {
+	m := &host{cluster: config.Default()}
+	if m.podmasterUnit() == "" {
+		t.Error("an ordinary master runs none")
+	}
+	if m.cluster.Singletons = nil; m.podmasterUnit() != "" {
+		t.Errorf("it runs %s", m.podmasterUnit())
 	}
 }

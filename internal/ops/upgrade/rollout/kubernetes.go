@@ -185,8 +185,8 @@ func (m *host) prepare(ctx context.Context, r upgrade.Record, part upgrade.Part)
 	return converge.Run(ctx, m.machine(nil), converge.Rendered(m.unitsOf(part)...))
 }
 
-// restart restarts the units of a part, under the cluster's restart lock. The controllers of a master
-// that is broken already need no turn.
+// restart restarts the units of a part, and waits until this master serves, unless it is broken already.
+// Only the API server needs the cluster's restart lock.
 func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
 	journaled := func(step, state string) { m.Journaled(string(part)+"/"+step, state) }
 	journaled("restart", steps.Begun)
