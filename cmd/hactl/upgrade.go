@@ -138,6 +138,7 @@ func upgradeOptions(c *cli.Context, e *env) (o control.Options, err error) {
 		Canary: c.Duration("canary"), Between: c.Duration("pause-between"), Follow: c.Duration("timeout"),
 		DryRun: c.Bool("dry-run"), By: by(), Progress: e.stderr,
 	}
+	o.Given.Canary, o.Given.Between, o.Given.Window = c.IsSet("canary"), c.IsSet("pause-between"), c.IsSet("window")
 	if err := noArguments(c); err != nil {
 		return o, err
 	}

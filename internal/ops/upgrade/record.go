@@ -77,7 +77,7 @@ type Master struct {
 	Name string `json:"name"`
 	// Ready is the version whose binaries are ready to run. APIServer and Controllers are the
 	// versions that run, and have been tested. A version is empty if it is unknown, because the
-	// new one failed, and so did its rollback.
+	// new one failed, and so did its rollback, or because the cluster was restored.
 	Ready       string    `json:"ready"`
 	APIServer   string    `json:"kubeAPIServer"`
 	Controllers string    `json:"controllers"`
@@ -200,9 +200,18 @@ func (r *Record) endIfDone(now time.Time) {
 	}
 }
 
-// Include adds a master that has the new version of Kubernetes, unless the record has it.
+// HasHactl reports whether an upgrade of hactl begins or ends at this version, on any master.
+func (r Record) HasHactl(version string) bool {
+	return version == r.From || version == r.To || slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Hactl == version })
+}
+
+// Include adds a master that has the new version, unless the record has it.
 func (r *Record) Include(master string) {
-	if !slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == master }) {
+	switch {
+	case slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == master }):
+	case r.Kind().OfHactl():
+		r.Masters = append(r.Masters, Master{Name: master, Ready: r.To, Hactl: r.To})
+	default:
 		r.Masters = append(r.Masters, Master{Name: master, Ready: r.To, APIServer: r.To, Controllers: r.To})
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/upgrade"
@@ -35,10 +36,12 @@ func Apply(ctx context.Context, o Options) error {
 		if err := s.resume(ctx, now); err != nil {
 			return err
 		}
-		if err := s.follow(ctx); err != nil || !o.asksForMoreThan(now) {
+		s.kubernetesNext = o.asksForMoreThan(now)
+		if err := s.follow(ctx); err != nil || !s.kubernetesNext {
 			return err
 		}
 	} else if o.Hactl {
+		s.kubernetesNext = o.From != ""
 		err = s.run(ctx, s.beginHactl)
 	}
 	if err == nil && (!o.Hactl || o.From != "") {
@@ -95,10 +98,12 @@ func (s *session) beginKubernetes(ctx context.Context) (begun bool, err error) {
 		return false, err
 	}
 	if p.First != nil {
+		s.kubernetesNext = true
 		if err := s.run(ctx, func(ctx context.Context) (bool, error) { return true, s.write(ctx, *p.First) }); err != nil {
 			return false, err
 		}
 	}
+	s.kubernetesNext = false
 	return true, s.write(ctx, r)
 }
 
@@ -176,15 +181,20 @@ func (s *session) resume(ctx context.Context, now upgrade.Record) error {
 		return exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).
 			WithHint("hactl upgrade apply without arguments continues it; hactl upgrade rollback undoes it")
 	}
+	// The old hactl may continue, too: a master that has failed runs it again.
+	if own := version.Build().ID(); s.Hactl && !now.HasHactl(own) {
+		return exitcode.Errorf(exitcode.Refused, "the %s of hactl to %s is in progress, but this is hactl %s", now.Kind().Noun(), now.To, own).
+			WithHint("first end it with hactl upgrade rollback, or with hactl upgrade apply without arguments; then install this hactl again, and repeat the command")
+	}
 	if s.From != "" && !ofHactl && now.Kind() != upgrade.KindFinalization {
 		dir, done, err := s.openBinaries(ctx)
 		if err != nil {
 			return err
 		}
-		version := binaries.Look(ctx, dir).Version()
+		found := binaries.Look(ctx, dir).Version()
 		done()
-		if version != now.To {
-			return exitcode.Errorf(exitcode.Refused, "an upgrade to %s is in progress, but %s has %s", now.To, s.From, cmp.Or(plain.Text(version), "-")).
+		if found != now.To {
+			return exitcode.Errorf(exitcode.Refused, "an upgrade to %s is in progress, but %s has %s", now.To, s.From, cmp.Or(plain.Text(found), "-")).
 				WithHint("hactl upgrade apply continues it, hactl upgrade rollback undoes it")
 		}
 	}
@@ -200,6 +210,15 @@ func (s *session) resume(ctx context.Context, now upgrade.Record) error {
 	}
 	_, err := s.store.Change(ctx, func(r *upgrade.Record) error {
 		r.Resume(masters, time.Now().UTC())
+		if s.Given.Canary {
+			r.Canary = upgrade.In(s.Canary)
+		}
+		if s.Given.Between {
+			r.Between = upgrade.In(s.Between)
+		}
+		if s.Given.Window {
+			r.Window = s.Window
+		}
 		return nil
 	})
 	return err

@@ -2,10 +2,12 @@ package control
 
 import (
 	"io"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -114,6 +116,70 @@ func TestWhatCanBeRolledBack(t *testing.T) {
 	} {
 		if err := reversible(c.r); (err == nil) != c.possible {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// sessionWith returns a session of a cluster of one master, whose record is r.
+func sessionWith(t *testing.T, r upgrade.Record) *session {
+	t.Helper()
+	s := &session{
+		Options: Options{Canary: time.Minute, Between: time.Minute, Progress: io.Discard},
+		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
+		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
+	}
+	if err := s.write(t.Context(), r); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func ofHactl(from, to string) upgrade.Record {
+	return upgrade.NewHactl(from, to, []string{"m1"}, map[string]string{"m1": from})
+}
+
+func TestAThirdHactlDoesNotContinueAnUpgrade(t *testing.T) {
+	s, own := sessionWith(t, ofHactl("a", "b")), version.Build().ID()
+	for _, c := range []struct {
+		from, to string
+		hactl    bool
+		code     int
+	}{{"a", "b", true, exitcode.Refused}, {"a", "b", false, exitcode.OK}, {"a", own, true, exitcode.OK}, {own, "b", true, exitcode.OK}} {
+		s.Hactl = c.hactl
+		if err := s.resume(t.Context(), ofHactl(c.from, c.to)); exitcode.Of(err) != c.code {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestResumeTakesThePaceThatIsGiven(t *testing.T) {
+	s := sessionWith(t, ofHactl("a", "b"))
+	resume := func() upgrade.Record {
+		t.Helper()
+		err := s.resume(t.Context(), ofHactl("a", "b"))
+		r, readErr := s.current(t.Context())
+		if err != nil || readErr != nil {
+			t.Fatal(err, readErr)
+		}
+		return r
+	}
+	s.Canary, s.Between, s.Window = 0, time.Hour, "Sat 02:00-05:00"
+	if r := resume(); r.Canary != 60 || r.Between != 60 || r.Window != "" {
+		t.Errorf("nothing is given: %+v", r)
+	}
+	s.Given.Canary, s.Given.Between, s.Given.Window = true, true, true
+	if r := resume(); r.Canary != 0 || r.Between != 3600 || r.Window != s.Window {
+		t.Errorf("all is given: %+v", r)
+	}
+}
+
+func TestAnEndedCommandSaysWhatDoesNotBegin(t *testing.T) {
+	s := sessionWith(t, ofHactl("a", "b"))
+	for _, next := range []bool{false, true} {
+		var said strings.Builder
+		s.Progress, s.Follow, s.kubernetesNext = &said, time.Nanosecond, next
+		if err := s.follow(t.Context()); err == nil || strings.Contains(said.String(), "does not begin by itself") != next {
+			t.Errorf("%v, %s", err, &said)
 		}
 	}
 }

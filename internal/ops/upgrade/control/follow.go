@@ -54,6 +54,9 @@ func (s *session) follow(ctx context.Context) error {
 		}
 		if !sleep.For(ctx, time.Second) {
 			fmt.Fprintln(s.Progress, "the upgrade continues without this command: hactl upgrade status")
+			if s.kubernetesNext {
+				fmt.Fprintln(s.Progress, "the upgrade to the new Kubernetes, which comes after it, does not begin by itself: run the same command again")
+			}
 			return context.Cause(ctx)
 		}
 	}

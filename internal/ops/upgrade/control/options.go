@@ -35,6 +35,8 @@ type Options struct {
 	Canary, Between time.Duration  // see upgrade.Record
 	Window          upgrade.Window // when a master may begin; empty: at any time
 	Follow          time.Duration  // how long to show the progress; 0: to the end
+	// Given says which of these the user has set. Only those replace the values of an upgrade that is continued.
+	Given struct{ Canary, Between, Window bool }
 
 	DryRun   bool
 	By       string        // the user, for the record
@@ -47,12 +49,14 @@ type session struct {
 	Options
 	cluster *config.Cluster
 	store   upgrade.Store
+	// kubernetesNext means that the command begins an upgrade of Kubernetes after the record that it follows.
+	kubernetesNext bool
 }
 
 // connect returns a session, whose store the caller closes.
 func connect(o Options) (*session, error) {
 	cluster, store, err := upgrade.Connect(o.Layout)
-	return &session{o, cluster, store}, err
+	return &session{Options: o, cluster: cluster, store: store}, err
 }
 
 // current returns the record, or the zero value if there is none.
