@@ -5,6 +5,8 @@ import (
 	"errors"
 	"slices"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
@@ -97,6 +99,9 @@ func Run(ctx context.Context, cfg Config, goal Goal) error {
 		return err
 	}
 	m.Journal.Master = m.Self.Name
+	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone { // it has stopped the units, and needs its journal
+		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine")
+	}
 	if err := local.CheckMaster(m.Layout, m.Cluster); err != nil {
 		return err
 	}

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -112,5 +113,17 @@ func TestNoRestartAfterLeave(t *testing.T) {
 	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, Restarted("podmaster@a.service"))
 	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
 		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
+	}
+}
+
+// An upgrade may have waited for a restore that has failed.
+func TestNoRestartDuringARestore(t *testing.T) {
+	l := installedMaster(t)
+	if err := checkpoint.Begin(l, "", "prod-1"); err != nil {
+		t.Fatal(err)
+	}
+	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: &runner{}}, func(*Master) []steps.Step { return nil })
+	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) {
+		t.Errorf("%v; the journal: %v", err, begun)
 	}
 }
