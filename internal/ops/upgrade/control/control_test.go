@@ -111,7 +111,8 @@ func TestWhatCanBeRolledBack(t *testing.T) {
 		"a finished one":                {upgrade.Record{Format: 1, Ended: ended}, true},
 		"a rollback in progress":        {upgrade.Record{Format: 1, IsRollback: true}, false},
 		"a finished rollback":           {upgrade.Record{Format: 1, IsRollback: true, Ended: ended}, false},
-		"before etcd converts its data": {upgrade.Record{Format: 2, OneWay: true}, true},
+		"before etcd converts its data": {upgrade.Record{Format: 2, OneWay: true, Masters: []upgrade.Master{{Hactl: "old"}}}, true},
+		"nobody knows, after a restore": {upgrade.Record{Format: 2, OneWay: true, Masters: []upgrade.Master{{}}}, false},
 		"after that":                    {upgrade.Record{Format: 2, OneWay: true, Ended: ended}, false},
 	} {
 		if err := reversible(c.r); (err == nil) != c.possible {
@@ -181,5 +182,26 @@ func TestAnEndedCommandSaysWhatDoesNotBegin(t *testing.T) {
 		if err := s.follow(t.Context()); err == nil || strings.Contains(said.String(), "does not begin by itself") != next {
 			t.Errorf("%v, %s", err, &said)
 		}
+	}
+}
+
+func TestAnUpgradeBecomesOneWayDuringTheWait(t *testing.T) {
+	s, checked := &session{cluster: &config.Cluster{}}, ofHactl("a", "b")
+	checked.OneWay, checked.Doing = true, &upgrade.Doing{Master: "m1", Part: upgrade.Hactl}
+	r := checked
+	if err := s.replaceWithRollback(&r, checked, nil); err != nil || r.Paused == nil {
+		t.Fatalf("while the last master is at work: %v, %+v", err, r)
+	}
+	r.Finish(time.Now())
+	if err := s.replaceWithRollback(&r, checked, nil); exitcode.Of(err) != exitcode.Refused {
+		t.Errorf("after that: %v, %+v", err, r)
+	}
+}
+
+func TestARollbackOfHactlTakesNewMasters(t *testing.T) {
+	s, r := &session{cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}, {Name: "new"}}}}, ofHactl("a", "b")
+	r.Masters[0], r.Ended = upgrade.Master{Name: "m1", Ready: "b", Hactl: "b"}, time.Now()
+	if err := s.replaceWithRollback(&r, r, nil); err != nil || len(r.Steps()) != 4 || r.Masters[0].Hactl != "b" {
+		t.Errorf("%v, %+v", err, r)
 	}
 }

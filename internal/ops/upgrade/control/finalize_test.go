@@ -68,11 +68,11 @@ func TestARollbackTakesNewMastersAndNoOtherRecord(t *testing.T) {
 	checked := upgrade.Record{Format: 1, From: old, To: young, Emulates: old, Began: time.Unix(1, 0), Ended: time.Unix(2, 0)}
 	checked.Include("m1")
 	final := upgrade.Record{Format: 3, From: old, To: young, Emulates: old, Final: true, Began: time.Unix(3, 0)}
-	if err := s.turn(&final, checked, nil); exitcode.Of(err) != exitcode.Refused {
+	if err := s.replaceWithRollback(&final, checked, nil); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("a finalization that began after the check: %v", err)
 	}
 	r := checked
-	if err := s.turn(&r, checked, nil); err != nil || len(r.Steps()) != 6 {
+	if err := s.replaceWithRollback(&r, checked, nil); err != nil || len(r.Steps()) != 6 {
 		t.Errorf("%v, %+v", err, r.Steps())
 	}
 }

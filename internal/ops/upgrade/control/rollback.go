@@ -3,6 +3,7 @@ package control
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -42,6 +43,7 @@ func Rollback(ctx context.Context, o Options) error {
 
 // reversible refuses if r is not an upgrade that can be rolled back.
 func reversible(r upgrade.Record) error {
+	runsOld := func(m upgrade.Master) bool { return m.Hactl != "" && m.Hactl != r.To } // it keeps etcd from converting its data
 	switch {
 	case r.Kind() == upgrade.KindNone:
 		return exitcode.Errorf(exitcode.Refused, "there is no upgrade to undo").WithHint("hactl upgrade plan --from DIR")
@@ -49,7 +51,7 @@ func reversible(r upgrade.Record) error {
 		return exitcode.Errorf(exitcode.Refused, "the rollback to %s is in progress", r.To).WithHint("hactl upgrade apply continues it")
 	case r.Kind().IsRollback():
 		return exitcode.Errorf(exitcode.Refused, "the last upgrade has already been undone").WithHint("hactl upgrade plan --from DIR")
-	case r.OneWay && !r.UnderWay():
+	case r.OneWay && (!r.UnderWay() || !slices.ContainsFunc(r.Masters, runsOld)):
 		return exitcode.Errorf(exitcode.Refused, "hactl %s cannot be rolled back: once all masters ran it, its etcd converted the data", r.To).
 			WithHint("hactl restore FROM, with the binaries of %s and a backup from before the upgrade", r.From)
 	}
@@ -84,7 +86,7 @@ func (s *session) reverse(ctx context.Context, checked upgrade.Record) error {
 	wait := steps.Wait{Every: time.Second, Ended: func(ctx context.Context, _ error) error { return context.Cause(ctx) }}
 	return wait.Until(ctx, func(ctx context.Context) (string, error) {
 		r, err := s.store.Change(ctx, func(r *upgrade.Record) error {
-			return s.turn(r, checked, rollout.Down(report))
+			return s.replaceWithRollback(r, checked, rollout.Down(report))
 		})
 		if err != nil || r.Doing == nil {
 			return "", err
@@ -97,12 +99,15 @@ func (s *session) reverse(ctx context.Context, checked upgrade.Record) error {
 	})
 }
 
-// turn pauses r, and replaces it with its rollback unless a master is at work.
-func (s *session) turn(r *upgrade.Record, checked upgrade.Record, down []string) (err error) {
+// replaceWithRollback pauses r, and replaces it with its rollback unless a master is at work.
+func (s *session) replaceWithRollback(r *upgrade.Record, checked upgrade.Record, down []string) (err error) {
 	if !r.Began.Equal(checked.Began) {
 		return exitcode.Errorf(exitcode.Refused, "%s started another step, to %s, in the meantime", r.By, r.To).WithHint("hactl upgrade status")
 	}
-	if !r.UnderWay() && !r.Kind().OfHactl() { // masters may have joined while it awaited its finalization
+	if err := reversible(*r); err != nil { // it may have ended in the meantime
+		return err
+	}
+	if !r.UnderWay() { // masters may have joined since
 		for _, m := range s.cluster.Masters {
 			r.Include(m.Name)
 		}
