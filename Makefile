@@ -75,6 +75,7 @@ e2e: build kube ## the end-to-end tests, on real Kubernetes components
 upgrade: build kube ## from each release's programs to these, under load
 	$(GO) test -tags e2e,upgrade -count=1 -timeout 60m -run '^Test(Upgrade|Emulation|RecordIsTrue|WarmScheduler)$$' ./test/e2e
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
+	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutants' ./internal/ops/upgrade
 
 .PHONY: rotate
 rotate: build kube ## each key and CA that can be changed, under load, and CAs that expire (50 min)
