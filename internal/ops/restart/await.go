@@ -21,6 +21,8 @@ const (
 	patience = 10 * time.Second
 )
 
+var errSilent = errors.New("etcd does not respond")
+
 // Request is a command's request for a planned restart.
 type Request struct {
 	Client  *clientv3.Client
@@ -42,7 +44,7 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 	var lock *Lock
 	var locked time.Time
 	aside := false
-	why := errors.New("etcd does not respond")
+	why := errSilent
 	for {
 		quorum := hasQuorum(ctx, r.Client)
 		if quorum && lock == nil && !aside {
@@ -64,6 +66,9 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 		}
 		if v.Quorum = quorum; err == nil {
 			err = May(v, r.Part, Planned)
+		}
+		if err == nil && lock == nil && !quorum && !locked.IsZero() && v.ownMemberUp() {
+			err = errSilent // those who stepped aside return together, and one of them may have the lock
 		}
 		if ctx.Err() == nil { // otherwise everything seems to be down
 			if err == nil && aside {

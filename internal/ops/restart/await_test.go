@@ -114,6 +114,25 @@ func TestAwaitLetsTheRepairPass(t *testing.T) {
 	}
 }
 
+// Reads fail just when m3 is back. Another master that stepped aside may have the lock by then.
+func TestAwaitReturnsToTheLock(t *testing.T) {
+	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	r := request(client, m1, "++-", "+++")
+	working, waits := client.KV, 0
+	r.patience = time.Nanosecond
+	r.Waiting = func(why string) {
+		if waits++; strings.Contains(why, m3) {
+			client.KV = failingReads{working}
+		} else if waits > 3 {
+			client.KV = working
+		}
+	}
+	lock, err := Await(t.Context(), r)
+	if lock.Release(); lock == nil || err != nil {
+		t.Errorf("got %v, %v", lock, err)
+	}
+}
+
 // A short refusal is usual after another master's restart, and does not cost the place in the queue.
 func TestAwaitKeepsItsPlace(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()

@@ -28,6 +28,10 @@ type Instance struct {
 	NoMember bool // a server of a machine without a member: a spare, or a master that is lost or has not joined
 }
 
+func (v View) ownMemberUp() bool {
+	return slices.ContainsFunc(v.Members, func(i Instance) bool { return i.Own && i.Up })
+}
+
 // discounting returns the instances with that of another master in maintenance as down. If our own is down
 // already, they stay as they are: its restart costs nothing, and may bring it back in time.
 func (v View) discounting(all []Instance) []Instance {
