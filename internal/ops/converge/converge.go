@@ -100,7 +100,8 @@ func Run(ctx context.Context, cfg Config, goal Goal) error {
 	}
 	m.Journal.Master = m.Self.Name
 	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone { // it has stopped the units, and needs its journal
-		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine")
+		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine").
+			WithHint("repeat hactl restore, or hactl restore --undo")
 	}
 	if err := local.CheckMaster(m.Layout, m.Cluster); err != nil {
 		return err

@@ -63,6 +63,9 @@ func (m *host) hactl(ctx context.Context) (work, error) {
 func (h hactlWork) Gather(ctx context.Context, r upgrade.Record) error {
 	if !h.Store.Has(r.From, nil) {
 		if err := h.keep(ctx, r.From); err != nil {
+			if h.Begun(r, upgrade.Programs) { // after a restore onto new disks, no master has more than what it runs
+				return h.keep(ctx, r.To)
+			}
 			return fmt.Errorf("keep hactl %s: %w", r.From, err)
 		}
 	}

@@ -122,6 +122,27 @@ func TestHactlUpAndBack(t *testing.T) {
 	}
 }
 
+// The backup was made during an upgrade, and no master has the other version.
+func TestAnUpgradeEndsOnNewDisks(t *testing.T) {
+	for _, installed := range []string{oldHactl, youngHactl} {
+		h, host := newHactlHost(t)
+		if err := os.RemoveAll(h.giver.Dir); err != nil {
+			t.Fatal(err)
+		}
+		h.runs, h.Masters = installed, []upgrade.Master{{Name: "m2"}}
+		if installed == oldHactl {
+			back, err := h.Rollback("somebody", time.Now())
+			if err != nil {
+				t.Fatal(err)
+			}
+			h.Record = back
+		}
+		if err := host.Run(t.Context()); err != nil || h.runs != installed || h.UnderWay() || h.Failed != nil {
+			t.Errorf("with %s: %v: it runs %s: %+v", installed, err, h.runs, h.Failed)
+		}
+	}
+}
+
 func TestAHactlThatDoesNotWorkIsPutBack(t *testing.T) {
 	h, host := newHactlHost(t)
 	h.broken = youngHactl
