@@ -11,7 +11,7 @@ description: |-
 recommends: [hactl-kube]
 overrides:
   rpm:
-    depends: [findutils] # units give their files back to root with find, which every Debian has
+    recommends: [hactl-kube, findutils] # units give their files back to root with find, which every Debian has
 scripts:
   postinstall: files/hactl.postinst
   preremove: files/hactl.prerm
