@@ -5,27 +5,7 @@ package masters
 import (
 	"strings"
 	"testing"
-
-	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/node"
 )
-
-// upWithWorker brings up m1 to m3, and w1: a machine that node.Equip has equipped, and of which
-// hactl knows nothing yet.
-func upWithWorker(t *testing.T, cfg hosts.Config) *masters {
-	t.Helper()
-	cfg.Names = []string{"m1", "m2", "m3", "w1"}
-	image, err := node.Image(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := upWith(t, cfg, controlPlaneOnly)
-	m.shell(t, "w1", "rm -r /etc/hactl")
-	if err := node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}); err != nil {
-		t.Fatal(err)
-	}
-	return m
-}
 
 // worker makes w1 a node of the cluster, on which a pod answers.
 func (m *masters) worker(t *testing.T) {
