@@ -160,7 +160,7 @@ journey: ## hactl apply on systemd hosts, the guestbook with its volume and addr
 	$(GO) test -tags lab -count=1 -timeout 30m -v -run '^TestJourney$$' ./test/packages
 
 .PHONY: lab
-lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (root, Debian packages); LAB='-run Restore -again'
+lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (several hours; root, Debian packages); LAB='-run Restore -again'
 	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
