@@ -42,9 +42,9 @@ func TestFiveMasters(t *testing.T) {
 	w = m.writer(t, three...)
 
 	m.shrink(t, w, []string{"m5", "m4"}, three)
+	m.addonsReady(t) // on a single node, their second pods would wait for another one
 	m.shrink(t, w, []string{"m3", "m2"}, one)
 	w.lost(t)
-	m.addonsReady(t)
 }
 
 // recoverFrom loses all masters but those left, and recovers from the newest data. Then the
