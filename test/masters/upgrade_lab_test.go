@@ -276,11 +276,11 @@ func (m *masters) emulates(t *testing.T, version string) {
 }
 
 // programs returns the files that Kubernetes' processes on a host run, by program name. Processes
-// that are only asked about their version or their flags do not count.
+// that are only asked about their version or their flags do not count, nor does a test restore's.
 func (m *masters) programs(ctx context.Context, host string) map[string]string {
 	found := map[string]string{}
 	o := m.command(ctx, host, "sh", "-c", `for p in kube-apiserver kube-scheduler kube-controller-manager; do for i in $(pidof $p); do
-	case $(tr '\0' ' ' </proc/$i/cmdline) in ''|*/absent*|*' --version'*) ;; *) echo $p $(readlink /proc/$i/exe);; esac
+	case $(tr '\0' ' ' </proc/$i/cmdline) in ''|*/absent*|*' --version'*|*--etcd-servers=unix:*) ;; *) echo $p $(readlink /proc/$i/exe);; esac
 done; done`)
 	for line := range strings.Lines(o.stdout) {
 		if f := strings.Fields(line); len(f) == 2 && filepath.Base(f[1]) == f[0] { // not a script in its place

@@ -138,7 +138,12 @@ func (s site) holder(name string) (host string) {
 // pid returns the process of one of Kubernetes' components on a host; empty: there is none.
 func (s site) pid(host, program string) string {
 	s.t.Helper()
-	return s.sh(host, "pgrep -f '^/srv/kube/"+program+" ' || test $? = 1")
+	return s.sh(host, processes("^/srv/kube/"+program+" ")+" | cut -d ' ' -f 1")
+}
+
+// processes returns a command for sh that lists the matching processes, but not the API server with which an agent tests a backup.
+func processes(pattern string) string {
+	return "set -o pipefail; { pgrep -af '" + pattern + "' || test $? = 1; } | sed '/--etcd-servers=unix:/d'"
 }
 
 func (s site) mainPID(host, unit string) string {
@@ -414,7 +419,7 @@ func (s site) stalePodWithoutAPI() {
 // leftOf returns the control plane's processes and manifests on a host.
 func (s site) leftOf(host string) string {
 	s.t.Helper()
-	return s.sh(host, "pgrep -af '^(/srv/kube/kube-|[^ ]*podmaster __pod)' || test $? = 1; ls "+manifests)
+	return s.sh(host, processes("^(/srv/kube/kube-|[^ ]*podmaster __pod)")+"; ls "+manifests)
 }
 
 func (s site) maintainPods() {
