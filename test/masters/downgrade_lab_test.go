@@ -4,13 +4,9 @@ package masters
 
 import (
 	"errors"
-	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
@@ -33,13 +29,7 @@ func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
 	works := func(when string, asRoot bool) {
 		t.Helper()
 		m.healthy(t, "m1")
-		testwait.For(t, "the add-ons "+when, patience, func() error { // not addonsReady: their second pods wait for another node
-			all := m.report(t, "m1").Addons
-			if len(all) == 0 || slices.ContainsFunc(all, func(a status.Addon) bool { return a.State != addons.Ready }) {
-				return fmt.Errorf("%+v", all)
-			}
-			return nil
-		})
+		m.addonsReady(t)
 		for unit := range strings.FieldsSeq(units) {
 			uid := m.shell(t, "m1", "awk '/^Uid/{print $2}' /proc/$(systemctl show -P MainPID "+unit+")/status").stdout
 			if (uid == "0\n") != asRoot {

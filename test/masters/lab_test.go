@@ -17,7 +17,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
@@ -258,10 +260,21 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 	t.Logf("measure: healthy after %.1fs more", time.Since(began).Seconds())
 }
 
-// addonsReady waits until all nodes and all pods of the add-ons are ready.
+// addonsReady waits until all nodes and all pods of the add-ons are ready. On a single host their second
+// pods wait for another node, so there it goes by what hactl says of each add-on.
 func (m *masters) addonsReady(t *testing.T) {
 	t.Helper()
-	succeeds(t, m.whole.Await(t.Context()))
+	if len(m.Hosts()) > 1 {
+		succeeds(t, m.whole.Await(t.Context()))
+		return
+	}
+	testwait.For(t, "the add-ons", patience, func() error {
+		all := m.report(t, "m1").Addons
+		if len(all) == 0 || slices.ContainsFunc(all, func(a status.Addon) bool { return a.State != addons.Ready }) {
+			return fmt.Errorf("%+v", all)
+		}
+		return nil
+	})
 }
 
 // deleteNode is the last step after a master was replaced by one of another name.
