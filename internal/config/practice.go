@@ -14,6 +14,8 @@ func (c *Cluster) ForPractice() *Cluster {
 	d := *c
 	// No node follows it, and none of its pods runs.
 	d.Workers, d.MastersAsNodes, d.Supervisor = nil, MastersNone, SupervisorSystemd
+	// It has the original's Nodes, and would have one powered off when that falls silent.
+	d.NodeFailover, d.FenceHook = FailoverOff.String(), nil
 	// A singleton with a command may be a cloud's controller.
 	d.Singletons = slices.DeleteFunc(slices.Clone(c.Singletons), func(s Singleton) bool { return len(s.Command) > 0 })
 	for i, s := range d.Singletons {

@@ -6,6 +6,22 @@ import (
 	"testing"
 )
 
+func TestAPracticeCopyWatchesAndFencesNoNode(t *testing.T) {
+	for _, fields := range []string{"", "nodeFailover: evict", "nodeFailover: fence, fenceHook: [/bin/power-off]"} {
+		original, err := Parse("cluster.yaml", []byte(`{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], `+fields+`}`))
+		if err != nil {
+			t.Fatal(err)
+		}
+		text, err := BriefWithVersion(original.ForPractice())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if read, err := Parse("cluster.yaml", text); err != nil || read.Failover() != FailoverOff || len(read.FenceHook) > 0 {
+			t.Errorf("the copy of a cluster with %q (%v):\n%s", fields, err, text)
+		}
+	}
+}
+
 func TestAPracticeCopyKnowsNothingOutsideItsMasters(t *testing.T) {
 	for _, version := range []string{V1, V1Alpha1} {
 		original, err := Parse("cluster.yaml", []byte(`{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
