@@ -137,10 +137,16 @@ func theCAsExpire(s site) {
 			}
 		}
 	}
-	s.ok(s.Each(s.members(), func(h *hosts.Host) error {
-		_, err := h.Exec(ctx, "sh", "-ec", "systemctl try-restart --no-block 'hactl-*.service' 'kube-*.service' 'podmaster@*'; systemctl start --no-block kubelet hactl-config.timer")
-		return err
-	}))
+	on := func(names []string, script string) {
+		s.ok(s.Each(names, func(h *hosts.Host) error {
+			_, err := h.Exec(ctx, "sh", "-ec", script)
+			return err
+		}))
+	}
+	// An API server that is still ending would answer after the renewal, or take a minute if its etcd has gone first.
+	on(s.Masters, "systemctl stop kube-apiserver")
+	on(s.members(), "systemctl try-restart --no-block 'hactl-*.service' 'podmaster@*'; systemctl start --no-block kubelet hactl-config.timer")
+	on(s.Masters, "systemctl start --no-block kube-apiserver")
 	s.until("the API to fail", func() error {
 		if out, err := s.Kubectl(ctx, "get", "nodes", "--request-timeout=10s"); err == nil {
 			return fmt.Errorf("it works with expired CAs:\n%s", out)
