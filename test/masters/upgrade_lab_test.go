@@ -308,14 +308,24 @@ func (m *masters) watchSkew(t *testing.T, version string, names []string) func()
 		}
 		return found
 	}
+	look := func() { // it asks no more than it must, since the questions keep the hosts busy
+		before := which(false, true)
+		if len(before) == 0 {
+			return
+		}
+		old := which(true, false)
+		if len(old) == 0 {
+			return
+		}
+		for program := range which(false, true) {
+			if before[program] { // new both before and after the check of the API servers
+				faults = append(faults, fmt.Sprintf("%s is newer than %v", program, slices.Sorted(maps.Keys(old))))
+			}
+		}
+	}
 	done.Go(func() {
 		for ctx.Err() == nil {
-			before, old, after := which(false, true), which(true, false), which(false, true)
-			for program := range after {
-				if before[program] && len(old) > 0 { // new both before and after the check of the API servers
-					faults = append(faults, fmt.Sprintf("%s is newer than %v", program, slices.Sorted(maps.Keys(old))))
-				}
-			}
+			look()
 			select {
 			case <-ctx.Done():
 			case <-time.After(time.Second):
