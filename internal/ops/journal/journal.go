@@ -155,7 +155,7 @@ type Journal struct {
 // first.
 func Open(l layout.Layout, command string) (*Journal, Record, error) {
 	j := &Journal{path: File(l), Record: Record{Version: journalVersion, Command: command, Began: time.Now().UTC()}}
-	err := os.MkdirAll(l.State(), 0o700)
+	err := makePrivate(l.State())
 	if err == nil {
 		j.unlock, err = steps.Lock(l.State())
 	}
@@ -175,6 +175,15 @@ func Open(l layout.Layout, command string) (*Journal, Record, error) {
 	}
 	j.Restart, j.InPlace, j.Spare = last.Restart, last.InPlace, last.Spare
 	return j, last, nil
+}
+
+// makePrivate creates dir, or closes it if it has the sticky bit, as the root of a tmpfs does. There anybody can add
+// files, and a unit's own user cannot replace root's. The target of a link may be shared on purpose, and is left alone.
+func makePrivate(dir string) error {
+	if info, err := os.Lstat(dir); err == nil && info.Mode()&fs.ModeSticky != 0 {
+		return os.Chmod(dir, 0o700)
+	}
+	return os.MkdirAll(dir, 0o700)
 }
 
 // mayFollow refuses command if the last one was interrupted and must be finished first.

@@ -21,6 +21,34 @@ func open(t *testing.T, l layout.Layout, command string) (*Journal, Record) {
 	return j, last
 }
 
+func TestOnlyAStickyStateDirectoryIsClosed(t *testing.T) {
+	const shared = fs.ModeSticky | 0o777
+	for _, c := range []struct {
+		mode, want fs.FileMode
+		linked     bool
+	}{{shared, 0o700, false}, {0o755, 0o755, false}, {shared, shared, true}} {
+		l := layout.Layout{Root: t.TempDir()}
+		dir := l.State()
+		err := os.MkdirAll(dir, 0o700)
+		if c.linked {
+			dir = t.TempDir()
+			err = errors.Join(err, os.Remove(l.State()), os.Symlink(dir, l.State()))
+		}
+		if err := errors.Join(err, os.Chmod(dir, c.mode)); err != nil {
+			t.Fatal(err)
+		}
+		j, _ := open(t, l, CommandBootstrap)
+		j.Close()
+		info, err := os.Stat(dir)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := info.Mode() &^ fs.ModeDir; got != c.want {
+			t.Errorf("%+v: the directory has the mode %v", c, got)
+		}
+	}
+}
+
 func TestJournalShowsWhereItWasInterrupted(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	if _, err := Read(l); !errors.Is(err, fs.ErrNotExist) {
