@@ -91,6 +91,12 @@ func TestEveryAddonRendersValidObjects(t *testing.T) {
 				if _, tag, _ := strings.Cut(container.Image, ":"); !strings.ContainsAny(tag, "0123456789") || container.Resources.Requests.Memory().IsZero() {
 					t.Errorf("%s: %s is not pinned, or requests no memory", id, container.Image)
 				}
+				// A new kubelet waits for up to a period before it probes, and hactl waits for the pod.
+				for _, probe := range []*corev1.Probe{container.StartupProbe, container.ReadinessProbe} {
+					if probe != nil && probe.PeriodSeconds > 10 {
+						t.Errorf("%s: %s can take %d s to become ready", id, container.Name, probe.PeriodSeconds)
+					}
+				}
 			}
 		}
 	}

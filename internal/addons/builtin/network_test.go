@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,7 +14,10 @@ import (
 // The lab runs the probe with the real nft.
 func TestPoliciesAreOnlyReadyWithRulesAndAReader(t *testing.T) {
 	pod := podIn(t, find(t, rendered(t, config.AddonNetwork, cluster(t, "")), "DaemonSet/kube-network-policies"))
-	probe := pod.Containers[1].ReadinessProbe.Exec.Command
+	probe := pod.Containers[1].StartupProbe.Exec.Command
+	if later := pod.Containers[1].LivenessProbe.Exec.Command; !slices.Equal(later, probe) {
+		t.Errorf("rules that are lost later are looked for with %q", later)
+	}
 	const table, reader = "table inet kube-network-policies", "   98   1234     0 2   128     0     0        0  1\n"
 	for name, c := range map[string]struct {
 		tables, queues string

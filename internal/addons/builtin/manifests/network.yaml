@@ -191,9 +191,11 @@ spec:
                   exit 1
             periodSeconds: 10
             timeoutSeconds: 20
-            failureThreshold: 8640 # a restart of this container cures nothing
-          # Each probe starts runc, which costs a slow machine seconds.
-          readinessProbe: {exec: *enforced, periodSeconds: 60, timeoutSeconds: 20, failureThreshold: 2}
+            failureThreshold: 8640 # another restart would cure nothing
+          # Seldom, since each probe starts runc, which costs a slow machine seconds. A readiness probe this seldom would
+          # hold up a new node: a kubelet that has just started waits for up to a period before its first probe. If this one
+          # fails, the container restarts, and is not ready until the startup probe passes.
+          livenessProbe: {exec: *enforced, periodSeconds: 60, timeoutSeconds: 20, failureThreshold: 2}
           resources:
             requests: {memory: 4Mi}
           securityContext:
