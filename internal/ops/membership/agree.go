@@ -66,17 +66,28 @@ func (c *Candidate) Agree(ctx context.Context) (Next, error) {
 			why += "; " + u
 			hint = cmp.Or(more, hint)
 		}
-		c.SayWaiting(why)
-		select {
-		case <-ctx.Done():
-			return n, converge.TimedOut(ctx, why, hint)
-		case err := <-c.rendezvousEnded:
-			c.rendezvousEnded <- err
-			return n, fmt.Errorf("the rendezvous ended: %w", err)
-		case <-changed:
-		case <-time.After(time.Second):
+		if err := c.awaitNews(ctx, changed, why, hint); err != nil {
+			return n, err
 		}
 	}
+}
+
+// awaitNews says why this machine waits, and returns when the rendezvous has changed, or after a second.
+func (c *Candidate) awaitNews(ctx context.Context, changed <-chan struct{}, why, hint string) error {
+	c.SayWaiting(why)
+	select {
+	case <-changed:
+		return nil
+	case <-time.After(time.Second):
+		return nil
+	case err := <-c.rendezvousEnded:
+		c.rendezvousEnded <- err
+		if ctx.Err() == nil { // otherwise that has ended it
+			return fmt.Errorf("the rendezvous ended: %w", err)
+		}
+	case <-ctx.Done():
+	}
+	return converge.TimedOut(ctx, why, hint)
 }
 
 // absentMembers returns what the member that Terms.Absent names would say at the rendezvous.

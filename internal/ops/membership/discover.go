@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"os"
 	"strings"
@@ -182,18 +181,8 @@ func (c *Candidate) awaitList(ctx context.Context, s search) ([]config.Master, e
 		if missing != "" {
 			chosen.Why += "; " + missing
 		}
-		c.SayWaiting(chosen.Why)
-		select {
-		case <-ctx.Done():
-			return nil, converge.TimedOut(ctx, chosen.Why, hint)
-		case err := <-c.rendezvousEnded:
-			c.rendezvousEnded <- err
-			if ctx.Err() != nil {
-				return nil, converge.TimedOut(ctx, chosen.Why, hint)
-			}
-			return nil, fmt.Errorf("the rendezvous ended: %w", err)
-		case <-changed:
-		case <-time.After(time.Second):
+		if err := c.awaitNews(ctx, changed, chosen.Why, hint); err != nil {
+			return nil, err
 		}
 	}
 }

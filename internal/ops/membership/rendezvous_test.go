@@ -1,13 +1,16 @@
 package membership
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -83,6 +86,20 @@ func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
 
 // During a CA rotation, masters of one cluster may have different CAs. But two clusters must
 // never count as one.
+// The deadline also ends the rendezvous, and select takes either.
+func TestATimeoutAtTheRendezvousIsATimeout(t *testing.T) {
+	c := candidate(converge.Config{})
+	c.rendezvousEnded = make(chan error, 1)
+	c.rendezvousEnded <- nil
+	ctx, cancel := context.WithTimeout(t.Context(), 0)
+	defer cancel()
+	for range 50 {
+		if err := c.awaitNews(ctx, nil, "m3 not here yet", ""); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "m3 not here yet") {
+			t.Fatal(err)
+		}
+	}
+}
+
 func TestWhoseCAsMayDiffer(t *testing.T) {
 	r := candidate(converge.Config{})
 	r.Cluster, r.Self = withSpare(), config.Master{Name: m3}
