@@ -84,8 +84,6 @@ func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
 	}
 }
 
-// During a CA rotation, masters of one cluster may have different CAs. But two clusters must
-// never count as one.
 // The deadline also ends the rendezvous, and select takes either.
 func TestATimeoutAtTheRendezvousIsATimeout(t *testing.T) {
 	c := candidate(converge.Config{})
@@ -100,6 +98,8 @@ func TestATimeoutAtTheRendezvousIsATimeout(t *testing.T) {
 	}
 }
 
+// During a CA rotation, masters of one cluster may have different CAs. But two clusters must
+// never count as one.
 func TestWhoseCAsMayDiffer(t *testing.T) {
 	r := candidate(converge.Config{})
 	r.Cluster, r.Self = withSpare(), config.Master{Name: m3}
