@@ -34,7 +34,10 @@ func ParseFailoverLevel(word string) FailoverLevel {
 
 // Failover returns the effective NodeFailover. The default is never written to a file, which an older release may read.
 func (c *Cluster) Failover() FailoverLevel {
-	if c.NodeFailover == "" && c.APIVersion == V1 {
+	switch {
+	case c.IsPractice(): // it has the original's Nodes, whatever its file says
+		return FailoverOff
+	case c.NodeFailover == "" && c.APIVersion == V1:
 		return FailoverTraffic
 	}
 	return ParseFailoverLevel(c.NodeFailover)
@@ -44,7 +47,7 @@ func (c *Cluster) Failover() FailoverLevel {
 func (m Master) WitnessAddress() string { return hostPort(m.Address, MasterWitnessPort) }
 
 func (k *checker) failover(c *Cluster) {
-	fence := c.Failover() == FailoverFence
+	fence := ParseFailoverLevel(c.NodeFailover) == FailoverFence
 	switch {
 	case c.NodeFailover != "" && !slices.Contains(failoverWords, c.NodeFailover):
 		k.bad("nodeFailover", c.NodeFailover, "must be off, traffic, evict or fence")

@@ -22,6 +22,17 @@ func TestAPracticeCopyWatchesAndFencesNoNode(t *testing.T) {
 	}
 }
 
+func TestAPracticeCopyWhoseFileAsksForFencingFencesNoNode(t *testing.T) {
+	c, err := Parse("cluster.yaml", []byte(`{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}],
+		frontDoor: {sans: [`+practiceName+`]}, nodeFailover: fence, fenceHook: [/bin/power-off]}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if got := c.Failover(); got != FailoverOff {
+		t.Errorf("its nodeFailover is %s", got)
+	}
+}
+
 func TestAPracticeCopyKnowsNothingOutsideItsMasters(t *testing.T) {
 	for _, version := range []string{V1, V1Alpha1} {
 		original, err := Parse("cluster.yaml", []byte(`{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
