@@ -51,6 +51,8 @@ func TestLastExit(t *testing.T) {
 		{"success", 0, 0, ""},
 		{"success", 1, 0, "exit status 0"},
 		{"exit-code", 1, 7, "exit status 7"},
+		{"exit-code", 0, 0, otherCommand}, // ExecStartPre
+		{"exit-code", 1, 0, otherCommand}, // ExecStopPost
 		{"signal", 2, 15, "signal: terminated"},
 		{"core-dump", 3, 6, "signal: aborted"},
 		{"watchdog", 2, 9, "watchdog"},

@@ -39,11 +39,18 @@ func stateOf(unit string, props map[string]any) units.State {
 	return s
 }
 
-// lastExit returns why the main process ended, or an empty string if these properties do not say.
+// otherCommand is the reason when the unit has failed, but not its main process.
+const otherCommand = "another command of its unit failed, such as ExecStartPre"
+
+// lastExit returns why the main process ended or did not start, or an empty string if these
+// properties do not say.
 func lastExit(props map[string]any) string {
 	code, _ := props["ExecMainCode"].(int32)
 	status, _ := props["ExecMainStatus"].(int32)
 	result, _ := props["Result"].(string)
+	if result == "exit-code" && status == 0 {
+		return otherCommand
+	}
 	var exit string
 	switch code { // of waitid(2)
 	case 1: // CLD_EXITED
