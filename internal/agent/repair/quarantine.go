@@ -127,18 +127,20 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 		_ = q.save()
 	}
 	confirmed := q.confirm(ctx, now)
-	switch {
-	case mark.On && (q.published || confirmed):
-		q.publish(ctx, now)
-	case !mark.On && (q.published || len(q.state.Stopped) > 0):
-		q.withdraw(ctx)
-	}
+	current := mark.On && (q.published || confirmed) && q.publish(ctx, now)
+	// Units take their time to stop and start, so the status hears of a change before them.
 	if mark.On && q.published {
 		q.marked.Store(&mark)
 	} else {
 		q.marked.Store(nil)
 	}
+	if !mark.On && (q.published || len(q.state.Stopped) > 0) {
+		q.withdraw(ctx)
+	}
 	q.drainMarked(ctx, now)
+	if current {
+		q.stopSingletons(ctx)
+	}
 	if q.published && q.Reboot != nil && q.state.mayReboot(cmp.Or(q.RebootAfter, rebootAfter), now) {
 		q.tryReboot(ctx, now)
 	}
@@ -178,22 +180,22 @@ func (q *Quarantine) refuse(err error) {
 	}
 }
 
-// publish writes the mark to etcd, unless too many masters are quarantined, and makes the singletons
-// leave.
-func (q *Quarantine) publish(ctx context.Context, now time.Time) {
-	if !q.published || now.Sub(q.publishedAt) >= markRenew {
-		err := q.put(ctx)
-		if err != nil {
-			q.refuse(err)
-			q.published = q.published && now.Sub(q.publishedAt) < markTTL
-			return
-		}
-		if !q.published {
-			q.record("drain", "", true, q.state.Mark.Reason, nil)
-		}
-		q.published, q.publishedAt, q.refused = true, now, ""
+// publish writes or renews the mark in etcd, unless too many masters are quarantined. It reports whether
+// the mark is current.
+func (q *Quarantine) publish(ctx context.Context, now time.Time) bool {
+	if q.published && now.Sub(q.publishedAt) < markRenew {
+		return true
 	}
-	q.stopSingletons(ctx)
+	if err := q.put(ctx); err != nil {
+		q.refuse(err)
+		q.published = q.published && now.Sub(q.publishedAt) < markTTL
+		return false
+	}
+	if !q.published {
+		q.record("drain", "", true, q.state.Mark.Reason, nil)
+	}
+	q.published, q.publishedAt, q.refused = true, now, ""
+	return true
 }
 
 // errTooMany is the reason for which a mark is not published.

@@ -76,6 +76,7 @@ type host struct {
 	drained map[string]bool
 	ill     bool
 	log     []string
+	stops   func() // called while a unit stops; may be nil
 }
 
 func (h *host) Units(context.Context) ([]units.State, error) {
@@ -96,6 +97,9 @@ func (h *host) Start(_ context.Context, u string) error {
 }
 
 func (h *host) Stop(_ context.Context, u string) error {
+	if h.stops != nil {
+		h.stops()
+	}
 	h.units[u], h.log = false, append(h.log, "stop "+u)
 	return nil
 }
@@ -166,6 +170,11 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 		}
 	}
 	h1.ill = true
+	h1.stops = func() { // that takes a while, in which the others have already drained m1
+		if m1.Reason() == "" || !h1.drained["m1"] {
+			t.Errorf("while a singleton stops, the status says %q, and the host's own balancer has drained %v", m1.Reason(), h1.drained)
+		}
+	}
 	steps(119, m1, m2)
 	if len(h1.drained)+len(h2.drained) > 0 || len(h1.log) > 0 {
 		t.Errorf("before two minutes are over: drained %v %v, %v", h1.drained, h2.drained, h1.log)
