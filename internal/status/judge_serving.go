@@ -107,6 +107,8 @@ func (j *judge) balancers() {
 		for _, k := range b.Backends {
 			switch {
 			case k.State == BackendReady, k.State == BackendRemoved:
+			case k.State == BackendDrained && j.quarantined(k.Name):
+				j.add(Warning, CodeBackendDrained, object, "", "%s is drained in the balancer of %s until its quarantine ends", k.Name, b.Name)
 			case k.State == BackendDrained:
 				j.add(Warning, CodeBackendDrained, object, j.hint.hactl(b.Name, "lb undrain "+k.Name),
 					"%s is drained in the balancer of %s: it gets no new connections", k.Name, b.Name)
@@ -116,6 +118,10 @@ func (j *judge) balancers() {
 			}
 		}
 	}
+}
+
+func (j *judge) quarantined(name string) bool {
+	return slices.ContainsFunc(j.r.Masters, func(m Master) bool { return m.Name == name && m.Watchdog != nil && m.Watchdog.Marked != "" })
 }
 
 // apiServerReady reports whether we saw the backend ready ourselves.

@@ -431,6 +431,23 @@ func TestRules(t *testing.T) {
 	}
 }
 
+// The agents would drain it again within seconds.
+func TestNobodyIsToldToUndrainAQuarantinedMaster(t *testing.T) {
+	r := healthy(3)
+	r.Masters[2].Watchdog = &Watchdog{Marked: "kube-apiserver: budget spent"}
+	r.Balancers[0].Backends[1].State, r.Balancers[0].Backends[2].State = BackendDrained, BackendDrained
+	Judge(r)
+	var hints []string
+	for _, x := range r.Reasons {
+		if x.Code == CodeBackendDrained {
+			hints = append(hints, x.Hint)
+		}
+	}
+	if want := []string{"on m1: hactl lb undrain m2", ""}; !slices.Equal(hints, want) {
+		t.Errorf("the hints for m2 and m3 are %q, want %q", hints, want)
+	}
+}
+
 func TestJudgingTwiceChangesNothing(t *testing.T) {
 	for _, c := range rules {
 		once, twice := healthy(c.masters), healthy(c.masters)
