@@ -3,7 +3,6 @@
 package masters
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,17 +27,7 @@ func TestAReplacedMasterComesBack(t *testing.T) {
 	m.bootstrap(t, []string{"m1", "m2"})
 	m.healthy(t, "m1", "m2", "m4")
 
-	// Its boot is complete once its agent has stopped the units that wait for a cluster that is not
-	// there.
-	m3, err := m.Named("m3")
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if err := m3.PowerOn(ctx); err != nil {
-		t.Fatal(err)
-	}
+	m.powerOn(t, "m3")
 	for _, host := range []string{"m3", "m1"} {
 		testwait.For(t, host+" to say that m3 is no member", patience, func() error {
 			r := m.report(t, host)
