@@ -3,12 +3,15 @@
 package whole
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -24,13 +27,11 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/test/hostcluster"
 )
 
-const (
-	apiService = "10.96.0.1:443"
-	// informers are enough for the balancer to give some to each master.
-	informers = 9
-)
+const apiService = "10.96.0.1:443"
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -62,7 +63,7 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 		}})
 	})
 	var all []*informer
-	for range informers {
+	for range p.enoughInformers() {
 		all = append(all, p.inform(ctx, apiService, dial, schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, p.ns))
 	}
 	hear := func(events int) {
@@ -113,10 +114,31 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 		again += min(1, int(i.dials.Load()))
 	}
 	p.t.Logf("%s: %d of %d new connections failed, the slowest took %v; %d of %d informers connected again, the longest silence was %v",
-		what, failed, len(opened), slowest.Round(time.Millisecond), again, informers, silence.Round(time.Millisecond))
+		what, failed, len(opened), slowest.Round(time.Millisecond), again, len(all), silence.Round(time.Millisecond))
 	if (again > 0) != reconnects {
 		p.t.Errorf("%s: %d informers connected again", what, again)
 	}
+}
+
+// enoughInformers returns how many it takes for w1's balancer to give three to each master. It first fills up
+// the masters with fewer connections, such as one that has just returned.
+func (p pod) enoughInformers() (n int) {
+	p.t.Helper()
+	var balancer lb.Status
+	p.until("the balancer to use all masters", func() error {
+		out := p.sh("w1", hostcluster.Hactl+" lb status -o json || true")
+		balancer = lb.Status{}
+		p.ok(json.Unmarshal([]byte(out), &balancer))
+		if slices.ContainsFunc(balancer.Backends, func(b lb.BackendStatus) bool { return !b.Usable }) {
+			return errors.New(out)
+		}
+		return nil
+	})
+	busiest := slices.MaxFunc(balancer.Backends, func(a, b lb.BackendStatus) int { return cmp.Compare(a.Connections, b.Connections) })
+	for _, b := range balancer.Backends {
+		n += int(busiest.Connections-b.Connections) + 3
+	}
+	return n
 }
 
 func (p pod) adminTLS() *tls.Config {
