@@ -41,7 +41,7 @@ const (
 	CodeBalancerNotServing  = "balancer-not-serving"   // a balancer serves nothing
 	CodeBalancerUnknown     = "balancer-unknown"       // a balancer could not be tried
 	CodeBalancerBackend     = "balancer-backend"       // a balancer does not use an API server that is ready
-	CodeBackendDrained      = "backend-drained"        // somebody has drained a backend
+	CodeBackendDrained      = "backend-drained"        // somebody or a quarantine has drained a backend
 	CodeSingletonNoHolder   = "singleton-no-holder"    // no master runs it
 	CodeSingletonSilent     = "singleton-silent"       // its holder stopped renewing, and no other master took over
 	CodeSingletonUnknown    = "singleton-unknown"      // it is unknown who runs it

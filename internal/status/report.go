@@ -197,7 +197,7 @@ type Process struct {
 	MainPID  int       `json:"mainPID"`
 	Since    time.Time `json:"since"`    // when Active last changed
 	Restarts int       `json:"restarts"` // since its supervisor started
-	LastExit string    `json:"lastExit"` // why the previous process ended
+	LastExit string    `json:"lastExit"` // why the previous process ended or did not start
 }
 
 // Certificate is one certificate file of a master.

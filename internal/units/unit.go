@@ -52,7 +52,7 @@ type State struct {
 	MainPID  int       `json:"mainPID"`  // 0 when none
 	Since    time.Time `json:"since"`    // when Active last changed
 	Restarts int       `json:"restarts"` // since the supervisor started
-	LastExit string    `json:"lastExit"` // why the last process ended: "exit status 1", "signal: killed", "watchdog"
+	LastExit string    `json:"lastExit"` // why the last process ended or did not start: "exit status 1", "signal: killed", "watchdog"
 }
 
 // Manager is the part of a Host that controls installed units.

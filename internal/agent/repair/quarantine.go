@@ -128,18 +128,21 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 	}
 	confirmed := q.confirm(ctx, now)
 	current := mark.On && (q.published || confirmed) && q.publish(ctx, now)
-	// Units take their time to stop and start, so the status hears of a change before them.
+	if !mark.On && (q.published || len(q.state.Stopped) > 0) {
+		q.withdraw(ctx)
+	}
 	if mark.On && q.published {
 		q.marked.Store(&mark)
 	} else {
 		q.marked.Store(nil)
 	}
-	if !mark.On && (q.published || len(q.state.Stopped) > 0) {
-		q.withdraw(ctx)
-	}
 	q.drainMarked(ctx, now)
-	if current {
+	// Units come last, because they take their time.
+	switch {
+	case current:
 		q.stopSingletons(ctx)
+	case !mark.On:
+		q.startSingletons(ctx)
 	}
 	if q.published && q.Reboot != nil && q.state.mayReboot(cmp.Or(q.RebootAfter, rebootAfter), now) {
 		q.tryReboot(ctx, now)
@@ -193,6 +196,7 @@ func (q *Quarantine) publish(ctx context.Context, now time.Time) bool {
 	}
 	if !q.published {
 		q.record("drain", "", true, q.state.Mark.Reason, nil)
+		q.Marks.ReadAgain()
 	}
 	q.published, q.publishedAt, q.refused = true, now, ""
 	return true
@@ -288,14 +292,18 @@ func (q *Quarantine) awaited(ctx context.Context, name string) bool {
 		slices.ContainsFunc(infos[0].Waiting, func(c etcdlock.Candidate) bool { return c.Name != q.Self })
 }
 
-// withdraw removes the mark, and starts the stopped podmasters again.
+// withdraw removes the mark from etcd.
 func (q *Quarantine) withdraw(ctx context.Context) {
-	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
-	_, err := q.Client.Delete(asked, markPrefix+q.Self)
-	cancel()
-	if err == nil {
+	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
+	defer cancel()
+	if _, err := q.Client.Delete(ctx, markPrefix+q.Self); err == nil {
 		q.published, q.refused = false, ""
+		q.Marks.ReadAgain()
 	}
+}
+
+// startSingletons starts the podmasters that stopSingletons has stopped.
+func (q *Quarantine) startSingletons(ctx context.Context) {
 	for _, unit := range slices.Clone(q.state.Stopped) {
 		ctx, cancel := context.WithTimeout(ctx, time.Minute)
 		err := q.Manager.Start(ctx, unit)

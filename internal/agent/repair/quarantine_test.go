@@ -16,6 +16,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
@@ -76,7 +77,7 @@ type host struct {
 	drained map[string]bool
 	ill     bool
 	log     []string
-	stops   func() // called while a unit stops; may be nil
+	busy    func() // called while a unit starts or stops; may be nil
 }
 
 func (h *host) Units(context.Context) ([]units.State, error) {
@@ -91,16 +92,14 @@ func (h *host) Units(context.Context) ([]units.State, error) {
 	return out, nil
 }
 
-func (h *host) Start(_ context.Context, u string) error {
-	h.units[u], h.log = true, append(h.log, "start "+u)
-	return nil
-}
+func (h *host) Start(_ context.Context, u string) error { return h.set(u, true, "start ") }
+func (h *host) Stop(_ context.Context, u string) error  { return h.set(u, false, "stop ") }
 
-func (h *host) Stop(_ context.Context, u string) error {
-	if h.stops != nil {
-		h.stops()
+func (h *host) set(unit string, runs bool, verb string) error {
+	if h.busy != nil {
+		h.busy()
 	}
-	h.units[u], h.log = false, append(h.log, "stop "+u)
+	h.units[unit], h.log = runs, append(h.log, verb+unit)
 	return nil
 }
 func (h *host) Restart(context.Context, string, bool) error { return errors.New("not asked for") }
@@ -169,12 +168,18 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 			}
 		}
 	}
-	h1.ill = true
-	h1.stops = func() { // that takes a while, in which the others have already drained m1
-		if m1.Reason() == "" || !h1.drained["m1"] {
-			t.Errorf("while a singleton stops, the status says %q, and the host's own balancer has drained %v", m1.Reason(), h1.drained)
+	// Units take a while. By then, the status and the host's own balancer are right, even if the watch is late.
+	settled := func(q *Quarantine, quarantined bool) {
+		q.Marks = &etcdconn.Changes{Client: client}
+		q.Marks.Due(now) // it has just read them
+		h1.busy = func() {
+			if (q.Reason() != "") != quarantined || h1.drained["m1"] != quarantined {
+				t.Errorf("while a singleton moves, the status says %q, and the balancer has drained %v", q.Reason(), h1.drained)
+			}
 		}
 	}
+	h1.ill = true
+	settled(m1, true)
 	steps(119, m1, m2)
 	if len(h1.drained)+len(h2.drained) > 0 || len(h1.log) > 0 {
 		t.Errorf("before two minutes are over: drained %v %v, %v", h1.drained, h2.drained, h1.log)
@@ -196,6 +201,7 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	if err := reborn.Run(ctx); err != nil { // reads its file
 		t.Fatal(err)
 	}
+	settled(reborn, false)
 	steps(62, reborn, m2)
 	if len(h1.drained)+len(h2.drained) > 0 {
 		t.Errorf("well for a minute: drained %v %v", h1.drained, h2.drained)
