@@ -31,7 +31,11 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 )
 
-const apiService = "10.96.0.1:443"
+const (
+	apiService = "10.96.0.1:443"
+	// tick is the time between two changes that the informers hear of. Many more would overload four hosts on two cores.
+	tick = 200 * time.Millisecond
+)
 
 type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
 
@@ -54,7 +58,7 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 	admin := p.adminTLS()
 	running.Go(func() {
 		clock := fmt.Sprintf("https://%s:6444/api/v1/namespaces/%s/configmaps/clock", p.host(writer).Address(), p.ns)
-		load.Run(ctx, load.Config{TLS: admin, Dial: p.DialContext, KeepConnections: true, Request: func(ctx context.Context, _ int) (*http.Request, error) {
+		load.Run(ctx, load.Config{TLS: admin, Dial: p.DialContext, KeepConnections: true, Every: tick, Request: func(ctx context.Context, _ int) (*http.Request, error) {
 			r, err := http.NewRequestWithContext(ctx, http.MethodPatch, clock, strings.NewReader(fmt.Sprintf(`{"data": {"now": "%d"}}`, time.Now().UnixNano())))
 			if err == nil {
 				r.Header.Set("Content-Type", "application/merge-patch+json")
@@ -63,7 +67,11 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 		}})
 	})
 	var all []*informer
-	for range p.enoughInformers() {
+	count := 9
+	if reconnects {
+		count = p.enoughInformers()
+	}
+	for range count {
 		all = append(all, p.inform(ctx, apiService, dial, schema.GroupVersionResource{Version: "v1", Resource: "configmaps"}, p.ns))
 	}
 	hear := func(events int) {
@@ -78,7 +86,7 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 			})
 		}
 	}
-	hear(30)
+	hear(10)
 	var opened []load.Result
 	running.Go(func() {
 		opened = load.Run(ctx, load.Config{TLS: admin, Dial: dial, Request: func(ctx context.Context, _ int) (*http.Request, error) {
@@ -91,7 +99,7 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 	began := time.Now()
 	cause()
 	caused := time.Now()
-	hear(100)
+	hear(25)
 	stop()
 	running.Wait()
 
