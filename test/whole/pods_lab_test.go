@@ -83,9 +83,9 @@ func TestAPodOutlivesAMaster(t *testing.T) {
 			s.ok(s.PowerOff(ctx, lost))
 		})
 		t.Logf("the EndpointSlice followed after %v", p.dropped(endpoints, address).Sub(since).Round(time.Millisecond))
-		s.until("an agent to have done that", func() error {
+		s.until("an agent to have caused that", func() error { // an API server may be the first to copy the leases
 			journal := fmt.Sprintf("journalctl -u hactl-agent --since @%d -o cat", since.Unix())
-			if out := s.sh(others[0], journal) + s.sh(others[1], journal); !strings.Contains(out, "endpoints follow the health checks") {
+			if out := s.sh(others[0], journal) + s.sh(others[1], journal); !strings.Contains(out, "deleted the master lease") {
 				return errors.New(out)
 			}
 			return nil

@@ -193,6 +193,7 @@ func (k *keeper) adjust(ctx context.Context, h health) ([]string, error) {
 		if _, err := k.member.Delete(ctx, k.prefix+server); err != nil {
 			return nil, err
 		}
+		k.log.Info("deleted the master lease of an API server that is not ready", "server", server)
 		delete(leases, server)
 	}
 	return slices.Sorted(maps.Keys(leases)), nil
