@@ -33,7 +33,7 @@ import (
 
 const (
 	apiService = "10.96.0.1:443"
-	// tick is the time between two changes that the informers hear of. Many more would overload four hosts on two cores.
+	// tick is the time between two changes that the informers hear of. A much shorter one can overload four hosts on two cores.
 	tick = 200 * time.Millisecond
 )
 
