@@ -77,11 +77,8 @@ func (c *Cluster) Each(names []string, f func(*hosts.Host) error) error {
 	return errors.Join(errs...)
 }
 
-// PowerOn boots the named hosts, concurrently. A master needs longer than the lab's minute: its boot is
-// complete once its units serve, or once its agent has found that it was replaced and has stopped them.
+// PowerOn boots the named hosts, concurrently.
 func (c *Cluster) PowerOn(ctx context.Context, names ...string) error {
-	ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
-	defer cancel()
 	return c.Each(names, func(h *hosts.Host) error { return h.PowerOn(ctx) })
 }
 

@@ -93,7 +93,8 @@ type Request struct {
 	Host  string      `json:"host,omitempty"`
 	Ways  []link.Way  `json:"ways,omitempty"`
 	Shape *link.Shape `json:"shape,omitempty"`
-	// Within is how long the request may take. Default 1m.
+	// Within is how long the request may take. Default 5m: a master's boot is complete only once its units
+	// serve, or once its agent has found that it was replaced and has stopped them.
 	Within time.Duration `json:"within,omitempty"`
 }
 
@@ -182,7 +183,7 @@ func Read(conn io.Reader) (Request, error) {
 		return Request{}, fmt.Errorf("read request: %w", err)
 	}
 	if req.Within <= 0 {
-		req.Within = time.Minute
+		req.Within = 5 * time.Minute
 	}
 	return req, nil
 }
