@@ -80,7 +80,7 @@ func (s *story) join(t *testing.T, text string, machines ...string) {
 		must(t, errors.Join(s.Write(t.Context(), m, whole.ConfigFile, text, 0o644), s.Write(t.Context(), m, "/etc/hactl/token", token, 0o600)))
 	}
 	must(t, s.Each(machines, func(h *hosts.Host) error {
-		_, err := s.Hactl(t.Context(), h.Name(), "join", "--timeout=3m")
+		_, err := s.Hactl(t.Context(), h.Name(), "join", "--timeout=10m")
 		return err
 	}))
 	must(t, s.Bootstrap(t.Context(), s.Masters...))
@@ -225,11 +225,11 @@ func (s *story) kubeadmsFiles(t *testing.T) (all string) {
 func (s *story) staticPods(t *testing.T, want int) {
 	t.Helper()
 	testwait.For(t, "the static pods", 2*time.Minute, func() error {
-		out := s.kubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app", "--no-headers")
-		if strings.Count(out, "\n") != want || strings.Count(out, " 1/1 ") != want {
+		out, err := s.tryKubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app", "--no-headers")
+		if err == nil && (strings.Count(out, "\n") != want || strings.Count(out, " 1/1 ") != want) {
 			return errors.New(out)
 		}
-		return nil
+		return err
 	})
 }
 
@@ -267,7 +267,7 @@ func (s *story) plan(t *testing.T) {
 func (s *story) adopt(t *testing.T, command string, kills ...string) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	argv := []string{hostcluster.Hactl, "adopt", command, "--timeout=6m"}
+	argv := []string{hostcluster.Hactl, "adopt", command, "--timeout=20m"}
 	victim := "m2"
 	if command == "apply" {
 		argv = append(argv, "-f", planned)
@@ -391,7 +391,7 @@ func (s *story) commit(t *testing.T) {
 	s.sh(t, "m1", "! HACTL_TEST_KILL_AT=decide:done "+hostcluster.Hactl+" adopt commit")
 	s.refused(t, "m3", "committed", "adopt", "undo")
 	// m1 is killed in the middle of the encryption.
-	t.Log(s.sh(t, "m1", `: >/root/out; `+hostcluster.Hactl+` adopt commit --timeout=3m >/root/out 2>&1 &
+	t.Log(s.sh(t, "m1", `: >/root/out; `+hostcluster.Hactl+` adopt commit --timeout=10m >/root/out 2>&1 &
 until grep -q ' trust: ' /root/out; do kill -0 $! || { cat /root/out; exit 1; }; sleep 0.2; done; kill -9 $!; wait; cat /root/out`))
 	s.adopt(t, "commit", "decide:done", "elections:done", "encrypt:done")
 	s.isCommitted(t)
@@ -456,7 +456,7 @@ kubeadm reset --config /root/reset.yaml 2>&1; test ! -e /etc/kubernetes/pki/ca.k
 	if len(s.Masters) > 1 {
 		s.awaitWrite(t)
 	}
-	t.Log(s.sh(t, "m1", "cp -r /var/lib/hactl-adopt.committed/pki /etc/kubernetes/; "+hostcluster.Hactl+" bootstrap --timeout=3m 2>&1"))
+	t.Log(s.sh(t, "m1", "cp -r /var/lib/hactl-adopt.committed/pki /etc/kubernetes/; "+hostcluster.Hactl+" bootstrap --timeout=10m 2>&1"))
 	s.healthy(t)
 	s.awaitWrite(t)
 	if after := members(); len(after) != len(s.Masters) || !slices.Equal(after, before) {

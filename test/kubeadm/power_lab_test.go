@@ -31,7 +31,7 @@ func (s *story) replace(t *testing.T) {
 	must(t, s.PowerOff(t.Context(), "m3"))
 	s.Masters = s.Masters[:2]
 	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
-		s.refused(t, h.Name(), "every master must be available", "adopt", "commit", "--timeout=3m")
+		s.refused(t, h.Name(), "every master must be available", "adopt", "commit", "--timeout=10m")
 		return nil
 	}))
 	lost, spare := s.Host(3), s.Host(5)

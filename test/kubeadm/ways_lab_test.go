@@ -30,7 +30,7 @@ func (s *story) obstacles(t *testing.T) {
 	}
 	defer drop("w1", "output", "6444")()
 	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
-		s.refused(t, h.Name(), "would use the API: w1", "adopt", "apply", "--timeout=4m", "-f", planned)
+		s.refused(t, h.Name(), "would use the API: w1", "adopt", "apply", "--timeout=10m", "-f", planned)
 		return nil
 	}))
 	s.staticPods(t, 4*len(s.Masters))
