@@ -36,6 +36,7 @@ func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 	m.upgrade(t, between, "/opt/hactl/between")()
 	m.emulates(t, before)
 	t.Log(m.must(t, "m1", "upgrade", "status"))
+	m.healthy(t, three...)
 	m.must(t, "m3", "upgrade", "finalize", "--yes", "--canary", "0s", "--ignore", "Backup")
 	users.unharmed(t, "from "+before+" to "+between)
 	m.runs(t, between, three...)
@@ -268,7 +269,8 @@ func (m *masters) emulates(t *testing.T, version string) {
 		}
 		lines := m.shell(t, n, `for i in $(pidof kube-apiserver kube-scheduler kube-controller-manager); do tr '\0' ' ' </proc/$i/cmdline; echo; done`).stdout
 		for line := range strings.Lines(lines) {
-			if strings.Contains(line, "--secure-port") && regexp.MustCompile(`--emulated-version=\S*`).FindString(line) != want {
+			testRestore := strings.Contains(line, "--etcd-servers=unix:")
+			if strings.Contains(line, "--secure-port") && !testRestore && regexp.MustCompile(`--emulated-version=\S*`).FindString(line) != want {
 				t.Errorf("%s should emulate %q: %s", n, version, line)
 			}
 		}
