@@ -157,6 +157,11 @@ func (w *world) restart(mode string) {
 	for _, h := range w.hosts {
 		h.start(mode)
 	}
+	w.awaitWorkAfter(dead)
+}
+
+// awaitWorkAfter returns when the holder's work has written since that moment.
+func (w *world) awaitWorkAfter(dead time.Duration) {
 	testwait.For(w.t, "a new holder", 60*time.Second, func() error {
 		h := w.holder()
 		if recs := terms.Read(h.log); recs[len(recs)-1].At < dead {

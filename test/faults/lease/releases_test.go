@@ -3,14 +3,12 @@
 package lease
 
 import (
-	"fmt"
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
+	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/programs"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // During an upgrade, podmasters of the first release and of today share a lock. Today's have
@@ -45,14 +43,9 @@ func TestTwoReleasesShareALock(t *testing.T) {
 							h.bin, h.flags = first, nil
 						}
 					}
-					m1 := w.hosts[0]
-					m1.start(plain)
-					testwait.For(t, "m1 to hold", 60*time.Second, func() error {
-						if h := w.holder(); h != m1 { // killed a moment ago
-							return fmt.Errorf("%s holds", h.name)
-						}
-						return nil
-					})
+					dead := lease.Boottime{}.Now()
+					w.hosts[0].start(plain)
+					w.awaitWorkAfter(dead)
 					w.hosts[1].start(plain)
 					w.hosts[2].start(plain)
 					if bin == today {
