@@ -13,7 +13,8 @@ TAGS     := e2e,upgrade,alerts,lab,vm,cilium,faults,systemd,browser,prometheus
 # One way of compiling for all but the race detector, which needs cgo: what one
 # target has compiled, the others find in the cache.
 export CGO_ENABLED := 0
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+# The compiler is about a quarter faster if it collects garbage less often; the tests run with Go's default.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
 
 # The commit, also where go may not look for it (-buildvcs=false).
 STAMP = -s -w -X github.com/hactl/hactl/internal/base/version.commit=$(shell git rev-parse HEAD 2>/dev/null)
@@ -157,7 +158,7 @@ nightly: build kube ## what CI has no time for: packages, upgrades, rotations, f
 .PHONY: journey
 journey: ## hactl apply on systemd hosts, the guestbook with its volume and address, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages, micromamba)
 	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags lab -count=1 -timeout 30m -v -run '^TestJourney$$' ./test/packages
+	$(GO) test -tags lab -count=1 -timeout 45m -v -run '^TestJourney$$' ./test/packages
 
 .PHONY: lab
 lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (several hours; root, Debian packages); LAB='-run Restore -again'

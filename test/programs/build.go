@@ -2,6 +2,7 @@ package programs
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -215,7 +216,8 @@ func (s *Store) goCommand(ctx context.Context, set Set, args []string, stdout io
 }
 
 // goEnv returns the environment for the go command: ours, except variables that would make builds
-// with the same key differ.
+// with the same key differ. Unless GOGC is set, the compiler collects garbage less often, which
+// saves about a quarter of its time.
 func (s *Store) goEnv() []string {
 	flags := []string{"-mod=readonly"}
 	for _, f := range strings.Fields(s.cfg.Getenv("GOFLAGS")) {
@@ -223,7 +225,8 @@ func (s *Store) goEnv() []string {
 			flags = append(flags, f)
 		}
 	}
-	return append(os.Environ(), "GOARCH="+s.cfg.Arch, "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+strings.Join(flags, " "))
+	return append(os.Environ(), "GOGC="+cmp.Or(s.cfg.Getenv("GOGC"), "400"),
+		"GOARCH="+s.cfg.Arch, "CGO_ENABLED=0", "GOWORK=off", "GOFLAGS="+strings.Join(flags, " "))
 }
 
 // explain adds a hint to the error of a go command.
@@ -242,7 +245,7 @@ func (s *Store) explain(err, cause error) error {
 	case containsAny(output, "no space left on device", "disk quota exceeded"):
 		return e.WithHint("free some space: a build needs about 4 GB for Go's caches (go env GOCACHE GOMODCACHE) and 0.5 GB in %s", s.cfg.Cache)
 	case containsAny(output, "signal: killed"):
-		return e.WithHint("probably too little memory (2.2 GB are needed): GOFLAGS=-p=1 builds with less; what has been compiled is kept")
+		return e.WithHint("probably too little memory (2.2 GB are needed): GOGC=100 GOFLAGS=-p=1 builds with less; what has been compiled is kept")
 	case containsAny(output, "dial tcp", "no such host", "connection refused", "i/o timeout", "proxyconnect", "TLS handshake", "502 Bad Gateway", "503 Service"):
 		return e.WithHint("the Go module proxy must be reachable (go env GOPROXY); or use existing programs with HACTL_KUBE_BIN=DIR, or download the official release with KUBE=release")
 	case containsAny(output, "checksum mismatch", "SECURITY ERROR"):

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -348,6 +349,15 @@ func TestLeftoversAreRemoved(t *testing.T) {
 	}
 	if _, err := os.Stat(left); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is still there: %v", left, err)
+	}
+}
+
+func TestTheUsersGOGCWins(t *testing.T) {
+	for set, want := range map[string]string{"": "GOGC=400", "100": "GOGC=100"} {
+		s, _ := newStore(t, Config{Getenv: env("GOGC", set)})
+		if got := s.goEnv()[len(os.Environ()):]; !slices.Contains(got, want) {
+			t.Errorf("with GOGC=%s: %q, want %s", set, got, want)
+		}
 	}
 }
 
