@@ -159,7 +159,7 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	h2, m2 := newHost(t, client, "m2")
 	candidate(t, etcd, "kube-scheduler", "m2")
 	candidate(t, etcd, "other", "m1") // there is no other candidate for this one
-	now := time.Now()
+	now := time.Now().Add(-time.Hour) // Run, below, reads the real clock
 	steps := func(seconds int, all ...*Quarantine) {
 		for range seconds {
 			now = now.Add(time.Second)
@@ -201,8 +201,13 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	if err := reborn.Run(ctx); err != nil { // reads its file
 		t.Fatal(err)
 	}
+	now = reborn.state.Mark.WellSince
+	steps(59, reborn, m2)
+	if got := strings.Join(h1.log, ", "); got != "stop podmaster@kube-scheduler" {
+		t.Errorf("well for less than a minute: did %q", got)
+	}
 	settled(reborn, false)
-	steps(62, reborn, m2)
+	steps(3, reborn, m2)
 	if len(h1.drained)+len(h2.drained) > 0 {
 		t.Errorf("well for a minute: drained %v %v", h1.drained, h2.drained)
 	}
