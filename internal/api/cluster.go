@@ -14,7 +14,7 @@ import (
 // ClusterReport asks the whole cluster for its status once, with the keys in l.
 func ClusterReport(ctx context.Context, cluster *config.Cluster, l layout.Layout) (*status.Report, error) {
 	col, err := collect.New(collect.Config{
-		Cluster: cluster, Layout: l, Locals: collect.Locals(cluster, l), Node: AskAgent(l, cluster), Socket: AskSocket, Overloaded: pressure.Overloaded,
+		Cluster: cluster, Layout: l, Locals: collect.Locals(cluster, l), Node: AskAgent(l, cluster), Socket: AskSocket, Overloaded: new(pressure.Meter).Overloaded,
 	})
 	if err != nil {
 		return nil, err

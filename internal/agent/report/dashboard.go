@@ -32,7 +32,7 @@ type Dashboard struct {
 func (d *Dashboard) Page() (*dashboard.Dashboard, error) {
 	c, l := d.Cluster, d.Layout
 	col, err := collect.New(collect.Config{
-		Cluster: c, Layout: l, Locals: map[string]layout.Layout{d.Self.Name: l}, Overloaded: pressure.Overloaded,
+		Cluster: c, Layout: l, Locals: map[string]layout.Layout{d.Self.Name: l}, Overloaded: new(pressure.Meter).Overloaded,
 		Node:   api.AskAgent(l, c),
 		Socket: func(ctx context.Context, _ layout.Layout) (*status.Node, error) { return d.Node(ctx) },
 	})

@@ -41,7 +41,7 @@ func (c Cluster) Collector() (*collect.Collector, error) {
 	}
 	col, err := collect.New(collect.Config{
 		Cluster: c.Config, Layout: c.Layout, Locals: c.Locals, FrontDoor: c.Endpoint, Dev: c.Dev, DevDir: c.DevDir, Paused: c.Paused,
-		Node: api.AskAgent(c.Layout, c.Config), Socket: api.AskSocket, Overloaded: pressure.Overloaded,
+		Node: api.AskAgent(c.Layout, c.Config), Socket: api.AskSocket, Overloaded: new(pressure.Meter).Overloaded,
 		Local: func(l layout.Layout) collect.Sources {
 			sources := collect.Local{Layout: l}.Sources()
 			sources.Processes = func(ctx context.Context) ([]status.Process, error) { return c.Processes(ctx, l) }

@@ -56,6 +56,9 @@ const (
 // CPU returns an error if the machine is overloaded, or has been since the last call.
 func (m *Meter) CPU(context.Context) error { return m.read(procfs.DefaultMountPoint, time.Now()) }
 
+// Overloaded reports whether the machine is overloaded, or has been since the last call.
+func (m *Meter) Overloaded() bool { return m.CPU(context.Background()) != nil }
+
 func (m *Meter) read(proc string, at time.Time) error {
 	fs, err := procfs.NewFS(proc)
 	if err != nil {

@@ -50,7 +50,8 @@ type Config struct {
 	// Paused lists the frozen processes of a master of `hactl dev`; nil: do not ask.
 	Paused func(ctx context.Context, l layout.Layout) []string
 
-	// Overloaded reports whether this machine is, which makes a report wait longer; nil: it never is.
+	// Overloaded reports whether this machine is, or has been since the last call, which makes a report wait
+	// longer; nil: it never is.
 	Overloaded func() bool
 
 	// Node asks a master's agent over the network; see api.Client. Required.
@@ -91,20 +92,26 @@ func New(cfg Config) (*Collector, error) {
 	return &Collector{cfg: cfg, call: CallTimeout, timeout: Timeout}, nil
 }
 
-// now returns a collector for one report, whose time limits suit the machine's load.
-func (c Collector) now() *Collector {
-	factor := stretch(c.cfg.Overloaded)
+// Report asks everything concurrently, and returns a judged report of the answers after at most
+// Timeout, or five times that on an overloaded machine. If the overload began while it waited in vain, it asks
+// once more, with the longer limits.
+func (c *Collector) Report(ctx context.Context) *status.Report {
+	factor, began := stretch(c.cfg.Overloaded), time.Now()
+	r := c.report(ctx, factor)
+	if r.Verdict != status.Healthy && time.Since(began) >= c.call && stretch(c.cfg.Overloaded) > factor {
+		if again := c.report(ctx, overloadFactor); ctx.Err() == nil {
+			return again
+		}
+	}
+	return r
+}
+
+// report makes one report, with time limits that are multiplied by factor.
+func (c Collector) report(ctx context.Context, factor time.Duration) *status.Report {
 	c.call, c.timeout = factor*c.call, factor*c.timeout
 	if c.cfg.Etcd == nil {
 		c.cfg.Etcd = c.etcd
 	}
-	return &c
-}
-
-// Report asks everything concurrently, and returns a judged report of the answers after at most
-// Timeout, or five times that on an overloaded machine.
-func (c *Collector) Report(ctx context.Context) *status.Report {
-	c = c.now()
 	ctx, cancel := context.WithTimeout(ctx, c.timeout)
 	defer cancel()
 	cl := c.cfg.Cluster

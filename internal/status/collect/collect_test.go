@@ -163,6 +163,51 @@ func TestReportOnAnOverloadedMachine(t *testing.T) {
 	})
 }
 
+// An overload that begins during a report does not make a slow master a lost one. Nothing else is
+// a reason to ask twice.
+func TestReportWhenAnOverloadBegins(t *testing.T) {
+	const slow, never = Timeout + time.Second, time.Hour
+	for name, c := range map[string]struct {
+		overloadAfter, answerAfter, callerWaits time.Duration
+		asked                                   int
+		reachable                               bool
+	}{
+		"a slow master":             {time.Millisecond, slow, never, 2, true},
+		"a silent master":           {time.Millisecond, never, never, 2, false},
+		"no overload":               {never, slow, never, 1, false},
+		"overloaded from the start": {0, never, never, 1, false},
+		"no limit was reached":      {time.Millisecond, CallTimeout / 2, never, 1, true},
+		"the caller's time is over": {time.Millisecond, CallTimeout * 9 / 10, CallTimeout * 3 / 2, 2, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cfg, _ := world(t)
+			synctest.Test(t, func(t *testing.T) {
+				began, asked := time.Now(), 0
+				cfg.Layout = layout.Layout{Root: "/none"} // no CA: nothing is dialled, and the verdict is not healthy
+				cfg.Overloaded = func() bool { return time.Since(began) >= c.overloadAfter }
+				cfg.Node = func(ctx context.Context, _ config.Master) (*status.Node, error) {
+					asked++
+					sleep.For(ctx, c.answerAfter)
+					return &status.Node{}, ctx.Err()
+				}
+				cfg.Etcd = func(ctx context.Context) (status.Etcd, []status.Singleton) {
+					sleep.For(ctx, c.answerAfter+CallTimeout/5)
+					return status.Etcd{}, nil
+				}
+				col, err := New(cfg)
+				if err != nil {
+					t.Fatal(err)
+				}
+				ctx, cancel := context.WithTimeout(t.Context(), c.callerWaits)
+				defer cancel()
+				if agent := col.Report(ctx).Masters[0].Agent; agent.Reachable != c.reachable || asked != c.asked {
+					t.Errorf("asked %d times, want %d; reachable should be %v: %+v", asked, c.asked, c.reachable, agent)
+				}
+			})
+		})
+	}
+}
+
 func TestNew(t *testing.T) {
 	_, err := New(Config{})
 	if err == nil || !strings.Contains(err.Error(), "Cluster") || !strings.Contains(err.Error(), "Node") {
