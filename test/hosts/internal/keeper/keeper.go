@@ -38,8 +38,8 @@ const (
 	cgroupFS  = "/sys/fs/cgroup"
 )
 
-// bootWithin is how long a host may take to boot while the lab comes up.
-const bootWithin = 2 * time.Minute
+// bootWithin is how long a host may take to boot while the lab comes up, or when it reboots by itself.
+const bootWithin = 5 * time.Minute
 
 type keeper struct {
 	log      *slog.Logger
