@@ -57,8 +57,8 @@ func statusCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "status",
 		Usage: "show the cluster's health, and what to do about each problem",
-		Description: "Asks every part of the cluster directly, within 3 seconds; it needs neither the local agent nor a quorum of etcd.\n" +
-			"On a worker it reports on that node.\n" +
+		Description: "Asks every part of the cluster directly, within 3 seconds, or 18 on an overloaded machine.\n" +
+			"It needs neither the local agent nor a quorum of etcd. On a worker it reports on that node.\n" +
 			"Exit code 0: healthy; 4: degraded or down; 5: nothing is reachable.",
 		Flags: append(append(statusFlags(), fleetFlags()...), rootFlag(), &cli.StringFlag{
 			Name: "front-door", EnvVars: []string{"HACTL_FRONT_DOOR"},

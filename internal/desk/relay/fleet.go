@@ -44,7 +44,7 @@ type Fleet struct {
 }
 
 const (
-	reportTime  = 30 * time.Second // once it has started, hactl status takes 3 at most, or 15 on an overloaded master
+	reportTime  = 30 * time.Second // once it has started, hactl status takes 3 at most, or 18 on an overloaded master
 	reportBytes = 4 << 20
 )
 

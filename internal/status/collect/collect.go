@@ -93,12 +93,12 @@ func New(cfg Config) (*Collector, error) {
 }
 
 // Report asks everything concurrently, and returns a judged report of the answers after at most
-// Timeout, or five times that on an overloaded machine. If the overload began while it waited in vain, it asks
-// once more, with the longer limits.
+// Timeout, or five times that on an overloaded machine. If an overload begins during a report that
+// takes long enough to have missed an answer, it asks once more, with the longer limits.
 func (c *Collector) Report(ctx context.Context) *status.Report {
 	factor, began := stretch(c.cfg.Overloaded), time.Now()
 	r := c.report(ctx, factor)
-	if r.Verdict != status.Healthy && time.Since(began) >= c.call && stretch(c.cfg.Overloaded) > factor {
+	if time.Since(began) >= c.call && stretch(c.cfg.Overloaded) > factor {
 		if again := c.report(ctx, overloadFactor); ctx.Err() == nil {
 			return again
 		}

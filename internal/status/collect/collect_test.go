@@ -183,7 +183,7 @@ func TestReportWhenAnOverloadBegins(t *testing.T) {
 			cfg, _ := world(t)
 			synctest.Test(t, func(t *testing.T) {
 				began, asked := time.Now(), 0
-				cfg.Layout = layout.Layout{Root: "/none"} // no CA: nothing is dialled, and the verdict is not healthy
+				cfg.Layout = layout.Layout{Root: "/none"} // no CA: nothing is dialled inside the bubble
 				cfg.Overloaded = func() bool { return time.Since(began) >= c.overloadAfter }
 				cfg.Node = func(ctx context.Context, _ config.Master) (*status.Node, error) {
 					asked++

@@ -12,7 +12,7 @@
 //     etcd, nor an API server.
 //   - No call takes longer than CallTimeout, and no report longer than Timeout: a part that hangs
 //     counts as not answering, and does not delay the others. An overloaded machine waits five times
-//     as long.
+//     as long, and asks again if the overload began during the report.
 //   - Every connection uses verified TLS. What could not be asked is reported as Unknown with the
 //     reason, never omitted.
 //
