@@ -253,7 +253,7 @@ func KindOf(ctx context.Context, api *apiclient.Client, p *corev1.Pod) (failover
 	var errs []error
 	kind := failover.KindOf(p, func(name string) bool {
 		var claim corev1.PersistentVolumeClaim
-		err := api.Get(ctx, apiclient.Resource("/api/v1/persistentvolumeclaims").In(p.Namespace), name, &claim)
+		err := api.Get(ctx, apiclient.VolumeClaims.In(p.Namespace), name, &claim)
 		errs = append(errs, apiclient.Ignore(err, http.StatusNotFound))
 		return slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) || slices.Equal(claim.Spec.AccessModes, []corev1.PersistentVolumeAccessMode{corev1.ReadOnlyMany})
 	})

@@ -22,6 +22,8 @@ const (
 	Secrets         Resource = "/api/v1/secrets"
 	ServiceAccounts Resource = "/api/v1/serviceaccounts"
 	Services        Resource = "/api/v1/services"
+	VolumeClaims    Resource = "/api/v1/persistentvolumeclaims"
+	Volumes         Resource = "/api/v1/persistentvolumes"
 
 	MutatingWebhooks     Resource = "/apis/admissionregistration.k8s.io/v1/mutatingwebhookconfigurations"
 	ValidatingWebhooks   Resource = "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations"
@@ -32,6 +34,7 @@ const (
 	SigningRequests      Resource = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 	Leases               Resource = "/apis/coordination.k8s.io/v1/leases"
 	EndpointSlices       Resource = "/apis/discovery.k8s.io/v1/endpointslices"
+	NetworkPolicies      Resource = "/apis/networking.k8s.io/v1/networkpolicies"
 	DisruptionBudgets    Resource = "/apis/policy/v1/poddisruptionbudgets"
 	ClusterRoleBindings  Resource = "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings"
 	ClusterRoles         Resource = "/apis/rbac.authorization.k8s.io/v1/clusterroles"

@@ -11,7 +11,7 @@ import (
 
 // Volumes lists all persistent volumes. A node's own credentials do not permit that.
 func Volumes(ctx context.Context, api *apiclient.Client) ([]Volume, error) {
-	return apiclient.List[Volume](ctx, api, "/api/v1/persistentvolumes", nil)
+	return apiclient.List[Volume](ctx, api, apiclient.Volumes, nil)
 }
 
 // Volume has the fields of a PersistentVolume that matter here.

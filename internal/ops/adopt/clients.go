@@ -54,7 +54,7 @@ var pluginPolicies = []string{
 }
 
 func checkPolicies(ctx context.Context, api *apiclient.Client, p *plan.Plan) error {
-	standard, err := apiclient.List[networkingv1.NetworkPolicy](ctx, api, "/apis/networking.k8s.io/v1/networkpolicies", nil)
+	standard, err := apiclient.List[networkingv1.NetworkPolicy](ctx, api, apiclient.NetworkPolicies, nil)
 	if err != nil {
 		return err
 	}

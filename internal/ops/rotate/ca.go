@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/nodecert"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
@@ -121,7 +121,7 @@ func oldKubelets(ctx context.Context, r *session, until, now time.Time) (left st
 	if err != nil {
 		return "", err
 	}
-	client, err := kube.API(r.Layout.Kubeconfig("super-admin"))
+	client, err := connect.API(r.Layout)
 	if err != nil {
 		return "", err
 	}

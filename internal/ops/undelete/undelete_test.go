@@ -115,10 +115,10 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch o := c.objects[at]; {
 	case r.Method != http.MethodGet && c.failAt > 0 && len(c.writes)+1 >= c.failAt:
 		w.WriteHeader(http.StatusForbidden)
-	case at == string(allVolumes):
+	case at == string(apiclient.Volumes):
 		items := []any{}
 		for at, o := range c.objects {
-			if path.Dir(at) == string(allVolumes) {
+			if path.Dir(at) == string(apiclient.Volumes) {
 				items = append(items, o)
 			}
 		}

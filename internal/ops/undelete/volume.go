@@ -16,8 +16,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/past"
 )
 
-const allVolumes, allClaims apiclient.Resource = "/api/v1/" + volumes, "/api/v1/" + claims
-
 // reusable returns the volume that old is today, or nil if it has to be created. It returns an error if old's
 // claim cannot have it back. That claim must not exist.
 func reusable(old *corev1.PersistentVolume, live []corev1.PersistentVolume) (*corev1.PersistentVolume, error) {
@@ -63,7 +61,7 @@ func reservation(v *corev1.PersistentVolume, namespace, claim string) map[string
 // oldVolume returns a volume of the past; nil: there was none that can be read. It also lists today's, once.
 func (s *session) oldVolume(ctx context.Context, name string) (_ *corev1.PersistentVolume, err error) {
 	if s.volumes == nil {
-		if s.volumes, err = apiclient.List[corev1.PersistentVolume](ctx, s.api, allVolumes, nil); err != nil {
+		if s.volumes, err = apiclient.List[corev1.PersistentVolume](ctx, s.api, apiclient.Volumes, nil); err != nil {
 			return nil, fmt.Errorf("list the volumes: %w", err)
 		}
 	}
@@ -90,7 +88,7 @@ func (s *session) planVolume(ctx context.Context, step *Step) error {
 	if ref == nil {
 		return nil
 	}
-	claim, err := s.get(ctx, allClaims.In(ref.Namespace), ref.Name)
+	claim, err := s.get(ctx, apiclient.VolumeClaims.In(ref.Namespace), ref.Name)
 	if claim != nil && claim.GetUID() == ref.UID { // a claim that was bound only takes a volume that has its UID
 		step.spec = map[string]string{"claimRef.uid": string(ref.UID)}
 	}
@@ -131,7 +129,7 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 	case live.Spec.ClaimRef == nil || live.Spec.ClaimRef.UID != "":
 		s.steps[key] = &Step{
 			Action: Update, Object: key.Word("PersistentVolume"), Note: "it is reserved for " + claim.String(),
-			old: &past.Object{Key: key}, in: allVolumes, patch: reservation(live, claim.Namespace, claim.Name),
+			old: &past.Object{Key: key}, in: apiclient.Volumes, patch: reservation(live, claim.Namespace, claim.Name),
 		}
 	}
 	step.spec = map[string]string{"volumeName": old.Name}
@@ -141,7 +139,7 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 
 // rescue returns the command that saves the data of the claims that are still being deleted; empty: none is in danger.
 func (s *session) rescue(ctx context.Context) string {
-	live, _ := apiclient.List[corev1.PersistentVolume](ctx, s.api, allVolumes, nil) // it is only advice
+	live, _ := apiclient.List[corev1.PersistentVolume](ctx, s.api, apiclient.Volumes, nil) // it is only advice
 	var names []string
 	for _, v := range live {
 		if ref := v.Spec.ClaimRef; ref != nil && s.taken[s.byUID[ref.UID]] && v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {

@@ -17,10 +17,10 @@ import (
 	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -211,7 +211,7 @@ func refuseWithPods(ctx context.Context, l layout.Layout, node string) error {
 
 // asAdmin calls f with a master's rights.
 func asAdmin(l layout.Layout, f func(*apiclient.Client) error) error {
-	api, err := kube.API(l.Kubeconfig("super-admin"))
+	api, err := connect.API(l)
 	if err != nil {
 		return err
 	}
