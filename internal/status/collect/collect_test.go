@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -169,7 +170,7 @@ func TestReportWhenAnOverloadBegins(t *testing.T) {
 	const slow, never = Timeout + time.Second, time.Hour
 	for name, c := range map[string]struct {
 		overloadAfter, answerAfter, callerWaits time.Duration
-		asked                                   int
+		asked                                   int64
 		reachable                               bool
 	}{
 		"a slow master":             {time.Millisecond, slow, never, 2, true},
@@ -182,11 +183,12 @@ func TestReportWhenAnOverloadBegins(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			cfg, _ := world(t)
 			synctest.Test(t, func(t *testing.T) {
-				began, asked := time.Now(), 0
+				var asked atomic.Int64
+				began := time.Now()
 				cfg.Layout = layout.Layout{Root: "/none"} // no CA: nothing is dialled inside the bubble
 				cfg.Overloaded = func() bool { return time.Since(began) >= c.overloadAfter }
 				cfg.Node = func(ctx context.Context, _ config.Master) (*status.Node, error) {
-					asked++
+					asked.Add(1)
 					sleep.For(ctx, c.answerAfter)
 					return &status.Node{}, ctx.Err()
 				}
@@ -200,8 +202,8 @@ func TestReportWhenAnOverloadBegins(t *testing.T) {
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), c.callerWaits)
 				defer cancel()
-				if agent := col.Report(ctx).Masters[0].Agent; agent.Reachable != c.reachable || asked != c.asked {
-					t.Errorf("asked %d times, want %d; reachable should be %v: %+v", asked, c.asked, c.reachable, agent)
+				if agent := col.Report(ctx).Masters[0].Agent; agent.Reachable != c.reachable || asked.Load() != c.asked {
+					t.Errorf("asked %d times, want %d; reachable should be %v: %+v", asked.Load(), c.asked, c.reachable, agent)
 				}
 			})
 		})
