@@ -18,6 +18,7 @@ var mutants = mutant.Set{
 	"an overlap is applied twice":        mutant.New("backup/chain/chain.go", "piece.Revisions[at+1-n.First : min", "piece.Revisions[: min", "backup/chain", "TestWrongPiecesAreNoticed"),
 	"another history is continued":       mutant.New("backup/stream/term.go", "cmp.Or(t.digest, r.Digest()) != r.Digest()", "false", "backup/stream", "TestAnotherHistoryGetsAnotherID"),
 	"the queue has no limit":             mutant.New("backup/stream/term.go", "if t.queued >= t.cfg.Buffer {", "if false {", "backup/stream", "TestALongOutage"),
+	"ticks follow without a pause":       mutant.New("backup/stream/term.go", "ticks.Reset(t.cfg.Tick)", "", "backup/stream", "TestSlowTicksLeaveTimeForChanges"),
 	"heartbeats are urgent":              mutant.New("backup/stream/term.go", "!t.heartbeats.all(r.Events) ||", "true ||", "backup/stream", "TestHeartbeatsWait"),
 	"a failed upload counts as stored":   mutant.New("backup/stream/outbox.go", "t.retry = nil, time.Now().Add(t.cfg.Tick)\n", "t.retry = nil, time.Now().Add(t.cfg.Tick)\nt.queue = t.queue[1:]\n", "backup/stream", "TestALongOutage"),
 	"events need not fit their keys":     mutant.New("etcdcluster/etcdrestore/changes.go", "if !fits {", "if _ = fits; false {", "backup/stream", "TestAdvance"),

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -157,6 +158,46 @@ func TestEveryStateIsRestoredUnderFaults(t *testing.T) {
 				s.restores(base, s.target, want)
 			}
 		}
+	}
+}
+
+// slowKV counts the transactions, and delays each. None begins while somebody holds its lock.
+type slowKV struct {
+	clientv3.KV
+	sync.RWMutex
+	delay time.Duration
+	count atomic.Int64
+}
+
+func (kv *slowKV) Txn(ctx context.Context) clientv3.Txn {
+	kv.RLock()
+	defer kv.RUnlock()
+	kv.count.Add(1)
+	sleep.For(ctx, kv.delay)
+	return kv.KV.Txn(ctx)
+}
+
+// A watch delivers the revisions one by one. Each tick asks etcd, and here it takes longer than the time between two.
+func TestSlowTicksLeaveTimeForChanges(t *testing.T) {
+	t.Parallel()
+	const writes = 200
+	s := newSite(t, 1, etcdtest.Options{})
+	slow := &slowKV{delay: 250 * time.Millisecond}
+	s.start(s.etcd.Members[0], func(c *Config) { slow.KV, c.Etcd.KV, c.Tick = c.Etcd.KV, slow, 200*time.Millisecond })
+	s.await("a writer", current)
+	s.stored(s.put("/registry/k", ""))
+	var last int64
+	func() {
+		slow.Lock()
+		defer slow.Unlock()
+		for range writes {
+			last = s.put("/registry/k", "")
+		}
+		slow.count.Store(0)
+	}()
+	s.stored(last)
+	if n := slow.count.Load(); n > writes/2 {
+		t.Errorf("it asked etcd %d times while it read %d revisions", n, writes)
 	}
 }
 

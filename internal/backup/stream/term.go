@@ -87,6 +87,7 @@ func (t *term) run(outer context.Context) error {
 			t.finishUpload(result)
 		case <-ticks.C:
 			over, err = t.tick(ctx)
+			ticks.Reset(t.cfg.Tick) // if etcd is slow, the next one is already due, and would leave no time for the changes
 		}
 		t.upload(ctx)
 	}
