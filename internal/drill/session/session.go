@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/drill"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
 )
@@ -40,7 +41,7 @@ type Options struct {
 	StatusHint string // the command that shows what is wrong with the cluster
 
 	DryRun   bool // only check, and return the plan
-	Confirm  func(question string) (bool, error)
+	Confirm  steps.Confirm
 	Progress io.Writer
 }
 
@@ -73,7 +74,7 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	if r.Plan, err = d.plan(before); err != nil || o.DryRun {
 		return r, err
 	}
-	if yes, err := o.Confirm(r.Plan + " Clients may notice. Continue?"); err != nil || !yes {
+	if yes, err := o.Confirm.Ask("%s Clients may notice. Continue?", r.Plan); err != nil || !yes {
 		return r, err
 	}
 	if err := d.wait(ctx); err != nil {

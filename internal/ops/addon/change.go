@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -15,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Result is the -o json of the commands other than ls: a contract, see docs/reference/json.md.
@@ -178,9 +178,7 @@ func (s *session) write(ctx context.Context, reviewed addons.Addon, confirmed ad
 	return s.store.Update(ctx, s.Name, objects, edit)
 }
 
-func (s *session) say(format string, args ...any) {
-	fmt.Fprintln(s.Progress, plain.Text(fmt.Sprintf(format, args...)))
-}
+func (s *session) say(format string, args ...any) { steps.Say(s.Progress, format, args...) }
 
 // warnOfNodes says what enabling the network leaves undone.
 func (s *session) warnOfNodes(w wish) {

@@ -9,7 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 const (
@@ -25,42 +25,47 @@ func (s *session) wait(parent context.Context, want addons.Record) (*Info, error
 	defer cancel()
 	last := infoOf(addons.Addon{Record: want, Status: addons.Status{State: addons.Pending}})
 	hint := fmt.Sprintf("hactl addon ls %s%s", s.Name, s.Layout.RootFlag())
-	said, well := "", time.Now()
-	poller := sleep.Poller{Every: poll}
-	for again := true; again; again = poller.Pause(ctx) {
+	said, well, result := "", time.Now(), &last
+	ended := func(context.Context, error) error {
+		if errors.Is(parent.Err(), context.Canceled) {
+			return fmt.Errorf("the change is stored, and the agents go on applying it: %w", parent.Err())
+		}
+		if last.State == addons.Pending {
+			hint = "hactl status" + s.Layout.RootFlag() + ": the agents apply add-ons"
+		}
+		return exitcode.Errorf(exitcode.TimedOut, "after %v, %s; the change is stored, and the agents keep trying", s.Timeout, last).WithHint("%s", hint)
+	}
+	err := steps.Wait{Every: poll, Adaptive: true, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		a, err := s.get(ctx)
 		switch {
 		case err != nil && !s.NoWait:
 			well = time.Now() // etcd may be electing a leader, and the applier gets its time afterwards
-			continue
+			return err.Error(), nil
 		case err != nil:
-			return &last, nil
+			return "", nil //nolint:nilerr // the change is stored
 		case !known(a) && want.Removed:
-			return nil, nil
+			result = nil
+			return "", nil
 		case a.Generation != want.Generation && (a.Digest != want.Digest || a.Enabled != want.Enabled || a.Removed != want.Removed):
-			return &last, exitcode.Errorf(exitcode.Failed, "the change was stored, but add-on %s has been changed again since", s.Name).WithHint("%s", hint)
+			return "", exitcode.Errorf(exitcode.Failed, "the change was stored, but add-on %s has been changed again since", s.Name).WithHint("%s", hint)
 		}
 		last = infoOf(a)
 		switch state := last.State; {
 		case s.NoWait, !want.Removed && (state == addons.Ready || state == addons.Waiting || state == addons.Disabled):
-			return &last, nil
+			return "", nil
 		case state != addons.Failed && state != addons.Degraded:
 			well = time.Now()
 		case time.Since(well) >= grace:
-			return &last, exitcode.Errorf(exitcode.Unhealthy, "%s; the change is stored, and the agents keep trying", last).WithHint("%s", hint)
+			return "", exitcode.Errorf(exitcode.Unhealthy, "%s; the change is stored, and the agents keep trying", last).WithHint("%s", hint)
 		}
-		if now := last.String(); now != said && last.State != addons.Pending {
+		now := last.String()
+		if now != said && last.State != addons.Pending {
 			s.say("%s", now)
 			said = now
 		}
-	}
-	if errors.Is(parent.Err(), context.Canceled) {
-		return &last, fmt.Errorf("the change is stored, and the agents go on applying it: %w", parent.Err())
-	}
-	if last.State == addons.Pending {
-		hint = "hactl status" + s.Layout.RootFlag() + ": the agents apply add-ons"
-	}
-	return &last, exitcode.Errorf(exitcode.TimedOut, "after %v, %s; the change is stored, and the agents keep trying", s.Timeout, last).WithHint("%s", hint)
+		return now, nil
+	})
+	return result, err
 }
 
 // String is "add-on shop is progressing (2 of 3 objects ready): why".

@@ -17,7 +17,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube"
@@ -250,10 +249,8 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 	}
 	if !s.active(ctx, converge.Socket) {
 		err := s.until(ctx, func(ctx context.Context) error {
-			for listens(ctx, address) {
-				if !sleep.For(ctx, 20*time.Millisecond) {
-					return errors.New("the kubelet has yet to stop kube-apiserver")
-				}
+			if !closely.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
+				return errors.New("the kubelet has yet to stop kube-apiserver")
 			}
 			return s.cfg.Host.Start(ctx, converge.Socket)
 		})

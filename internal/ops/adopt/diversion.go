@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/ops/adopt/divert"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 )
@@ -64,10 +63,8 @@ func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.Ad
 	port := s.cluster.FrontDoor.Port
 	direct := withPort(undiverted, port).String()
 	err := s.until(ctx, func(ctx context.Context) error {
-		for !accepts(ctx, direct) {
-			if !sleep.For(ctx, 20*time.Millisecond) {
-				return errors.New("the kubelet has yet to start kube-apiserver")
-			}
+		if !closely.For(ctx, func(ctx context.Context) bool { return accepts(ctx, direct) }) {
+			return errors.New("the kubelet has yet to start kube-apiserver")
 		}
 		return nil
 	})

@@ -15,10 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/images"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // The kubernetes Service may get the new port as early as the first turn. So each master first lets the nodes connect
@@ -101,14 +101,22 @@ func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string
 
 // watchProbes deletes the nodes that reach the new port from waiting.
 func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waiting map[string]int) error {
-	for looks, suspects := 0, false; len(waiting) > 0 && (looks < probeLooks || suspects); looks++ {
-		if !sleep.For(ctx, probeEvery) {
-			return context.Cause(ctx)
+	if len(waiting) == 0 {
+		return nil
+	}
+	looks, suspects := 0, false
+	more := func() (string, error) {
+		if looks++; len(waiting) > 0 && (looks < probeLooks || suspects) {
+			return "some pods have yet to report", nil
 		}
+		return "", nil
+	}
+	ended := func(ctx context.Context, _ error) error { return context.Cause(ctx) }
+	return steps.Wait{Every: probeEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods.System(), s.probeSelector())
 		if err != nil {
 			s.SayWaiting("the pods that try the new port cannot be listed")
-			continue
+			return more()
 		}
 		var blocked []string
 		suspects = false
@@ -128,12 +136,12 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 			}
 		}
 		if len(blocked) > 0 {
-			return exitcode.Errorf(exitcode.Refused, "these nodes reach %s, but not %s, where their pods would use the API: %s",
+			return "", exitcode.Errorf(exitcode.Refused, "these nodes reach %s, but not %s, where their pods would use the API: %s",
 				s.cluster.BalancerAddress(s.self), s.cluster.APIServerAddress(s.self), strings.Join(blocked, ", ")).
 				WithHint("open the masters' port %d to all nodes and pods, and run the same command again; or hactl adopt undo", s.cluster.APIServer.Port)
 		}
-	}
-	return nil
+		return more()
+	})
 }
 
 func containerOf(pod corev1.Pod, name string) corev1.ContainerStatus {

@@ -41,6 +41,9 @@ const (
 	attemptTime = 5 * time.Second
 )
 
+// closely is the wait for a port that changes hands, during which nobody answers there.
+var closely = steps.Wait{Every: 20 * time.Millisecond}
+
 // stepCheck is the only step that a dry run takes.
 const stepCheck = "check"
 

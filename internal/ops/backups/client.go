@@ -3,7 +3,6 @@ package backups
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -12,14 +11,13 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Config says on which master a Client works.
@@ -61,8 +59,7 @@ func Open(cfg Config) (c *Client, err error) {
 		return nil, err
 	}
 	c = &Client{cfg: cfg, cluster: cluster}
-	c.etcd, err = etcdclient.New(etcdclient.Config{Endpoints: cluster.EtcdClientURLs(), TLS: conf})
-	if err != nil {
+	if c.etcd, err = connect.Etcd(l, cluster.EtcdClientURLs()...); err != nil {
 		return nil, err
 	}
 	if c.ledger, err = ledger.New(c.etcd, gossip, cluster.Name); err != nil {
@@ -80,9 +77,7 @@ func Open(cfg Config) (c *Client, err error) {
 // Close closes the connection to etcd.
 func (c *Client) Close() { _ = c.etcd.Close() }
 
-func (c *Client) say(format string, args ...any) {
-	fmt.Fprintln(c.cfg.Progress, plain.Text(fmt.Sprintf(format, args...)))
-}
+func (c *Client) say(format string, args ...any) { steps.Say(c.cfg.Progress, format, args...) }
 
 // checkQuorum returns an error if etcd has no quorum: every write would then hang until the timeout.
 func (c *Client) checkQuorum(ctx context.Context) error {

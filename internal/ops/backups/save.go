@@ -13,14 +13,15 @@ import (
 	"path/filepath"
 	"runtime/debug"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // SaveOptions say where Save puts a backup.
@@ -129,14 +130,13 @@ func (c *Client) saveConfigured(ctx context.Context, due *time.Time) (r job.Resu
 const busyLimit = 2 * time.Minute
 
 // saveInTurn makes a backup after the one that is in progress, which may lack the latest writes.
-func (c *Client) saveInTurn(ctx context.Context) (job.Result, error) {
-	r, err := c.job.Save(ctx)
-	if errors.Is(err, ledger.ErrBusy) {
-		c.say("waiting for the backup that is being made")
-	}
-	for end := time.Now().Add(busyLimit); errors.Is(err, ledger.ErrBusy) && time.Now().Before(end) && sleep.For(ctx, time.Second); {
+func (c *Client) saveInTurn(ctx context.Context) (r job.Result, err error) {
+	tell := sync.OnceFunc(func() { c.say("waiting for the backup that is being made") })
+	busy := func(err error) bool { return errors.Is(err, ledger.ErrBusy) }
+	err = steps.Wait{Every: time.Second, Patience: busyLimit, Passing: busy, Say: func(string) { tell() }}.Retry(ctx, func(ctx context.Context) (err error) {
 		r, err = c.job.Save(ctx)
-	}
+		return err
+	})
 	return r, err
 }
 

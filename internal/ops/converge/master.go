@@ -13,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -184,9 +183,5 @@ func (m *Master) Admin() (*etcdadmin.Admin, error) {
 
 // EtcdClient connects to all members. The caller closes the client.
 func (m *Master) EtcdClient() (*clientv3.Client, error) {
-	tlsConfig, err := connect.EtcdTLS(m.Layout)
-	if err != nil {
-		return nil, err
-	}
-	return etcdclient.New(etcdclient.Config{Endpoints: m.Cluster.EtcdClientURLs(), TLS: tlsConfig})
+	return connect.Etcd(m.Layout, m.Cluster.EtcdClientURLs()...)
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -23,26 +22,25 @@ func (m *Master) awaitOthers(ctx context.Context, report *status.Report) {
 	if end, limited := ctx.Deadline(); limited {
 		patience = min(patience, time.Until(end)/2) // the remaining steps must not time out
 	}
-	began, companions := time.Now(), m.Companions()
+	companions := m.Companions()
 	var lastStarting time.Time
-	poll := sleep.Poller{Every: pauseTime}
 	if len(companions) > 0 {
-		lastStarting = began
+		lastStarting = time.Now()
 	}
-	for {
-		m.Result.Report, m.Result.Starting = report, stillStarting(report, m.Self.Name, companions)
+	steps.Wait{Every: pauseTime, Adaptive: true, Patience: patience}.For(ctx, func(ctx context.Context) bool {
+		if report == nil {
+			var err error
+			if report, err = m.Report(ctx, m.Cluster); err != nil || ctx.Err() != nil {
+				return true
+			}
+		}
+		m.Result.Report, m.Result.Starting, report = report, stillStarting(report, m.Self.Name, companions), nil
 		if len(m.Result.Starting) > 0 {
 			lastStarting = time.Now()
 			m.SayWaiting("still starting: " + steps.List(m.Result.Starting))
 		}
-		if report.ControlPlaneHealthy() || time.Since(lastStarting) >= settle || time.Since(began) >= patience || !poll.Pause(ctx) {
-			return
-		}
-		var err error
-		if report, err = m.Report(ctx, m.Cluster); err != nil || ctx.Err() != nil {
-			return
-		}
-	}
+		return m.Result.Report.ControlPlaneHealthy() || time.Since(lastStarting) >= settle
+	})
 }
 
 // stillStarting lists the other masters that do not serve yet, and are companions or have just started

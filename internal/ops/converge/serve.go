@@ -1,6 +1,7 @@
 package converge
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,9 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -21,48 +22,57 @@ const settle = 5 * time.Second
 // serve waits until this machine's API server and balancer serve, and every singleton has a
 // holder, unless etcd is out of space. Then it records the built-in add-ons.
 func (m *Master) serve(ctx context.Context) (string, error) {
+	report, obstacle, err := m.awaitServing(ctx)
+	if err != nil {
+		return "", err
+	}
+	m.awaitOthers(ctx, report)
+	addons, err := m.recordAddons(ctx, outOfSpace(report))
+	switch {
+	case err != nil:
+		return "", err
+	case outOfSpace(report):
+		return "API server and balancer serve; etcd is out of space: " +
+			"once every master has the larger quota, run hactl etcd alarm disarm" + addons, nil
+	case obstacle != nil:
+		return "API server, balancer and singletons serve" + addons + "; but " + obstacle.Error(), nil
+	}
+	return "API server, balancer and singletons serve" + addons, nil
+}
+
+// awaitServing returns the report in which this master serves. It does not wait for an obstacle to the
+// administrators' rights to go, because the agent goes on trying.
+func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obstacle *apiclient.Obstacle, err error) {
 	var ready time.Time
-	var obstacle *apiclient.Obstacle // the agent goes on trying, so this does not wait for it to go
-	poll := sleep.Poller{Every: pauseTime}
-	for {
-		report, err := m.Report(ctx, m.Cluster)
-		if err != nil {
+	var waits string
+	ended := func(ctx context.Context, reason error) error {
+		if waits == "" { // it serves, and only waited to be used
+			return nil
+		}
+		return TimedOut(ctx, reason.Error(), "hactl status")
+	}
+	err = steps.Wait{Every: pauseTime, Adaptive: true, Ended: ended}.Until(ctx, func(ctx context.Context) (_ string, err error) {
+		if report, err = m.Report(ctx, m.Cluster); err != nil {
 			return "", err
 		}
-		waits := notServing(report, m.Self.Name)
-		if len(waits) == 0 && !outOfSpace(report) && obstacle == nil {
+		waits = strings.Join(notServing(report, m.Self.Name), "; ")
+		if waits == "" && !outOfSpace(report) && obstacle == nil {
 			// Users who copy admin.conf after this get the final one.
 			_, err := m.master.Bind(ctx)
 			if obstacle = apiclient.ObstacleOf(err); err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
-				waits = append(waits, err.Error())
+				waits = err.Error()
 			}
 		}
-		if len(waits) == 0 {
-			if ready.IsZero() {
-				ready = time.Now()
-			}
-			if (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle && poll.Pause(ctx) {
-				continue
-			}
-			m.awaitOthers(ctx, report)
-			addons, err := m.recordAddons(ctx, outOfSpace(report))
-			if err != nil {
-				return "", err
-			}
-			if outOfSpace(report) {
-				return "API server and balancer serve; etcd is out of space: " +
-					"once every master has the larger quota, run hactl etcd alarm disarm" + addons, nil
-			}
-			if obstacle != nil {
-				return "API server, balancer and singletons serve" + addons + "; but " + obstacle.Error(), nil
-			}
-			return "API server, balancer and singletons serve" + addons, nil
+		if waits != "" {
+			m.SayWaiting(waits)
+			return waits, nil
 		}
-		m.SayWaiting(strings.Join(waits, "; "))
-		if !poll.Pause(ctx) {
-			return "", TimedOut(ctx, strings.Join(waits, "; "), "hactl status")
+		if ready = cmp.Or(ready, time.Now()); (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle {
+			return "this master is not in use yet", nil
 		}
-	}
+		return "", nil
+	})
+	return report, obstacle, err
 }
 
 // notUsedYet reports whether any balancer does not use the API server of self yet.

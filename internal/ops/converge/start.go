@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -242,10 +243,7 @@ func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 	go func() {
 		defer close(done)
 		last := ""
-		for {
-			if !sleep.For(ctx, 2*time.Second) {
-				return
-			}
+		for sleep.For(ctx, 2*time.Second) {
 			if s, err := m.Host.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
 				last = s.Status
 				m.Say("%s: %s", name, s.Status)
@@ -257,14 +255,16 @@ func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 
 // awaitActive waits until every unit is active, and reports each one.
 func (m *Master) awaitActive(ctx context.Context) error {
-	waiting, poll := slices.Clone(m.order), sleep.Poller{Every: pauseTime}
-	for {
-		var last string
+	waiting := slices.Clone(m.order)
+	ended := func(ctx context.Context, reason error) error {
+		return TimedOut(ctx, reason.Error(), "journalctl -u "+waiting[0])
+	}
+	return steps.Wait{Every: pauseTime, Adaptive: true, Ended: ended}.Until(ctx, func(ctx context.Context) (last string, _ error) {
 		for _, name := range slices.Clone(waiting) {
 			s, err := m.Host.State(ctx, name)
 			switch {
 			case err != nil && ctx.Err() == nil:
-				return err
+				return "", err
 			case err == nil && s.Active == units.Active:
 				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
 				if name != Target {
@@ -288,13 +288,8 @@ func (m *Master) awaitActive(ctx context.Context) error {
 				}
 			}
 		}
-		if len(waiting) == 0 {
-			return nil
-		}
-		if !poll.Pause(ctx) {
-			return TimedOut(ctx, last, "journalctl -u "+waiting[0])
-		}
-	}
+		return last, nil
+	})
 }
 
 // lacksSpace reports whether a unit cannot start because etcd has no space left. That lasts until

@@ -18,8 +18,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/cri"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 const (
@@ -219,10 +219,9 @@ func (o ImportOptions) pin(ctx context.Context, name string) (string, error) {
 // awaitPins returns the first image that the runtime does not show as pinned; empty: there is none.
 func (o ImportOptions) awaitPins(ctx context.Context, names []string) string {
 	for _, name := range names {
-		for deadline := time.Now().Add(pinWait); !cri.Pinned(ctx, o.Socket, name); {
-			if time.Now().After(deadline) || !sleep.For(ctx, 100*time.Millisecond) {
-				return name
-			}
+		pinned := func(ctx context.Context) bool { return cri.Pinned(ctx, o.Socket, name) }
+		if !(steps.Wait{Every: 100 * time.Millisecond, Patience: pinWait}).For(ctx, pinned) {
+			return name
 		}
 	}
 	return ""

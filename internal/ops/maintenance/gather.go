@@ -1,14 +1,15 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
@@ -19,25 +20,23 @@ import (
 const looks = 5
 
 // gather returns the facts.
-func (s *session) gather(ctx context.Context) (facts, error) {
-	for look := 1; ; look++ {
-		f, err := s.look(ctx)
+func (s *session) gather(ctx context.Context) (f facts, err error) {
+	look := 0
+	steps.Wait{Every: s.pause}.For(ctx, func(ctx context.Context) bool {
+		look++
+		f, err = s.look(ctx)
 		settled := err == nil && (s.Force || len(f.conflicts()) > 0 || len(f.controlPlane()) == 0)
-		if settled || exitcode.Of(err) == exitcode.Usage || look == looks || !sleep.For(ctx, s.pause) {
-			if err == nil {
-				err = ctx.Err() // then everything seemed to be down
-			}
-			if err != nil {
-				return f, s.unreachable(err)
-			}
-			if own, is := f.roster.Of(s.Machine); is {
-				s.result.Maintenance = own.Maintenance
-			} else {
-				s.result.Role = f.role
-			}
-			return f, nil
-		}
+		return settled || exitcode.Of(err) == exitcode.Usage || look == looks
+	})
+	if err := cmp.Or(err, ctx.Err()); err != nil { // after the end of ctx, everything seemed to be down
+		return f, s.unreachable(err)
 	}
+	if own, is := f.roster.Of(s.Machine); is {
+		s.result.Maintenance = own.Maintenance
+	} else {
+		s.result.Role = f.role
+	}
+	return f, nil
 }
 
 func (s *session) look(ctx context.Context) (f facts, err error) {

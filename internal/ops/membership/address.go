@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // announceTime is how long the other members may take to learn a member's new address once it
@@ -63,8 +63,10 @@ func (c *Candidate) announceUntilKnown(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for began, said := time.Now(), false; ; {
-		if err = admin.Move(ctx, own.Intent.MemberID, c.Self.EtcdPeerURL()); err == nil {
+	began, said := time.Now(), false
+	err = steps.Wait{Every: pauseTime}.Retry(ctx, func(ctx context.Context) error {
+		err := admin.Move(ctx, own.Intent.MemberID, c.Self.EtcdPeerURL())
+		if err == nil {
 			return nil
 		}
 		if !said && time.Since(began) > announceQuietly && ctx.Err() == nil {
@@ -72,9 +74,11 @@ func (c *Candidate) announceUntilKnown(ctx context.Context) error {
 			said = true
 		}
 		c.Logger.Debug("the others do not know this member's address yet", "err", err)
-		if !sleep.For(ctx, pauseTime) {
-			return exitcode.Errorf(exitcode.TimedOut, "the other members still expect this one at its old address: %w", err).
-				WithHint("hactl status; then run the same command again to continue")
-		}
+		return err
+	})
+	if err != nil {
+		return exitcode.Errorf(exitcode.TimedOut, "the other members still expect this one at its old address: %w", err).
+			WithHint("hactl status; then run the same command again to continue")
 	}
+	return nil
 }

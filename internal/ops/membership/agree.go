@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -157,22 +156,18 @@ func (c *Candidate) participants(ctx context.Context) ([]rendezvous.Seen, <-chan
 	if c.rendezvous == nil {
 		return nil, nil, nil
 	}
-	for began := time.Now(); ; {
-		err := c.rendezvous.Conflicts()
-		if err == nil {
-			seen, changed := c.rendezvous.Cards()
-			return seen, changed, nil
-		}
-		if rendezvous.MayPass(err) && time.Since(began) < replacedGrace {
-			c.SayWaiting(err.Error() + "; one of them may be gone")
-			if sleep.For(ctx, pauseTime) {
-				continue
-			}
-			return nil, nil, converge.TimedOut(ctx, err.Error(), "")
-		}
-		return nil, nil, exitcode.Errorf(exitcode.Refused, "%w", err).
-			WithHint("each machine is one master, with its own name and address: --name, and the addresses in cluster.yaml")
+	say := func(why string) { c.SayWaiting(why + "; one of them may be gone") }
+	err := steps.Wait{Every: pauseTime, Patience: replacedGrace, Passing: rendezvous.MayPass, Say: say}.
+		Retry(ctx, func(context.Context) error { return c.rendezvous.Conflicts() })
+	switch {
+	case err == nil:
+		seen, changed := c.rendezvous.Cards()
+		return seen, changed, nil
+	case ctx.Err() != nil && rendezvous.MayPass(err):
+		return nil, nil, converge.TimedOut(ctx, err.Error(), "")
 	}
+	return nil, nil, exitcode.Errorf(exitcode.Refused, "%w", err).
+		WithHint("each machine is one master, with its own name and address: --name, and the addresses in cluster.yaml")
 }
 
 // whyMissing says why masters were not found: they have another token, or cannot be reached. The

@@ -10,7 +10,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -274,24 +273,23 @@ func (c *Candidate) vote(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for {
-		m, err := admin.Member(ctx, own.Intent.MemberID)
-		if err == nil {
-			if m.Role == etcdadmin.Voter || m.Role == etcdadmin.Leader {
-				return fmt.Sprintf("member %s is a voter", m.IDText), nil
-			}
-			err = fmt.Errorf("the role of member %s is not known yet", m.IDText)
-			if m.Role == etcdadmin.Learner {
-				c.SayWaiting("the member is fetching the data, then it becomes a voter")
-				step := etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: c.Self.Name, URL: c.Self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
-				if _, err = admin.Do(ctx, step); err == nil {
-					continue
-				}
+	var m etcdadmin.MemberStatus
+	debug := func(why string) { c.Logger.Debug("the member does not vote yet", "err", why) }
+	err = steps.Wait{Every: pauseTime, Say: debug, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
+		for m, err = admin.Member(ctx, own.Intent.MemberID); err == nil && m.Role == etcdadmin.Learner; m, err = admin.Member(ctx, own.Intent.MemberID) {
+			c.SayWaiting("the member is fetching the data, then it becomes a voter")
+			step := etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: c.Self.Name, URL: c.Self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
+			if _, err := admin.Do(ctx, step); err != nil {
+				return err
 			}
 		}
-		c.Logger.Debug("the member does not vote yet", "err", err)
-		if !sleep.For(ctx, pauseTime) {
-			return "", waitError(ctx, err)
+		if err == nil && m.Role != etcdadmin.Voter && m.Role != etcdadmin.Leader {
+			return fmt.Errorf("the role of member %s is not known yet", m.IDText)
 		}
+		return err
+	})
+	if err != nil {
+		return "", err
 	}
+	return fmt.Sprintf("member %s is a voter", m.IDText), nil
 }

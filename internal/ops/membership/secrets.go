@@ -6,10 +6,10 @@ import (
 	"fmt"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Secrets is the step that creates or fetches the CAs and keys that all masters share.
@@ -17,13 +17,14 @@ func (c *Candidate) Secrets(ctx context.Context) (string, error) {
 	if c.Phase() != rendezvous.Fresh {
 		return "the cluster's keys are already here", nil
 	}
-	for {
+	var note, hint string
+	ended := func(ctx context.Context, reason error) error { return converge.TimedOut(ctx, reason.Error(), hint) }
+	err := steps.Wait{Every: pauseTime, Say: c.SayWaiting, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		n, err := c.Agree(ctx)
 		if err != nil {
 			return "", err
 		}
-		note := ""
-		switch n.Do {
+		switch hint = n.Hint; n.Do {
 		case MakeSecrets:
 			s, err := master.EnsureSecrets(c.Layout, c.Cluster)
 			if err != nil {
@@ -37,19 +38,16 @@ func (c *Candidate) Secrets(ctx context.Context) (string, error) {
 				return "", err
 			}
 			if err != nil {
-				c.SayWaiting(err.Error())
-				if !sleep.For(ctx, pauseTime) {
-					return "", converge.TimedOut(ctx, err.Error(), n.Hint)
-				}
-				continue
+				return err.Error(), nil
 			}
 			note = "fetched the cluster's keys from " + from
 		default:
 			return "", fmt.Errorf("this machine has no keys, but was told to %s", n.Do)
 		}
 		c.enterPhase(rendezvous.HasSecrets)
-		return note, nil
-	}
+		return "", nil
+	})
+	return note, err
 }
 
 // errOtherSecrets is returned, wrapped, if this machine has another cluster's keys.

@@ -7,8 +7,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Config describes the node on which Run is called.
@@ -62,23 +62,19 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 	last := fault{what: "no time was left", hint: "kubectl -n kube-system get pods -o wide"}
 	began := time.Now()
 	var failing time.Time // since when traffic fails
-	poll := sleep.Poller{Every: pause}
-	for {
-		var note string
-		var f *fault
+	var note string
+	var f *fault
+	steps.Wait{Every: pause, Adaptive: true}.For(ctx, func(ctx context.Context) bool {
 		switch v, err := look(ctx); {
 		case err != nil:
 			f = &fault{what: err.Error(), hint: "journalctl -u kubelet -u hactl-lb"}
 		case v.noService && time.Since(began) >= appearWithin:
-			return "not checked: the cluster has no DNS Service", nil
+			note, f = "not checked: the cluster has no DNS Service", nil
 		default:
 			note, f = check(ctx, v)
 		}
-		if f == nil {
-			return note, nil
-		}
-		if ctx.Err() != nil { // it, and not the network, may have caused f
-			break
+		if f == nil || ctx.Err() != nil { // the end of ctx, and not the network, may have caused f
+			return true
 		}
 		if f.what != last.what && waiting != nil {
 			waiting(plain.Text(f.what))
@@ -87,9 +83,10 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 			failing = time.Now()
 		}
 		last = *f
-		if time.Since(failing) >= patience || !poll.Pause(ctx) {
-			break
-		}
+		return time.Since(failing) >= patience
+	})
+	if f == nil {
+		return note, nil
 	}
 	if errors.Is(ctx.Err(), context.Canceled) {
 		return "", ctx.Err()

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"math"
@@ -18,7 +17,6 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -26,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -106,9 +105,7 @@ func Open(ctx context.Context, cfg Config) (*Archive, error) {
 // Close removes the temporary file.
 func (a *Archive) Close() { a.values.close() }
 
-func (a *Archive) say(format string, args ...any) {
-	fmt.Fprintln(a.cfg.Progress, plain.Text(fmt.Sprintf(format, args...)))
-}
+func (a *Archive) say(format string, args ...any) { steps.Say(a.cfg.Progress, format, args...) }
 
 // list adds the cluster's complete backups to the sources.
 func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -42,11 +42,11 @@ func lookPorts(ctx context.Context, c *config.Cluster, m config.Master) []PortUs
 // findHolders tries the ports. One whose process is not found may just have been released or taken by a
 // process that restarts, like an agent with a new configuration or a new kubelet, so it is tried again.
 func findHolders(ctx context.Context, ports []PortUse) {
-	for range holderTries {
-		if unknown := lookAtPorts(ctx, ports); !unknown || !sleep.For(ctx, holderPause) {
-			return
-		}
-	}
+	tries := 0
+	steps.Wait{Every: holderPause}.For(ctx, func(ctx context.Context) bool {
+		tries++
+		return !lookAtPorts(ctx, ports) || tries == holderTries
+	})
 }
 
 // How often, and after what pause, a taken port without a process is tried again. In total, this

@@ -10,10 +10,10 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -107,22 +107,25 @@ const joinedEvery = 2 * time.Second
 
 // awaitJoined waits until each master in was has a leader, as another member than the one named there.
 func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
-	for len(was) > 0 {
-		if !sleep.For(ctx, joinedEvery) {
-			return fmt.Errorf("not all masters have joined yet; their agents go on: %w", ctx.Err())
-		}
+	if len(was) == 0 {
+		return nil
+	}
+	ended := func(ctx context.Context, reason error) error {
+		return fmt.Errorf("%w; their agents go on: %w", reason, ctx.Err())
+	}
+	return steps.Wait{Every: joinedEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
-		if err != nil {
-			return err
-		}
 		for _, m := range ms {
 			if old, waits := was[m.Name]; waits && m.Leader != "" && m.MemberID != old {
 				cfg.Say("%s has joined", m.Name)
 				delete(was, m.Name)
 			}
 		}
-	}
-	return nil
+		if len(was) == 0 {
+			return "", nil
+		}
+		return "not all masters have joined yet", err
+	})
 }
 
 // dropCache restarts this master's API server with the new generation's certificate, before etcd

@@ -14,11 +14,9 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/mounts"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -127,22 +125,20 @@ func Find(ctx context.Context, cfg Config) ([]Master, Finding, error) {
 	return r.find(ctx)
 }
 
-func (r *run) find(ctx context.Context) ([]Master, Finding, error) {
+func (r *run) find(ctx context.Context) (ms []Master, f Finding, err error) {
 	// A leader that has lost its followers notices that within one to two election timeouts.
-	steppedDown := time.Now().Add(3 * r.Cluster.Etcd.Election)
-	for {
-		ms, err := Survey(ctx, r.Cluster, r.Layout, r.Locals)
-		if err != nil {
-			return nil, Finding{}, err
-		}
-		if !leadsWithoutQuorum(ms) || time.Now().After(steppedDown) {
-			f, err := r.assess(ctx, ms)
-			return ms, f, err
-		}
-		if !sleep.For(ctx, servesEvery) {
-			return nil, Finding{}, ctx.Err()
-		}
+	settled := steps.Wait{Every: servesEvery, Patience: 3 * r.Cluster.Etcd.Election}.For(ctx, func(ctx context.Context) bool {
+		ms, err = Survey(ctx, r.Cluster, r.Layout, r.Locals)
+		return err != nil || !leadsWithoutQuorum(ms)
+	})
+	if !settled {
+		err = ctx.Err()
 	}
+	if err != nil {
+		return nil, Finding{}, err
+	}
+	f, err = r.assess(ctx, ms)
+	return ms, f, err
 }
 
 // leadsWithoutQuorum reports whether a master follows a leader although those that answer with
@@ -416,11 +412,7 @@ func (r *run) start(ctx context.Context) (string, error) {
 	if err := r.Manager.Start(ctx, master.Etcd); err != nil {
 		return "", err
 	}
-	conf, err := connect.EtcdTLS(r.Layout)
-	if err != nil {
-		return "", err
-	}
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{r.etcd.ClientURL}, TLS: conf})
+	client, err := connect.Etcd(r.Layout, r.etcd.ClientURL)
 	if err != nil {
 		return "", err
 	}

@@ -13,11 +13,11 @@ import (
 
 	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
@@ -137,22 +137,25 @@ func (r *session) conclude(s survey) {
 
 // moveAll does one rotation after the other. It waits for masters that are down.
 func (r *session) moveAll(ctx context.Context) error {
-	for said := ""; r.report.Stage != rotation.Done; {
-		err := r.moveNext(ctx)
-		switch {
-		case err == nil:
-			continue
-		case errors.Is(err, rotation.ErrTakenOver) || ctx.Err() != nil:
-			return err
-		case err.Error() != said:
-			said = err.Error()
-			r.say(said)
+	said := ""
+	return steps.Wait{
+		Every:   5 * time.Second,
+		Passing: func(err error) bool { return !errors.Is(err, rotation.ErrTakenOver) && ctx.Err() == nil },
+		Say: func(why string) {
+			if why != said {
+				said = why
+				r.say(said)
+			}
+		},
+		Ended: func(ctx context.Context, reason error) error {
+			return fmt.Errorf("%s: %w", reason.Error(), context.Cause(ctx))
+		},
+	}.Retry(ctx, func(ctx context.Context) (err error) {
+		for err == nil && r.report.Stage != rotation.Done {
+			err = r.moveNext(ctx)
 		}
-		if !sleep.For(ctx, 5*time.Second) {
-			return fmt.Errorf("%s: %w", said, context.Cause(ctx))
-		}
-	}
-	return nil
+		return err
+	})
 }
 
 // moveNext does the first pending rotation, or ends the batch. It connects anew, since keys and masters change.

@@ -14,10 +14,10 @@ import (
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/status"
@@ -59,7 +59,7 @@ func (r *session) reopen(what string) (err error) {
 }
 
 func (r *session) say(text string) {
-	fmt.Fprintf(r.Progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text)
+	steps.SayAt(r.Progress, r.began, text)
 }
 
 // connect connects to etcd, whose servers may already have certificates from the CAs in o.
@@ -120,28 +120,24 @@ const awayFor = 15 * time.Second
 
 // ready refuses while a master is unavailable: it would come back without the new key.
 func (r *session) ready(ctx context.Context) error {
-	for began := time.Now(); ; {
-		report, err := api.ClusterReport(ctx, r.cluster, r.Layout)
-		if err != nil {
-			return err
-		}
-		r.seen = report
-		away, lost := absent(report), report.Lost()
-		if len(away) == 0 {
-			return nil
-		}
-		if time.Since(began) < awayFor && sleep.For(ctx, time.Second) {
-			continue
-		}
-		hint := "hactl status" + r.Layout.RootFlag()
+	refuse := func(_ context.Context, away error) error {
+		hint, lost := "hactl status"+r.Layout.RootFlag(), r.seen.Lost()
 		for _, name := range lost {
-			hint += "; " + report.TakeOut(name)
+			hint += "; " + r.seen.TakeOut(name)
 		}
 		if len(lost) > 0 && r.Layout.Root != "" {
 			hint += "; hactl needs" + r.Layout.RootFlag() + " there, too"
 		}
-		return exitcode.Errorf(exitcode.Refused, "every master must be available: %s", strings.Join(away, "; ")).WithHint("%s", hint)
+		return exitcode.Errorf(exitcode.Refused, "every master must be available: %w", away).WithHint("%s", hint)
 	}
+	return steps.Wait{Every: time.Second, Patience: awayFor, Ended: refuse}.Until(ctx, func(ctx context.Context) (string, error) {
+		report, err := api.ClusterReport(ctx, r.cluster, r.Layout)
+		if err != nil {
+			return "", err
+		}
+		r.seen = report
+		return strings.Join(absent(report), "; "), nil
+	})
 }
 
 // absent says which masters cannot take part, and why.

@@ -9,7 +9,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -92,20 +91,19 @@ func (a Admin) with(ctx context.Context, name string, f func(ctx context.Context
 	return f(ctx, lock, info)
 }
 
+const askEvery = 50 * time.Millisecond
+
 // await asks until good returns true, or until ctx ends (false).
 func (a Admin) await(ctx context.Context, name string, good func(etcdlock.Info) bool) (etcdlock.Info, bool) {
 	var last etcdlock.Info
-	for {
+	came := steps.Wait{Every: askEvery}.For(ctx, func(ctx context.Context) bool {
 		info, err := etcdlock.Get(ctx, a.Client, name, false)
 		if err == nil {
-			if last = info; good(info) {
-				return info, true
-			}
+			last = info
 		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
-			return last, false
-		}
-	}
+		return err == nil && good(info)
+	})
+	return last, came
 }
 
 // unreachable adds an exit code and a hint to an error of etcd.

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Remove deletes the record of a singleton that is not in use, after asking. It reports whether it did.
@@ -43,19 +43,22 @@ func (a Admin) Remove(ctx context.Context, name string) (bool, error) {
 
 // unused returns the record of a singleton that has neither a holder nor candidates, or an error
 // that says who uses it.
-func (a Admin) unused(ctx context.Context, lock *etcdlock.Lock) (lease.Record, error) {
+func (a Admin) unused(ctx context.Context, lock *etcdlock.Lock) (rec lease.Record, err error) {
 	refuse := func(format string, args ...any) error {
 		return exitcode.Errorf(exitcode.Refused, format, args...).WithHint("%s", a.Command("ls", lock.Name()))
 	}
 	var watch holderWatch
-	for {
-		rec, err := lock.Read(ctx)
-		if err != nil {
-			return rec, a.unreachable(err)
+	ended := func(context.Context, error) error {
+		return exitcode.Errorf(exitcode.TimedOut, "%s: cannot tell within %v whether its holder %s is still alive",
+			lock.Name(), a.Timeout, plain.Text(rec.Holder)).WithHint("%s", a.Command("ls", lock.Name()))
+	}
+	err = steps.Wait{Every: askEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (_ string, err error) {
+		if rec, err = lock.Read(ctx); err != nil {
+			return "", a.unreachable(err)
 		}
 		waiting, err := lock.Waiting(ctx)
 		if err != nil {
-			return rec, a.unreachable(err)
+			return "", a.unreachable(err)
 		}
 		var names []string
 		for _, w := range waiting {
@@ -65,25 +68,23 @@ func (a Admin) unused(ctx context.Context, lock *etcdlock.Lock) (lease.Record, e
 		}
 		switch held := rec.Token != 0 && !rec.Ended; {
 		case rec.Token == 0 && rec.Beat == 0 && rec.Order == 0 && len(names) == 0:
-			return rec, exitcode.Errorf(exitcode.Failed, "%q: %w", lock.Name(), errNoSingleton).WithHint("%s", a.Command("ls"))
+			return "", exitcode.Errorf(exitcode.Failed, "%q: %w", lock.Name(), errNoSingleton).WithHint("%s", a.Command("ls"))
 		case len(names) > 0:
-			return rec, refuse("%s is in use: %s would run it; stop podmaster there first", lock.Name(), strings.Join(names, ", "))
+			return "", refuse("%s is in use: %s would run it; stop podmaster there first", lock.Name(), strings.Join(names, ", "))
 		case rec.Paused && etcdlock.Usable(lock.Name()) == nil:
-			return rec, exitcode.Errorf(exitcode.Refused, "%s is paused: without its record the next podmaster would start it", lock.Name()).
+			return "", exitcode.Errorf(exitcode.Refused, "%s is paused: without its record the next podmaster would start it", lock.Name()).
 				WithHint("%s", a.Command("resume", lock.Name()))
 		case !held:
-			return rec, nil
+			return "", nil
 		}
 		info := etcdlock.Info{Holder: rec.Holder, Token: rec.Token, Beat: rec.Beat, TTL: rec.TTL, Delay: rec.LockDelay}
 		switch watch.see(info, lease.Boottime{}.Now()) {
 		case alive:
-			return rec, refuse("%s is in use: %s holds it; stop podmaster there first", lock.Name(), plain.Text(rec.Holder))
+			return "", refuse("%s is in use: %s holds it; stop podmaster there first", lock.Name(), plain.Text(rec.Holder))
 		case dead:
-			return rec, nil
+			return "", nil
 		}
-		if !sleep.For(ctx, 50*time.Millisecond) {
-			return rec, exitcode.Errorf(exitcode.TimedOut, "%s: cannot tell within %v whether its holder %s is still alive",
-				lock.Name(), a.Timeout, plain.Text(rec.Holder)).WithHint("%s", a.Command("ls", lock.Name()))
-		}
-	}
+		return "its holder may be alive", nil
+	})
+	return rec, err
 }

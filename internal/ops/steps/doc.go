@@ -1,5 +1,5 @@
 // Package steps has what every command needs to do its work in front of a user: a Runner, which runs a list of
-// named steps and prints the progress; Wait, the usual way to wait; Confirm, the question; and the Lock that
+// named steps and prints the progress, which other commands do with Say; Wait, the way to wait; Confirm, the question; and the Lock that
 // allows only one command at a time to change a machine. Package connect has a command's clients.
 //
 // Every step must detect work that is already done. An interrupted command is then continued by

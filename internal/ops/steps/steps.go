@@ -106,11 +106,15 @@ func (r *Runner) run(ctx context.Context, s Step) (note string, err error) {
 	return note, nil
 }
 
-// Say prints a line that begins with the elapsed time. Further lines are indented, so that quoted
-// text cannot pass for a hint.
+// Say prints a line that begins with the elapsed time.
 func (r *Runner) Say(format string, args ...any) {
-	text := strings.ReplaceAll(fmt.Sprintf(format, args...), "\n", "\n         ")
-	fmt.Fprintf(r.progress, "%6.1fs  %s\n", time.Since(r.began).Seconds(), text)
+	SayAt(r.progress, r.began, fmt.Sprintf(format, args...))
+}
+
+// SayAt prints a line that begins with the time since began. Further lines are indented, so that quoted
+// text cannot pass for a hint.
+func SayAt(progress io.Writer, began time.Time, text string) {
+	fmt.Fprintf(progress, "%6.1fs  %s\n", time.Since(began).Seconds(), strings.ReplaceAll(text, "\n", "\n         "))
 }
 
 // SayWaiting prints the reason for waiting, unless it is the one printed last.

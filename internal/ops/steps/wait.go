@@ -15,11 +15,13 @@ type Wait struct {
 	Adaptive bool          // the pauses grow on a slow machine, as those of a sleep.Poller
 	Limit    time.Duration // for each attempt; 0: none
 
+	// Patience ends the wait like the end of ctx, but cuts no attempt short; 0: none.
+	Patience time.Duration
 	// Passing reports whether an error is a reason to wait; nil: every error is final.
 	Passing func(error) bool
 	// Say gets the reason for waiting after each attempt; nil: nobody does. See Runner.SayWaiting.
 	Say func(why string)
-	// Ended turns the last reason into the result once ctx has ended; nil: the reason is the result.
+	// Ended turns the last reason into the result once the wait has ended in vain; nil: the reason is the result.
 	Ended func(ctx context.Context, reason error) error
 	// Unanswered is the reason if ctx ends during the first attempt; nil: what that attempt returns.
 	Unanswered error
@@ -28,7 +30,7 @@ type Wait struct {
 // Until calls try until that has nothing left to wait for, or returns a final error. An attempt that the end
 // of ctx has cut short does not replace an earlier reason, because everything seems to be down then.
 func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string, err error)) error {
-	reason, poller := w.Unanswered, sleep.Poller{Every: w.Every}
+	began, reason, poller := time.Now(), w.Unanswered, sleep.Poller{Every: w.Every}
 	for {
 		waits, err := w.attempt(ctx, try)
 		switch {
@@ -44,7 +46,8 @@ func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string
 				w.Say(reason.Error())
 			}
 		}
-		if w.Adaptive && poller.Pause(ctx) || !w.Adaptive && sleep.For(ctx, w.Every) {
+		patient := w.Patience == 0 || time.Since(began) < w.Patience
+		if patient && (w.Adaptive && poller.Pause(ctx) || !w.Adaptive && sleep.For(ctx, w.Every)) {
 			continue
 		}
 		if w.Ended == nil {
@@ -62,6 +65,17 @@ func (w Wait) Retry(ctx context.Context, try func(context.Context) error) error 
 	return w.Until(ctx, func(ctx context.Context) (string, error) { return "", try(ctx) })
 }
 
+// For is Until for a condition that has no reasons and no errors. It reports whether the condition has come true.
+func (w Wait) For(ctx context.Context, done func(context.Context) bool) (came bool) {
+	_ = w.Until(ctx, func(ctx context.Context) (string, error) { // came is the result
+		if came = done(ctx); came {
+			return "", nil
+		}
+		return "not yet", nil
+	})
+	return came
+}
+
 func (w Wait) attempt(ctx context.Context, try func(context.Context) (string, error)) (string, error) {
 	if w.Limit > 0 {
 		var cancel context.CancelFunc
@@ -77,11 +91,11 @@ func Uncoded(err error) bool {
 	return !coded
 }
 
-// TimedOut returns a Wait.Ended. After a deadline its error is "PREFIX: REASON", with the exit code TimedOut and
-// the hint. After an interrupt it is the context's cause.
+// TimedOut returns a Wait.Ended. Its error is "PREFIX: REASON", with the exit code TimedOut and the hint.
+// After an interrupt it is the context's cause.
 func TimedOut(prefix, hint string) func(context.Context, error) error {
 	return func(ctx context.Context, reason error) error {
-		if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if errors.Is(ctx.Err(), context.Canceled) {
 			return context.Cause(ctx)
 		}
 		return exitcode.Errorf(exitcode.TimedOut, "%s: %w", prefix, reason).WithHint("%s", hint)

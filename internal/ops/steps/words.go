@@ -2,12 +2,20 @@ package steps
 
 import (
 	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 	"strings"
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 )
+
+// Say prints a line of a command that shows no clock. What the line quotes cannot control the terminal.
+func Say(progress io.Writer, format string, args ...any) {
+	fmt.Fprintln(progress, plain.Text(fmt.Sprintf(format, args...)))
+}
 
 // List joins names as a sentence does: "a, b and c".
 func List(names []string) string {

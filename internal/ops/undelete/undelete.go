@@ -13,11 +13,11 @@ import (
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/past"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Options say what to bring back, and from where.
@@ -82,9 +82,7 @@ func Run(ctx context.Context, o Options) (*Plan, error) {
 	return s.run(ctx)
 }
 
-func (s *session) say(format string, args ...any) {
-	fmt.Fprintln(s.Progress, plain.Text(fmt.Sprintf(format, args...)))
-}
+func (s *session) say(format string, args ...any) { steps.Say(s.Progress, format, args...) }
 
 func (s *session) run(ctx context.Context) (*Plan, error) {
 	if err := s.checkCluster(ctx); err != nil {
@@ -154,12 +152,12 @@ func (s *session) checkCluster(ctx context.Context) error {
 }
 
 // planAfterDeletion waits until nothing in the plan is still being deleted. Kubernetes cannot call a deletion off.
-func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
-	for told, began := "", time.Now(); ; {
-		steps, err := s.plan(ctx)
-		ending, ok := errors.AsType[endingError](err)
-		if !ok {
-			return steps, err
+func (s *session) planAfterDeletion(ctx context.Context) (plan []*Step, err error) {
+	told := ""
+	var ending endingError
+	over := s.wait().For(ctx, func(ctx context.Context) bool {
+		if plan, err = s.plan(ctx); !errors.As(err, &ending) {
+			return true
 		}
 		if told != err.Error() {
 			if rescue := s.rescue(ctx); rescue != "" {
@@ -170,15 +168,22 @@ func (s *session) planAfterDeletion(ctx context.Context) ([]*Step, error) {
 				s.say("waiting: %s", told)
 			}
 		}
-		if time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
-			describe := plain.Word(ending.String())
-			if ending.Namespace != "" {
-				describe += " -n " + plain.Word(ending.Namespace)
-			}
-			return nil, exitcode.Errorf(exitcode.Refused, "%w, and cannot come back before it is gone", err).
-				WithHint("%skubectl describe %s shows what it waits for; then %s", strings.TrimPrefix(s.rescue(ctx)+"; then ", "; then "), describe, s.again())
-		}
+		return false
+	})
+	if over {
+		return plan, err
 	}
+	describe := plain.Word(ending.String())
+	if ending.Namespace != "" {
+		describe += " -n " + plain.Word(ending.Namespace)
+	}
+	return nil, exitcode.Errorf(exitcode.Refused, "%w, and cannot come back before it is gone", err).
+		WithHint("%skubectl describe %s shows what it waits for; then %s", strings.TrimPrefix(s.rescue(ctx)+"; then ", "; then "), describe, s.again())
+}
+
+// wait lasts for s.Wait. If that is 0, there is one attempt.
+func (s *session) wait() steps.Wait {
+	return steps.Wait{Every: askEvery, Patience: max(s.Wait, time.Nanosecond)}
 }
 
 func (s *session) warnings(steps []*Step) (all []string) {

@@ -16,7 +16,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 )
@@ -64,15 +63,13 @@ const askEvery, tellAfter = 250 * time.Millisecond, 8
 
 // insist repeats try while it fails for a passing reason, for at most s.Wait.
 func (s *session) insist(ctx context.Context, what string, try func() error) error {
-	for n, began := 1, time.Now(); ; n++ {
-		err := try()
-		if err == nil || !passing(err) || time.Since(began) >= s.Wait || !sleep.For(ctx, askEvery) {
-			return err
-		}
-		if n == tellAfter {
-			s.say("waiting for %s: %v", what, err)
+	w, failures := s.wait(), 0
+	w.Passing, w.Say = passing, func(why string) {
+		if failures++; failures == tellAfter {
+			s.say("waiting for %s: %s", what, why)
 		}
 	}
+	return w.Retry(ctx, func(context.Context) error { return try() })
 }
 
 // applied reports whether somebody manages fields by server-side apply. A create would give those to hactl, and

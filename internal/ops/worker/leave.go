@@ -11,7 +11,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/cri"
@@ -130,18 +129,26 @@ func (r *run) remove(ctx context.Context) (string, error) {
 	}
 	patch := object{"metadata": object{"labels": object{joining.LeftLabel: "true"}}}
 	var n joining.Node
-	for err = api.Write(ctx, http.MethodPatch, path, patch, &n); !apiclient.Is(err, http.StatusNotFound); err = api.Do(ctx, http.MethodGet, path, nil, &n) {
-		if o := apiclient.ObstacleOf(err); o != nil {
-			return "the node was not deleted (" + o.Problem() + "); " + byHand, nil
+	labelled, note := false, "the masters have not deleted the node yet; "+byHand
+	steps.Wait{Every: pause}.For(ctx, func(ctx context.Context) bool {
+		if labelled {
+			err = api.Do(ctx, http.MethodGet, path, nil, &n)
+		} else {
+			labelled, err = true, api.Write(ctx, http.MethodPatch, path, patch, &n)
 		}
-		if kept := n.Restrictions(); len(kept) > 0 {
-			return "only an administrator may delete the node, because it has the " + strings.Join(kept, ", ") + "; " + byHand, nil
+		switch o, kept := apiclient.ObstacleOf(err), n.Restrictions(); {
+		case apiclient.Is(err, http.StatusNotFound):
+			note = "node " + r.record.Node + " is deleted"
+		case o != nil:
+			note = "the node was not deleted (" + o.Problem() + "); " + byHand
+		case len(kept) > 0:
+			note = "only an administrator may delete the node, because it has the " + strings.Join(kept, ", ") + "; " + byHand
+		default:
+			return false
 		}
-		if !sleep.For(ctx, pause) {
-			return "the masters have not deleted the node yet; " + byHand, nil
-		}
-	}
-	return "node " + r.record.Node + " is deleted", nil
+		return true
+	})
+	return note, nil
 }
 
 // checkOwnNode keeps the clone of a disk, or a machine that was replaced, from acting on the node that runs.

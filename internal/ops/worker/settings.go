@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -124,11 +124,13 @@ func (r *run) installRejoiner(ctx context.Context) error {
 // awaitRejoiner lets it finish, since it has the lock: hactl apply joins a worker again just after it has changed the
 // settings. The rejoiner itself has NoWait.
 func (cfg *Config) awaitRejoiner(ctx context.Context) {
-	for !cfg.NoWait && !cfg.DryRun {
-		if s, err := cfg.Host.State(ctx, rejoiner); err != nil || s.Active != units.Activating || !sleep.For(ctx, pause) {
-			return
-		}
+	if cfg.NoWait || cfg.DryRun {
+		return
 	}
+	steps.Wait{Every: pause}.For(ctx, func(ctx context.Context) bool {
+		s, err := cfg.Host.State(ctx, rejoiner)
+		return err != nil || s.Active != units.Activating
+	})
 }
 
 // followSettings joins again if the published settings differ from those that the worker has applied. It

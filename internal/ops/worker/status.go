@@ -66,7 +66,7 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 // the first status, and whenever the reasons change.
 func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every time.Duration, show func(*Status) error) error {
 	var last *Status
-	for {
+	for range sleep.Rounds(ctx, every) {
 		s := Check(ctx, l, r, units)
 		if ctx.Err() == nil && (last == nil || !slices.Equal(last.Reasons, s.Reasons)) {
 			if err := show(s); err != nil {
@@ -74,10 +74,8 @@ func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every ti
 			}
 		}
 		last = s
-		if !sleep.For(ctx, every) {
-			return nil //nolint:nilerr // users stop watching with Ctrl-C
-		}
 	}
+	return nil
 }
 
 // add adds a reason. The most serious ones must come first.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
-	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -24,10 +24,10 @@ func (s *session) follow(ctx context.Context) error {
 	began, told := time.Now(), ""
 	next, since := upgrade.Next{}, began // what is next, and since when
 	forward := false
-	for {
+	return steps.Wait{Every: time.Second, Ended: s.leave}.Until(ctx, func(ctx context.Context) (string, error) {
 		r, err := s.store.Read(ctx)
 		if forward = forward || err == nil && !r.Kind().IsRollback(); forward && r.Kind().IsRollback() {
-			return exitcode.Errorf(exitcode.Refused, "the upgrade is being rolled back to %s", plain.Text(r.To)).WithHint("hactl upgrade status")
+			return "", exitcode.Errorf(exitcode.Refused, "the upgrade is being rolled back to %s", plain.Text(r.To)).WithHint("hactl upgrade status")
 		}
 		text := ""
 		switch {
@@ -45,21 +45,24 @@ func (s *session) follow(ctx context.Context) error {
 		}
 		if text != told && text != "" {
 			told = text
-			fmt.Fprintf(s.Progress, "%6.1fs  %s\n", time.Since(began).Seconds(), plain.Text(text))
+			steps.SayAt(s.Progress, began, plain.Text(text))
 		}
 		if err == nil {
 			if done, err := outcome(r); done {
-				return err
+				return "", err
 			}
 		}
-		if !sleep.For(ctx, time.Second) {
-			fmt.Fprintln(s.Progress, "the upgrade continues without this command: hactl upgrade status")
-			if s.kubernetesNext {
-				fmt.Fprintln(s.Progress, "the upgrade to the new Kubernetes, which comes after it, does not begin by itself: run the same command again")
-			}
-			return context.Cause(ctx)
-		}
+		return "the upgrade continues", nil
+	})
+}
+
+// leave ends the command while the upgrade is in progress.
+func (s *session) leave(ctx context.Context, _ error) error {
+	fmt.Fprintln(s.Progress, "the upgrade continues without this command: hactl upgrade status")
+	if s.kubernetesNext {
+		fmt.Fprintln(s.Progress, "the upgrade to the new Kubernetes, which comes after it, does not begin by itself: run the same command again")
 	}
+	return context.Cause(ctx)
 }
 
 // sayNext describes in one line what happens now.

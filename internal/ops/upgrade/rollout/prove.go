@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -10,8 +11,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // podCheckEvery is the pause between two checks of a pod.
@@ -67,19 +68,15 @@ func proveScheduling(ctx context.Context, c *apiclient.Client, master string) er
 		defer cancel()
 		_ = c.ForceDelete(after, pods, name) // if this fails, the next run does it
 	}()
-	for {
+	var err error
+	if (steps.Wait{Every: podCheckEvery}).For(ctx, func(ctx context.Context) bool {
 		var pod corev1.Pod
-		err := c.Get(ctx, pods, name, &pod)
-		if err == nil && settled(pod) {
-			return nil
-		}
-		if !sleep.For(ctx, podCheckEvery) {
-			if err == nil {
-				err = context.Cause(ctx)
-			}
-			return fmt.Errorf("a new pod gets no node: %w", err)
-		}
+		err = c.Get(ctx, pods, name, &pod)
+		return err == nil && settled(pod)
+	}) {
+		return nil
 	}
+	return fmt.Errorf("a new pod gets no node: %w", cmp.Or(err, context.Cause(ctx)))
 }
 
 // settled reports whether the scheduler has found a node, or that none fits, or is not asked.

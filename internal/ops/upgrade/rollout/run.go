@@ -3,15 +3,12 @@ package rollout
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/pressure"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/journal"
@@ -99,28 +96,26 @@ const healthyWithin = 2 * time.Minute
 func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
 	ctx, cancel := pressure.WithTimeout(ctx, healthyWithin)
 	defer cancel()
-	poll := sleep.Poller{Every: time.Second}
-	for began, said := time.Now(), false; ; {
+	began, said := time.Now(), false
+	return steps.Wait{Every: time.Second, Adaptive: true}.Until(ctx, func(ctx context.Context) (string, error) {
 		report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
 		if err != nil {
-			return err
+			return "", err
 		}
 		obstacles := Obstacles(report, r, m.self.Name, part)
 		if err := m.occupied(); err != nil {
 			obstacles = append(obstacles, err.Error())
 		}
 		busy := pressure.Postpone(ctx, began)
-		if len(obstacles) == 0 && busy == nil {
-			return nil
-		}
 		if busy != nil && !said {
 			said = true
 			m.say("%s: waits until this machine is less busy, or a minute has passed: %v", m.self.Name, busy)
 		}
-		if !poll.Pause(ctx) {
-			return errors.New(strings.Join(obstacles, "; "))
+		if busy != nil && len(obstacles) == 0 {
+			return busy.Error(), nil
 		}
-	}
+		return strings.Join(obstacles, "; "), nil
+	})
 }
 
 // occupied returns an error while a user's command changes this machine.
@@ -132,9 +127,7 @@ func (m *host) occupied() error {
 	return err
 }
 
-func (m *host) say(format string, args ...any) {
-	fmt.Fprintln(m.Progress, plain.Text(fmt.Sprintf(format, args...)))
-}
+func (m *host) say(format string, args ...any) { steps.Say(m.Progress, format, args...) }
 
 func (m *host) record(ev event.Event) {
 	ev.Master, ev.Time = m.self.Name, time.Now().UTC()
