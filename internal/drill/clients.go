@@ -16,6 +16,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/history/configmaps"
@@ -86,8 +87,8 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 		return err
 	}
 	name := "hactl-drill-" + strings.ToLower(rand.Text()[:6])
-	if err := c.api.Do(ctx, http.MethodPost, namespaces, object{"metadata": object{
-		"name": name, "labels": object{label: ""}, "annotations": object{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
+	if err := c.api.Do(ctx, http.MethodPost, namespaces, corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+		Name: name, Labels: map[string]string{label: ""}, Annotations: map[string]string{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
 	}}, nil); err != nil {
 		return fmt.Errorf("create the namespace %s: %w", name, err)
 	}
@@ -261,17 +262,14 @@ func (c *Clients) request(method, path string, body func(i int) any) func(contex
 // pod needs a node that does not exist, so the scheduler handles it, but no kubelet has to run it. It meets
 // the Pod Security Standard "restricted".
 func pod(i int) any {
-	return object{
-		"metadata": object{"name": fmt.Sprintf("p%d", i)},
-		"spec": object{
-			"nodeSelector":    object{"hactl.dev/drill": "nowhere"},
-			"securityContext": object{"runAsNonRoot": true, "seccompProfile": object{"type": "RuntimeDefault"}},
-			"containers": []object{{
-				"name": "none", "image": "none.invalid/none",
-				"securityContext": object{"allowPrivilegeEscalation": false, "capabilities": object{"drop": []string{"ALL"}}},
-			}},
-		},
-	}
+	return corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("p%d", i)}, Spec: corev1.PodSpec{
+		NodeSelector:    map[string]string{label: "nowhere"},
+		SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: new(true), SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}},
+		Containers: []corev1.Container{{
+			Name: "none", Image: "none.invalid/none",
+			SecurityContext: &corev1.SecurityContext{AllowPrivilegeEscalation: new(false), Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}}},
+		}},
+	}}
 }
 
 // judged returns the name of a pod if the scheduler has handled it.

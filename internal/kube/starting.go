@@ -4,6 +4,9 @@ import (
 	"context"
 	"net/http"
 
+	rbacv1 "k8s.io/api/rbac/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -13,9 +16,8 @@ import (
 // An API server that cannot bring its built-in objects up to date, as it must after an upgrade,
 // never becomes ready, and exits. So does a controller manager without its service accounts.
 func BrokenWebhook(ctx context.Context, api *apiclient.Client) *apiclient.Obstacle {
-	type object = map[string]any
 	// Kinds without a roleRef ignore it.
-	o := object{"metadata": object{"name": "hactl-dry-run"}, "roleRef": object{"apiGroup": "rbac.authorization.k8s.io", "kind": "ClusterRole", "name": "none"}}
+	o := rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "hactl-dry-run"}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "none"}}
 	for _, r := range []apiclient.Resource{
 		apiclient.ClusterRoles, apiclient.ClusterRoleBindings, apiclient.Roles.System(), apiclient.RoleBindings.System(),
 		apiclient.ConfigMaps.System(), apiclient.ServiceAccounts.System(),

@@ -212,9 +212,9 @@ func rights() []right {
 		return []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{resource}, Verbs: []string{"get"}, ResourceNames: names}}
 	}
 	forOneNode := func(resource apiclient.Resource, name, kind, role string) right {
-		return right{resource, name, object{
-			"metadata": object{"name": name}, "roleRef": rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
-			"subjects": []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: "Group", Name: oneNodeGroup}},
+		return right{resource, name, rbacv1.RoleBinding{ // a ClusterRoleBinding has the same fields
+			ObjectMeta: metav1.ObjectMeta{Name: name}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
+			Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: "Group", Name: oneNodeGroup}},
 		}}
 	}
 	return []right{

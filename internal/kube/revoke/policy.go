@@ -10,14 +10,14 @@ import (
 	"strings"
 	"time"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
-
-type object = map[string]any
 
 const (
 	userPrefix = "system:node:"
@@ -40,10 +40,10 @@ func PolicyName(node string) string {
 
 // List returns the revoked nodes, and never nil. A name that is too long for its policy's name is listed as its hash.
 func List(ctx context.Context, api *apiclient.Client) ([]string, error) {
-	policies, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, apiclient.AdmissionPolicies, nil)
+	policies, err := apiclient.List[metav1.PartialObjectMetadata](ctx, api, apiclient.AdmissionPolicies, nil)
 	nodes := []string{}
 	for _, p := range policies {
-		if node, ok := strings.CutPrefix(p.Metadata.Name, policyPrefix); ok {
+		if node, ok := strings.CutPrefix(p.Name, policyPrefix); ok {
 			nodes = append(nodes, node)
 		}
 	}
@@ -64,21 +64,24 @@ func Refusal() error {
 // deny creates the policy and its binding, unless they exist.
 func deny(ctx context.Context, api *apiclient.Client, node string) error {
 	name, all := PolicyName(node), []string{"*"}
+	everything := admissionv1.RuleWithOperations{
+		Operations: []admissionv1.OperationType{admissionv1.OperationAll},
+		Rule:       admissionv1.Rule{APIGroups: all, APIVersions: all, Resources: []string{"*/*"}},
+	}
+	policy := admissionv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: admissionv1.ValidatingAdmissionPolicySpec{
+		FailurePolicy:    new(admissionv1.Fail),
+		MatchConstraints: &admissionv1.MatchResources{ResourceRules: []admissionv1.NamedRuleWithOperations{{RuleWithOperations: everything}}},
+		MatchConditions:  []admissionv1.MatchCondition{{Name: "node", Expression: fmt.Sprintf("request.userInfo.username == %q", userPrefix+node)}},
+		Validations:      []admissionv1.Validation{{Expression: "false", Reason: new(metav1.StatusReasonForbidden), Message: refusal}},
+	}}
+	binding := admissionv1.ValidatingAdmissionPolicyBinding{ObjectMeta: policy.ObjectMeta, Spec: admissionv1.ValidatingAdmissionPolicyBindingSpec{
+		PolicyName: name, ValidationActions: []admissionv1.ValidationAction{admissionv1.Deny},
+	}}
 	for _, o := range []struct {
 		resource apiclient.Resource
-		spec     object
-	}{
-		{apiclient.AdmissionPolicies, object{
-			"failurePolicy": "Fail",
-			"matchConstraints": object{"resourceRules": []object{
-				{"apiGroups": all, "apiVersions": all, "operations": all, "resources": []string{"*/*"}},
-			}},
-			"matchConditions": []object{{"name": "node", "expression": fmt.Sprintf("request.userInfo.username == %q", userPrefix+node)}},
-			"validations":     []object{{"expression": "false", "reason": "Forbidden", "message": refusal}},
-		}},
-		{apiclient.PolicyBindings, object{"policyName": name, "validationActions": []string{"Deny"}}},
-	} {
-		err := api.Create(ctx, o.resource, object{"metadata": object{"name": name}, "spec": o.spec}, nil)
+		object   any
+	}{{apiclient.AdmissionPolicies, policy}, {apiclient.PolicyBindings, binding}} {
+		err := api.Create(ctx, o.resource, o.object, nil)
 		if err != nil && !apiclient.Is(err, http.StatusConflict) {
 			return fmt.Errorf("create %s/%s: %w", path.Base(string(o.resource)), name, err)
 		}

@@ -58,7 +58,7 @@ func eachSecret(field string, value any, found func(name string)) {
 		for _, item := range v {
 			eachSecret(field, item, found)
 		}
-	case object:
+	case map[string]any:
 		for key, inner := range v {
 			if name, ok := inner.(string); ok && (key == "secretName" || key == "name" && strings.Contains(strings.ToLower(field), "secret")) {
 				found(name)
