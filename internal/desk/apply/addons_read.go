@@ -17,7 +17,6 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/desk/helm"
 	"github.com/hactl/hactl/internal/ops/addon"
 )
 
@@ -36,7 +35,7 @@ type Addons struct {
 // ownAddon is one of them.
 type ownAddon struct {
 	addon.Request
-	chart     *helm.Release  // as it was last rendered; nil: the add-on has files
+	chart     *helmRelease   // as it was last rendered; nil: the add-on has files
 	defines   []string       // the APIs of its CRDs
 	first     []string       // those in a chart's crds, which Helm would install before it renders the rest
 	creations []addon.Change // what it does in a new cluster
@@ -87,7 +86,7 @@ func (o *ownAddon) readFiles(files []string, dir string) error {
 }
 
 func (o *ownAddon) findChart(entry config.OwnAddon, dir string) error {
-	o.chart = &helm.Release{Name: entry.Name, Namespace: entry.Namespace, Chart: entry.Chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
+	o.chart = &helmRelease{Name: entry.Name, Namespace: entry.Namespace, Chart: entry.Chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
 	if _, err := os.Stat(o.chart.Values); err != nil && entry.Values != "" {
 		return exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a file on this machine; a relative path begins at %s", dir)
 	}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hactl/hactl/internal/ops/adopt/divert"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 )
 
@@ -74,7 +73,7 @@ func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.Ad
 	// An API server only becomes ready if it reaches itself: at ::1 if it listens there, or else at 127.0.0.1.
 	for _, a := range []netip.Addr{loopback6, loopback4} {
 		delete(diverted, withPort(a, port))
-		_ = divert.Set(diverted) // it fails where it has failed before, and returnPort has said so
+		_ = divert(diverted) // it fails where it has failed before, and returnPort has said so
 		if accepts(ctx, withPort(a, port).String()) {
 			break
 		}

@@ -5,29 +5,16 @@ package adopt
 import (
 	"context"
 	"net/http"
-	"os"
-	"os/exec"
 	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/hactl/hactl/internal/ops/adopt/divert"
 )
 
 // An API server that listens on all addresses calls itself at ::1, or without that at 127.0.0.1. If those calls went
 // to the bridge, it would never become ready.
 func TestKubeadmsServerReachesItselfDuringAnUndo(t *testing.T) {
-	const inside = "HACTL_ADOPT_TEST_NETWORK"
-	if os.Getenv(inside) == "" {
-		for _, setUp := range []string{"true", "ip address delete ::1/128 dev lo"} {
-			cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-ec",
-				"ip link set lo up; ip address add 192.0.2.1/32 dev lo; "+setUp+`; exec "$@"`, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
-			cmd.Env = append(os.Environ(), inside+"=1")
-			if out, err := cmd.CombinedOutput(); err != nil {
-				t.Errorf("%s: %v\n%s", setUp, err, out)
-			}
-		}
+	if !inOwnNetwork(t, "true", "ip address delete ::1/128 dev lo") {
 		return
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -40,7 +27,7 @@ func TestKubeadmsServerReachesItselfDuringAnUndo(t *testing.T) {
 		return ready(ctx, s.layout, address) == nil && bridged.Load() > before
 	}
 	diverted := s.diversions(localAddresses())
-	if err := divert.Set(diverted); err != nil {
+	if err := divert(diverted); err != nil {
 		t.Fatal(err)
 	}
 	addresses := []string{"192.0.2.1:6443", "127.0.0.1:6443"}

@@ -23,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/adopt/divert"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -181,7 +180,7 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 		return "", err
 	}
 	diverted := s.diversions(localAddresses())
-	if err := divert.Set(diverted); err != nil {
+	if err := divert(diverted); err != nil {
 		s.Say("requests to this master may fail while its API server starts: %v", err)
 	}
 	if err := units.StopInstalled(ctx, s.cfg.Host, converge.Socket, master.Balancer); err != nil {
@@ -193,7 +192,7 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 	if err := s.awaitKubeadmsServer(ctx, diverted); err != nil {
 		return "", err
 	}
-	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert.Set(nil)
+	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert(nil)
 }
 
 // returnControllers keeps the turn until they work, so that the last working ones are not stopped.
@@ -242,7 +241,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := errors.Join(s.remove(ctx, names...), divert.Remove(), converge.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
+	if err := errors.Join(s.remove(ctx, names...), undivert(), converge.LeaveHardwareWatchdog(ctx, s.cfg.Host), s.keepRecoveryKeys()); err != nil {
 		return "", err
 	}
 	s.giveBack(ctx)                 // the bridge has written until now

@@ -11,7 +11,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kube/rewrite"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
@@ -30,7 +29,7 @@ backups contain the old key, and can be restored.`
 func Secrets(ctx context.Context, opts Options) (Report, error) { return secretsKey().run(ctx, opts) }
 
 func secretsKey() key {
-	var written rewrite.Secrets
+	var written rewriter
 	var clean int64 // the etcd revision since which every Secret uses the new key
 	return key{
 		what: master.EncryptionRotation, plan: secretsPlan, done: "every Secret is encrypted with the new key alone",
@@ -59,7 +58,7 @@ func secretsKey() key {
 }
 
 // encryptAll rewrites the Secrets that are not encrypted as the order wants.
-func encryptAll(ctx context.Context, s *rewrite.Secrets, o rotation.Spec) (int64, error) {
+func encryptAll(ctx context.Context, s *rewriter, o rotation.Spec) (int64, error) {
 	for _, text := range o.Files {
 		as, err := kube.EncryptedAs(text)
 		if err != nil {

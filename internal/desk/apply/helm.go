@@ -1,5 +1,4 @@
-// Package helm renders charts with the user's own helm, which is given no access to a cluster.
-package helm
+package apply
 
 import (
 	"bytes"
@@ -21,8 +20,8 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// Release is a chart with all that its rendering depends on.
-type Release struct {
+// helmRelease is a chart with all that its rendering depends on. The user's own helm renders it, without access to a cluster.
+type helmRelease struct {
 	Name, Namespace string
 	Chart, Version  string   // a path; or what helm downloads, and its version
 	Values          string   // a file; may be empty
@@ -32,13 +31,13 @@ type Release struct {
 
 // Render returns the manifests with the chart's CRDs and without its tests: once if a second rendering is the same,
 // and otherwise three times, which shows what the chart generates.
-func (r Release) Render(ctx context.Context) (renderings [][]manifest.Source, err error) {
+func (r helmRelease) Render(ctx context.Context) (renderings [][]manifest.Source, err error) {
 	for range 3 {
 		out, err := r.template(ctx)
 		if err != nil {
 			return nil, err
 		}
-		if renderings = append(renderings, sources(out, r.Chart)); len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
+		if renderings = append(renderings, helmSources(out, r.Chart)); len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
 			return renderings[:1], nil
 		}
 		if len(renderings) == 1 { // so that a time in whole seconds differs, too
@@ -48,7 +47,7 @@ func (r Release) Render(ctx context.Context) (renderings [][]manifest.Source, er
 	return renderings, nil
 }
 
-func (r Release) template(ctx context.Context) ([]byte, error) {
+func (r helmRelease) template(ctx context.Context) ([]byte, error) {
 	args := []string{"template", "--include-crds", "--skip-tests", "--namespace=" + cmp.Or(r.Namespace, "default"), "--kube-version=" + r.Kubernetes}
 	for _, api := range r.APIs {
 		args = append(args, "--api-versions="+api)
@@ -73,8 +72,8 @@ func (r Release) template(ctx context.Context) ([]byte, error) {
 
 var sourceLine = regexp.MustCompile(`(?m)^---\r?\n# Source: (.*)\n`)
 
-// sources splits helm's output, so that faults name the template from which an object comes.
-func sources(out []byte, chart string) []manifest.Source {
+// helmSources splits helm's output, so that faults name the template from which an object comes.
+func helmSources(out []byte, chart string) []manifest.Source {
 	if !bytes.HasPrefix(out, []byte("---")) { // some versions print what the registry has said
 		_, out, _ = bytes.Cut(out, []byte("\n---"))
 		out = append([]byte("---"), out...)
@@ -89,7 +88,7 @@ func sources(out []byte, chart string) []manifest.Source {
 }
 
 // Passwords returns the user's values whose keys have "pass" in them.
-func (r Release) Passwords() (all []string) {
+func (r helmRelease) Passwords() (all []string) {
 	var walk func(key string, value any)
 	walk = func(key string, value any) {
 		switch v := value.(type) {

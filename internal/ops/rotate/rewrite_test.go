@@ -1,4 +1,4 @@
-package rewrite
+package rotate
 
 import (
 	"fmt"
@@ -43,7 +43,7 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // secrets returns n old Secrets, and one that is deleted at the same time.
-func secrets(t *testing.T, a *apiServer, n int) *Secrets {
+func secrets(t *testing.T, a *apiServer, n int) *rewriter {
 	t.Helper()
 	a.etcd = etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	for i := range n {
@@ -58,7 +58,7 @@ func secrets(t *testing.T, a *apiServer, n int) *Secrets {
 	}
 	s := httptest.NewTLSServer(a)
 	t.Cleanup(s.Close)
-	return &Secrets{Etcd: a.etcd, Prefix: prefix, API: s.Client(), URL: s.URL}
+	return &rewriter{Etcd: a.etcd, Prefix: prefix, API: s.Client(), URL: s.URL}
 }
 
 func TestEverySecretIsRewritten(t *testing.T) {

@@ -1,10 +1,4 @@
-// Package rewrite makes the API servers rewrite Secrets until none in etcd is encrypted with an
-// old key.
-//
-// What is left to do is read from etcd itself, so the work can be interrupted anywhere and
-// started again, and ends only when every Secret is done. Writing changes nothing in a Secret,
-// but the API server stores it again, because the stored one does not use the first key.
-package rewrite
+package rotate
 
 import (
 	"bytes"
@@ -27,8 +21,12 @@ const (
 	writers = 8
 )
 
-// Secrets are a cluster's Secrets.
-type Secrets struct {
+// rewriter makes the API servers write Secrets until none in etcd is encrypted with an old key.
+//
+// What is left to do is read from etcd itself, so the work can be interrupted anywhere and
+// started again, and ends only when every Secret is done. Writing changes nothing in a Secret,
+// but the API server stores it again, because the stored one does not use the first key.
+type rewriter struct {
 	Etcd   *clientv3.Client
 	Prefix string // of the Secrets in etcd, such as /registry/secrets/
 	// API is a client that may write every Secret through the server at URL.
@@ -40,7 +38,7 @@ type Secrets struct {
 
 // Run rewrites every Secret whose value in etcd does not have the prefix as. It returns the etcd
 // revision since which all of them have it.
-func (s *Secrets) Run(ctx context.Context, as string) (revision int64, err error) {
+func (s *rewriter) Run(ctx context.Context, as string) (revision int64, err error) {
 	from, end := s.Prefix, clientv3.GetPrefixRangeEnd(s.Prefix)
 	var last []string
 	for {
@@ -73,7 +71,7 @@ func (s *Secrets) Run(ctx context.Context, as string) (revision int64, err error
 }
 
 // write makes an API server rewrite the Secrets with these keys.
-func (s *Secrets) write(ctx context.Context, keys []string) error {
+func (s *rewriter) write(ctx context.Context, keys []string) error {
 	api := apiclient.Over(s.API, s.URL)
 	var group errgroup.Group
 	group.SetLimit(writers)
@@ -100,7 +98,7 @@ func (s *Secrets) write(ctx context.Context, keys []string) error {
 
 // Forgotten reports whether etcd has compacted everything before the revision. Until then,
 // clients that read a long list page by page may still get the old values.
-func (s *Secrets) Forgotten(ctx context.Context, revision int64) (bool, error) {
+func (s *rewriter) Forgotten(ctx context.Context, revision int64) (bool, error) {
 	_, err := s.Etcd.Get(ctx, s.Prefix, clientv3.WithRev(revision-1), clientv3.WithCountOnly())
 	if errors.Is(err, rpctypes.ErrCompacted) {
 		return true, nil

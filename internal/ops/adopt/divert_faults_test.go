@@ -1,6 +1,6 @@
-//go:build faults
+//go:build faults && linux
 
-package divert
+package adopt
 
 import (
 	"bufio"
@@ -13,57 +13,66 @@ import (
 	"time"
 )
 
-// TestMain runs the tests in a network namespace of their own.
-func TestMain(m *testing.M) {
-	const inside = "HACTL_DIVERT_TEST"
+// inOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs the test in a
+// new one for each of the shell commands, which prepare it.
+func inOwnNetwork(t *testing.T, setUps ...string) bool {
+	const inside = "HACTL_ADOPT_TEST_NETWORK"
 	if os.Getenv(inside) != "" {
-		m.Run()
-		return
+		return true
 	}
-	cmd := exec.Command("unshare", append([]string{"--map-root-user", "--net", "sh", "-ec", `ip link set lo up; exec "$@"`, "sh"}, os.Args...)...)
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), inside+"=1"), os.Stdout, os.Stderr
-	if err := cmd.Run(); err != nil {
-		fmt.Fprintln(os.Stderr, "in a user namespace:", err)
-		os.Exit(1)
+	for _, setUp := range setUps {
+		cmd := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--net", "sh", "-ec",
+			"ip link set lo up; ip address add 192.0.2.1/32 dev lo; "+setUp+`; exec "$@"`, "sh", os.Args[0], "-test.run=^"+t.Name()+"$")
+		cmd.Env = append(os.Environ(), inside+"=1")
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Errorf("%s: %v\n%s", setUp, err, out)
+		}
 	}
+	return false
 }
 
 type routes = map[netip.AddrPort]netip.AddrPort
 
 func TestOnlyNewConnectionsChangeTheirWay(t *testing.T) {
+	if !inOwnNetwork(t, "true") {
+		return
+	}
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
 		from, to, other := serve(t, host), serve(t, host), serve(t, host)
-		must(t, Set(nil))
+		must(t, divert(nil))
 		old := dial(t, from)
 		reaches(t, old, from)
 		for range 2 {
-			must(t, Set(routes{from: to}))
+			must(t, divert(routes{from: to}))
 		}
 		diverted := dial(t, from)
 		reaches(t, diverted, to)
 		reaches(t, old, from)
 		reaches(t, dial(t, other), other)
 
-		must(t, Set(nil))
+		must(t, divert(nil))
 		reaches(t, diverted, to)
 		reaches(t, dial(t, from), from)
 
-		must(t, Set(routes{from: to}))
-		must(t, Remove())
+		must(t, divert(routes{from: to}))
+		must(t, undivert())
 		reaches(t, dial(t, from), from)
 	}
 }
 
 func TestOneFamilyIsLiftedBeforeTheOther(t *testing.T) {
+	if !inOwnNetwork(t, "true") {
+		return
+	}
 	from4, to4, from6, to6 := serve(t, "127.0.0.1"), serve(t, "127.0.0.1"), serve(t, "[::1]"), serve(t, "[::1]")
-	must(t, Set(routes{from4: to4, from6: to6}))
+	must(t, divert(routes{from4: to4, from6: to6}))
 	diverted := dial(t, from6)
 	reaches(t, diverted, to6)
-	must(t, Set(routes{from4: to4}))
+	must(t, divert(routes{from4: to4}))
 	reaches(t, diverted, to6)
 	reaches(t, dial(t, from6), from6)
 	reaches(t, dial(t, from4), to4)
-	must(t, Remove())
+	must(t, undivert())
 	reaches(t, dial(t, from4), from4)
 }
 
