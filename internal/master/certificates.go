@@ -63,7 +63,7 @@ func (h *Host) ensure(dryRun, learned bool) ([]pki.Change, error) {
 			return nil, err
 		}
 	}
-	store, err := pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: h.config.Name, Bound: h.Bound(), RBAC: h.RBAC(), DryRun: dryRun})
+	store, err := h.store(dryRun)
 	if err != nil {
 		return nil, err
 	}
@@ -77,6 +77,10 @@ func (h *Host) ensure(dryRun, learned bool) ([]pki.Change, error) {
 	// another master's balancer does not affect them.
 	more, kerr := store.EnsureKubeconfigs(h.layout.Kubernetes(), "https://"+h.config.BalancerAddress(h.self))
 	return append(changes, more...), errors.Join(err, kerr)
+}
+
+func (h *Host) store(dryRun bool) (*pki.Store, error) {
+	return pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: h.config.Name, Bound: h.Bound(), RBAC: h.RBAC(), DryRun: dryRun})
 }
 
 // RenewCommand is EnsureCertificates as a command. It runs before the first of the master's

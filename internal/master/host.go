@@ -52,6 +52,22 @@ func (h *Host) WriteFiles() error {
 	return err
 }
 
+// WriteSharedFiles is WriteFiles without the kubeconfigs, which another installer's programs may still use.
+func (h *Host) WriteSharedFiles() error {
+	if _, err := kube.WriteFiles(h.layout, h.config); err != nil {
+		return err
+	}
+	leaves, err := h.Leaves()
+	if err != nil {
+		return err
+	}
+	store, err := h.store(false)
+	if err == nil {
+		_, err = store.EnsureLeaves(leaves)
+	}
+	return err
+}
+
 // Units returns the master's units in the order of starting; they are stopped in reverse. etcd
 // starts first and stops last, since all others need it. The agent starts last, so that its
 // watchdog stops before the units that it watches.

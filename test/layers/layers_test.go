@@ -138,6 +138,23 @@ func TestHelpersOfTestsAreBelowTest(t *testing.T) {
 	}
 }
 
+// The body of a command and a part of the agent are packages whatever their size, so that their callers only wire them.
+func TestSmallPackagesHaveSeveralCallers(t *testing.T) {
+	const small = 150 // lines
+	lines, callers := map[string]int{}, map[string][]string{}
+	eachLine(t, func(path string, _ int, _ string) { lines[filepath.Dir(path)]++ })
+	for from, paths := range imports(t) {
+		for _, p := range paths {
+			callers[p] = append(callers[p], from)
+		}
+	}
+	for pkg, n := range lines {
+		if by := callers[module+pkg]; n < small && len(by) == 1 && by[0] != "cmd/hactl" && by[0] != "internal/agent" {
+			t.Errorf("%s has %d lines, and only %s imports it: fold it into that", pkg, n, by[0])
+		}
+	}
+}
+
 func nestedModule(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))
 	return err == nil && filepath.Clean(dir) != root

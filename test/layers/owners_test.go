@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -30,30 +31,71 @@ func TestSharedThingsHaveOneOwner(t *testing.T) {
 			t.Errorf("%s does not find %s", o.pattern, o.example)
 		}
 	}
+	eachLine(t, func(path string, number int, code string) {
+		for _, o := range owned {
+			if filepath.Dir(path) != o.owner && o.pattern.MatchString(code) {
+				t.Errorf("%s:%d: use %s: %s", path, number, o.owner, strings.TrimSpace(code))
+			}
+		}
+	})
+}
+
+// In internal/ops, only the files and directories in where may do these things, for the reasons given there.
+func TestCommandsShareTheirMechanisms(t *testing.T) {
+	for _, rule := range []struct {
+		use     string
+		pattern *regexp.Regexp
+		where   []string
+	}{
+		{"steps.Wait", regexp.MustCompile(`(if|!|&&|\|\|) ?sleep\.For\(|sleep\.Poller|time\.Sleep\(`), []string{
+			"steps/wait.go",
+			"restart/", // the pauses are part of its lock's protocol
+		}},
+		{"a goal of package converge", regexp.MustCompile(`\.(Host|Manager|units)\.(Start|Restart)\(|\.Write(Shared)?Files\(`), []string{
+			"converge/",
+			"worker/",             // a node's units
+			"adopt/session.go",    // the bridge, which is no unit of a master
+			"adopt/downgrade.go",  // a member whose start may fail, during an undo
+			"recovery/recover.go", // the member whose data it replaces
+			"retire/leave.go",     // what it had stopped, if the cluster refuses
+		}},
+	} {
+		found := map[string]bool{}
+		eachLine(t, func(path string, number int, code string) {
+			file, inOps := strings.CutPrefix(path, "internal/ops/")
+			if !inOps || !rule.pattern.MatchString(code) {
+				return
+			}
+			if i := slices.IndexFunc(rule.where, func(prefix string) bool { return strings.HasPrefix(file, prefix) }); i >= 0 {
+				found[rule.where[i]] = true
+			} else {
+				t.Errorf("%s:%d: use %s: %s", path, number, rule.use, strings.TrimSpace(code))
+			}
+		})
+		if len(found) < len(rule.where) {
+			t.Errorf("%s finds something only in %v of %q", rule.pattern, found, rule.where)
+		}
+	}
+}
+
+// eachLine calls each for the product's lines, without their comments.
+func eachLine(t *testing.T, each func(path string, number int, code string)) {
 	seen := 0
 	repository := os.DirFS(root)
-	check := func(path string, _ fs.DirEntry, err error) error {
-		dir := filepath.Dir(path)
+	read := func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
 		text, err := fs.ReadFile(repository, path)
-		if err != nil {
-			return err
-		}
 		seen++
 		for i, line := range strings.Split(string(text), "\n") {
 			code, _, _ := strings.Cut(line, "// ")
-			for _, o := range owned {
-				if dir != o.owner && o.pattern.MatchString(code) {
-					t.Errorf("%s:%d: use %s: %s", path, i+1, o.owner, strings.TrimSpace(code))
-				}
-			}
+			each(path, i+1, code)
 		}
-		return nil
+		return err
 	}
 	for _, dir := range []string{"cmd", "internal"} {
-		if err := fs.WalkDir(repository, dir, check); err != nil {
+		if err := fs.WalkDir(repository, dir, read); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -143,7 +143,8 @@ resources:
       - identity: {} # Secrets are not encrypted before hactl adopt commit
 `
 
-// install writes what hactl needs. Of the files that kubeadm's pods use, it only renews certificates.
+// install writes what hactl needs. Of the files that kubeadm's pods use, it only renews certificates. That must precede
+// every turn: a master's balancer leads to all API servers, and kubeadm's certificates name only their own master.
 func (s *session) install(ctx context.Context) (string, error) {
 	if err := s.before.linkState(s.layout); err != nil {
 		return "", err
@@ -165,12 +166,6 @@ func (s *session) install(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if _, err := kube.WriteFiles(s.layout, s.cluster); err != nil {
-		return "", err
-	}
-	if err := s.issueCertificates(); err != nil {
-		return "", err
-	}
 	if err := writeElections(s.layout, s.cluster); err != nil {
 		return "", err
 	}
@@ -181,24 +176,6 @@ func (s *session) install(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "hactl's files and units are installed", checkElections(s.layout, s.cluster)
-}
-
-// issueCertificates must precede every turn: a master's balancer leads to all API servers, and kubeadm's
-// certificates name only their own master.
-func (s *session) issueCertificates() error {
-	host, err := master.New(s.cluster, s.self.Name, s.layout, master.Binaries{})
-	if err != nil {
-		return err
-	}
-	leaves, err := host.Leaves()
-	if err != nil {
-		return err
-	}
-	store, err := pki.New(pki.Config{Dir: s.layout.PKI(), Cluster: s.cluster.Name, RBAC: host.RBAC()})
-	if err == nil {
-		_, err = store.EnsureLeaves(leaves)
-	}
-	return err
 }
 
 func (s *session) takeTurn(ctx context.Context) (string, error) {
@@ -225,11 +202,7 @@ func (s *session) stopControllers(ctx context.Context) (string, error) {
 	if err := s.until(ctx, func(context.Context) error { return errors.Join(scheduler.gone(), manager.gone()) }); err != nil {
 		return "", err
 	}
-	host, err := master.New(s.cluster, s.self.Name, s.layout, master.Binaries{})
-	if err != nil {
-		return "", err
-	}
-	return "kubeadm's scheduler and controller manager have stopped", host.WriteFiles()
+	return "kubeadm's scheduler and controller manager have stopped", s.converge(ctx, converge.Written())
 }
 
 // requestsTime is how long kubeadm's API server gets for its last requests. It never ends its watches, whose
@@ -248,17 +221,18 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if !s.active(ctx, converge.Socket) {
-		err := s.until(ctx, func(ctx context.Context) error {
+		free := func(ctx context.Context) error {
 			if !closely.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
 				return errors.New("the kubelet has yet to stop kube-apiserver")
 			}
-			return s.cfg.Host.Start(ctx, converge.Socket)
-		})
+			return nil
+		}
+		err := s.until(ctx, func(ctx context.Context) error { return s.converge(ctx, converge.Started(converge.Socket, free)) })
 		if err != nil {
 			return "", err
 		}
 	}
-	if err := s.cfg.Host.Start(ctx, systemd.FileName(master.Balancer)); err != nil {
+	if err := s.converge(ctx, converge.Started(systemd.FileName(master.Balancer))); err != nil {
 		return "", err
 	}
 	end := time.Now().Add(requestsTime)
@@ -290,7 +264,7 @@ func (s *session) takeEtcd(ctx context.Context) (string, error) {
 	if err := putBarrier(s.layout.Under(pod.Data)); err != nil {
 		return "", err
 	}
-	if err := s.cfg.Host.Start(ctx, systemd.FileName(master.Etcd)); err != nil {
+	if err := s.converge(ctx, converge.Started(systemd.FileName(master.Etcd))); err != nil {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s; hactl adopt undo starts kubeadm's member again", master.Etcd)
 	}
 	return "hactl runs the member, whose data is now in " + s.layout.EtcdData(), s.awaitMembers(ctx, "")
@@ -329,6 +303,17 @@ func (s *session) awaitOthers(ctx context.Context) (string, error) {
 	}
 	_, err := s.awaitClients(ctx) // until the last turn, a balancer in front could hide behind kubeadm's masters
 	return "hactl runs all masters", err
+}
+
+// converge brings this master to a goal, with the installed configuration. The steps of the adoption show the progress.
+func (s *session) converge(ctx context.Context, goal converge.Goal) error {
+	cfg := s.inner()
+	cfg.File, cfg.Progress = "", nil
+	err := converge.RunAny(ctx, cfg, goal)
+	if errors.Is(err, steps.ErrLocked) { // no refusal, which would end the wait while nobody serves
+		return errors.New(err.Error())
+	}
+	return err
 }
 
 // bootstrap makes the units run as the installed configuration says.

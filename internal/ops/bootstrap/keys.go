@@ -37,7 +37,7 @@ func (r *run) startOver(ctx context.Context) (string, error) {
 	return r.checkMachine(ctx)
 }
 
-// Install installs the configuration, the binaries and the unit files on a machine on which none of these
+// Install installs the configuration, the certificates, the binaries and the unit files on a machine on which none of these
 // units runs, as for an adoption. It neither enables nor starts them.
 func Install(ctx context.Context, cfg converge.Config) error {
 	r := &run{membership.New(cfg, membership.Request{}, converge.Wanted{})}

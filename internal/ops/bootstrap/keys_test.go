@@ -83,7 +83,7 @@ func TestInstallStartsNothing(t *testing.T) {
 	if !slices.Contains(installed, converge.Target) || len(m.Running()) > 0 {
 		t.Errorf("installed: %v; running: %v", installed, m.Running())
 	}
-	if last, names := m.journaled(); names != "preflight config units" || last.InterruptedAt() != "" || len(last.Restart) > 0 {
+	if last, names := m.journaled(); names != "preflight config files units" || last.InterruptedAt() != "" || len(last.Restart) > 0 {
 		t.Errorf("the journal: %+v", last)
 	}
 }

@@ -7,6 +7,8 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
@@ -32,9 +34,35 @@ func Serving(member ...steps.Step) Goal {
 	}
 }
 
-// Installed is a master that has its binaries and unit files. They are neither enabled nor started.
+// Installed is a master that has its certificates, binaries and unit files, beside another installer's running
+// programs. It has no kubeconfigs of its own yet, and its units are neither enabled nor started.
 func Installed() Goal {
-	return func(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepUnits, Do: m.units}} }
+	return func(m *Master) []steps.Step {
+		return []steps.Step{
+			{Name: journal.StepFiles, Do: func(context.Context) (string, error) { return "", m.master.WriteSharedFiles() }},
+			{Name: journal.StepUnits, Do: m.units},
+		}
+	}
+}
+
+// Written is a master that has all the files which its programs read.
+func Written() Goal {
+	return func(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepFiles, Do: m.files}} }
+}
+
+// Started is a master on which one installed unit runs, whatever the others do. It starts as soon as the
+// caller's functions in after have returned, and is never restarted.
+func Started(unit string, after ...func(context.Context) error) Goal {
+	return func(m *Master) []steps.Step {
+		return []steps.Step{{Name: journal.StepStart, Do: func(ctx context.Context) (string, error) {
+			for _, await := range after {
+				if err := await(ctx); err != nil {
+					return "", err
+				}
+			}
+			return "", m.Host.Start(ctx, unit)
+		}}}
+	}
 }
 
 // Rendered is a master on which the named units get their current flags whenever they start next.
@@ -85,6 +113,15 @@ func (w Wanted) AsRepair() Wanted {
 // Run is a whole command that converges a machine which is a master already. It first waits for any
 // other command that changes this machine. Nobody is there to be asked, so the add-ons stay.
 func Run(ctx context.Context, cfg Config, goal Goal) error {
+	return run(ctx, cfg, goal, local.CheckMaster)
+}
+
+// RunAny is Run for a machine that need not have a member yet, as during its adoption.
+func RunAny(ctx context.Context, cfg Config, goal Goal) error {
+	return run(ctx, cfg, goal, func(layout.Layout, *config.Cluster) error { return nil })
+}
+
+func run(ctx context.Context, cfg Config, goal Goal, check func(layout.Layout, *config.Cluster) error) error {
 	m := New(cfg)
 	m.Wanted.KeepAddons = true
 	if err := m.awaitJournal(ctx); err != nil {
@@ -103,7 +140,7 @@ func Run(ctx context.Context, cfg Config, goal Goal) error {
 		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine").
 			WithHint("repeat hactl restore, or hactl restore --undo")
 	}
-	if err := local.CheckMaster(m.Layout, m.Cluster); err != nil {
+	if err := check(m.Layout, m.Cluster); err != nil {
 		return err
 	}
 	if m.master, err = master.New(m.Cluster, m.Self.Name, m.Layout, m.programs()); err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -135,6 +136,19 @@ func (p Processes) restartAtOnce(ctx context.Context, broken []string) {
 		})
 	}
 	restarts.Wait()
+}
+
+// Relaunch restarts units at once, and does not wait until the master serves. It refuses those that need a turn.
+func Relaunch(ctx context.Context, m units.Manager, names ...string) error {
+	for _, name := range names {
+		if restart.PartOf(strings.TrimSuffix(name, ".service")) != restart.Other {
+			return fmt.Errorf("%s may only restart in its turn", name)
+		}
+		if err := m.Restart(ctx, name, false); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // DropCache restarts the master's API server if it ran before the exchange e, and reports whether it

@@ -30,6 +30,16 @@ func (o *ownProcess) Restart(_ context.Context, unit string, _ bool) error {
 	return nil
 }
 
+func TestRelaunchTakesNoUnitsTurn(t *testing.T) {
+	for _, needsTurn := range []string{master.Etcd, master.APIServer + ".service", master.Balancer} {
+		manager := &ownProcess{}
+		err := Relaunch(t.Context(), manager, master.Agent, needsTurn)
+		if err == nil || !slices.Equal(manager.restarted, []string{master.Agent}) {
+			t.Errorf("it has restarted %q: %v", manager.restarted, err)
+		}
+	}
+}
+
 func TestAnOutdatedProcessRestartsInItsTurn(t *testing.T) {
 	client, manager := etcdtest.Start(t, 1, etcdtest.Options{}).Client(), &ownProcess{}
 	locked := func() bool {

@@ -65,6 +65,33 @@ func TestWaitEndsWithTheLastRealReason(t *testing.T) {
 	}
 }
 
+func TestPatienceCutsNoAttemptShort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		attempts := 0
+		w := Wait{Every: time.Second, Patience: time.Minute, Ended: TimedOut("still waiting", "")}
+		err := w.Until(t.Context(), func(ctx context.Context) (string, error) {
+			attempts++
+			<-time.After(40 * time.Second)
+			return "m2 is down", ctx.Err()
+		})
+		if attempts != 2 || exitcode.Of(err) != exitcode.TimedOut || err.Error() != "still waiting: m2 is down" {
+			t.Errorf("after %d attempts: %v", attempts, err)
+		}
+	})
+}
+
+func TestForReportsWhetherItCameTrue(t *testing.T) {
+	for needs, want := range map[int]bool{1: true, 3: true, 4: false} {
+		synctest.Test(t, func(t *testing.T) {
+			attempts := 0
+			w := Wait{Every: time.Second, Patience: 2 * time.Second}
+			if got := w.For(t.Context(), func(context.Context) bool { attempts++; return attempts == needs }); got != want {
+				t.Errorf("if it takes %d attempts: %v after %d", needs, got, attempts)
+			}
+		})
+	}
+}
+
 func TestWaitLimitsAttemptsAndEndsAtAnInterrupt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		interrupt, attempts := errors.New("interrupt"), 0

@@ -172,7 +172,7 @@ func (m *host) setVersion(version string) error {
 
 // restartAgent only reports a failure: Kubernetes works without the agent, and systemd keeps trying.
 func (m *host) restartAgent(ctx context.Context) {
-	if err := m.units.Restart(ctx, master.Agent, false); err != nil {
+	if err := converge.Relaunch(ctx, m.units, master.Agent); err != nil {
 		m.say("%s: the agent has not restarted: %v", m.self.Name, err)
 	}
 }
@@ -202,12 +202,7 @@ func (m *host) restart(ctx context.Context, r upgrade.Record, part upgrade.Part)
 		if err := converge.Run(ctx, m.machine(nil), converge.Rendered(units...)); err != nil {
 			return err
 		}
-		for _, unit := range units { // no waiting: this master serves again only after the next part
-			if err := m.units.Restart(ctx, unit, false); err != nil {
-				return err
-			}
-		}
-		return nil
+		return converge.Relaunch(ctx, m.units, units...) // this master serves again only after the next part
 	}
 	return converge.Run(ctx, m.machine(journaled), converge.Restarted(units...))
 }
