@@ -40,7 +40,7 @@ func TestSharedThingsHaveOneOwner(t *testing.T) {
 	})
 }
 
-// In internal/ops, only the files and directories in where may do these things, for the reasons given there.
+// In internal/ops and internal/desk, only the files and directories in where may do these things, for the reasons given there.
 func TestCommandsShareTheirMechanisms(t *testing.T) {
 	for _, rule := range []struct {
 		use     string
@@ -48,22 +48,23 @@ func TestCommandsShareTheirMechanisms(t *testing.T) {
 		where   []string
 	}{
 		{"steps.Wait", regexp.MustCompile(`(if|!|&&|\|\|) ?sleep\.For\(|sleep\.Poller|time\.Sleep\(`), []string{
-			"steps/wait.go",
-			"restart/", // the pauses are part of its lock's protocol
+			"ops/steps/wait.go",
+			"ops/restart/",       // the pauses are part of its lock's protocol
+			"desk/remote/run.go", // a heartbeat, which waits for nothing
 		}},
 		{"a goal of package converge", regexp.MustCompile(`\.(Host|Manager|units)\.(Start|Restart)\(|\.Write(Shared)?Files\(`), []string{
-			"converge/",
-			"worker/",             // a node's units
-			"adopt/session.go",    // the bridge, which is no unit of a master
-			"adopt/downgrade.go",  // a member whose start may fail, during an undo
-			"recovery/recover.go", // the member whose data it replaces
-			"retire/leave.go",     // what it had stopped, if the cluster refuses
+			"ops/converge/",
+			"ops/worker/",             // a node's units
+			"ops/adopt/session.go",    // the bridge, which is no unit of a master
+			"ops/adopt/downgrade.go",  // a member whose start may fail, during an undo
+			"ops/recovery/recover.go", // the member whose data it replaces
+			"ops/retire/leave.go",     // what it had stopped, if the cluster refuses
 		}},
 	} {
 		found := map[string]bool{}
 		eachLine(t, func(path string, number int, code string) {
-			file, inOps := strings.CutPrefix(path, "internal/ops/")
-			if !inOps || !rule.pattern.MatchString(code) {
+			file := strings.TrimPrefix(path, "internal/")
+			if !strings.HasPrefix(file, "ops/") && !strings.HasPrefix(file, "desk/") || !rule.pattern.MatchString(code) {
 				return
 			}
 			if i := slices.IndexFunc(rule.where, func(prefix string) bool { return strings.HasPrefix(file, prefix) }); i >= 0 {

@@ -12,7 +12,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -239,9 +238,14 @@ func (r *run) settle(ctx context.Context, report *status.Report) *status.Report 
 		return report
 	}
 	r.lead().say("the cluster does not serve: asking again for up to %v", downAfter)
-	for end := time.Now().Add(downAfter); report.Verdict == status.Down && time.Now().Before(end) && sleep.For(ctx, askAgain); {
-		report = cmp.Or(r.status(ctx), report)
-	}
+	fresh := true
+	steps.Wait{Every: askAgain, Patience: downAfter}.For(ctx, func(ctx context.Context) bool {
+		if !fresh {
+			report = cmp.Or(r.status(ctx), report)
+		}
+		fresh = false
+		return report.Verdict != status.Down
+	})
 	return report
 }
 

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -53,12 +53,12 @@ func (r *run) maintenance(ctx context.Context, m *machine, verb string) error {
 	if verb == "begin" && r.DeleteUnmanaged {
 		args = append(args, "--delete-unmanaged")
 	}
-	for deadline := time.Now().Add(r.Timeout); ; {
-		_, err := r.ask(ctx, m.Name, r.Timeout+callLimit, append(args, m.Name)...)
-		if exitcode.Of(err) != exitcode.Unreachable || time.Now().After(deadline) || !sleep.For(ctx, pause) {
-			return err
-		}
-	}
+	var err error
+	steps.Wait{Every: pause, Patience: max(r.Timeout, time.Nanosecond)}.For(ctx, func(ctx context.Context) bool {
+		_, err = r.ask(ctx, m.Name, r.Timeout+callLimit, append(args, m.Name)...)
+		return exitcode.Of(err) != exitcode.Unreachable
+	})
+	return err
 }
 
 // ask runs hactl maintenance on the first master that reaches the cluster, and returns its output. Any master can

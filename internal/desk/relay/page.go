@@ -17,8 +17,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // Page is the dashboard of a master. Requests reach it through a socket that ssh forwards.
@@ -47,15 +47,14 @@ func (p *Page) Handler() http.Handler {
 }
 
 // dial waits for the socket, which is missing while Run starts.
-func (p *Page) dial(ctx context.Context, _, _ string) (net.Conn, error) {
+func (p *Page) dial(ctx context.Context, _, _ string) (conn net.Conn, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
-	for {
-		conn, err := new(net.Dialer).DialContext(ctx, "unix", p.socket())
-		if err == nil || !sleep.For(ctx, 50*time.Millisecond) {
-			return conn, err
-		}
-	}
+	err = steps.Wait{Every: 50 * time.Millisecond}.Retry(ctx, func(ctx context.Context) (err error) {
+		conn, err = new(net.Dialer).DialContext(ctx, "unix", p.socket())
+		return err
+	})
+	return conn, err
 }
 
 // Run runs hactl dashboard on h and forwards it, until ctx ends or one of the two fails. It may then be
