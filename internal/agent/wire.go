@@ -138,9 +138,9 @@ func (s *shared) newRendezvous() (*peers.Rendezvous, error) {
 	if err != nil {
 		return nil, err
 	}
-	orders, err := token.New(s.etcd.Cluster, s.key, s.Cluster.Name)
+	tokens, err := token.New(s.etcd.Cluster, s.key, s.Cluster.Name)
 	return &peers.Rendezvous{
-		Layout: s.Layout, Cluster: s.Cluster, Self: s.self, Machine: machine, Tokens: orders, Now: time.Now,
+		Layout: s.Layout, Cluster: s.Cluster, Self: s.self, Machine: machine, Tokens: tokens, Now: time.Now,
 		Record: s.events.Record, Logger: s.Logger, Registerer: s.registry,
 	}, err
 }

@@ -193,9 +193,9 @@ func (f Fault) Requests(r *status.Report, on string) map[string]Request {
 	case f.Action != Drain:
 		return map[string]Request{on: {Drill: f.Name, Action: f.Action, Unit: f.part.unit}}
 	}
-	orders := map[string]Request{}
+	requests := map[string]Request{}
 	for _, m := range serving(r) {
-		orders[m] = Request{Drill: f.Name, Action: Drain, Unit: on}
+		requests[m] = Request{Drill: f.Name, Action: Drain, Unit: on}
 	}
-	return orders
+	return requests
 }

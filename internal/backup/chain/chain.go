@@ -207,13 +207,13 @@ func (c *Chain) filesAt(r Revision, files map[string][]byte) (_ map[string][]byt
 		files = r.Files
 	}
 	for _, e := range r.Events {
-		if e.Type != mvccpb.Event_PUT || !rotation.IsOrder(string(e.Kv.Key)) {
+		if e.Type != mvccpb.Event_PUT || !rotation.IsSpec(string(e.Kv.Key)) {
 			continue
 		}
 		ring, err := pki.ParseKeyring(files[path.Join(layout.Layout{}.PKI(), pki.GossipKeyFile)[1:]])
 		var order *rotation.Spec
 		if err == nil {
-			order, err = rotation.OpenOrder(ring.Joined(), c.base.Cluster, string(e.Kv.Key), e.Kv.Value)
+			order, err = rotation.OpenSpec(ring.Joined(), c.base.Cluster, string(e.Kv.Key), e.Kv.Value)
 		}
 		if err != nil {
 			return nil, false, unusable(fmt.Errorf("%w: the keys at revision %d: %w", backup.ErrDamaged, r.Number, err), r.Number-1)

@@ -95,7 +95,7 @@ func (d *Draft) Add(r Revision) error {
 	}
 	d.body = binary.AppendUvarint(binary.AppendUvarint(d.body, uint64(at.UnixMilli())), uint64(len(r.Events)))
 	for _, e := range r.Events {
-		d.name.Keys = d.name.Keys || rotation.IsOrder(string(e.GetKv().GetKey()))
+		d.name.Keys = d.name.Keys || rotation.IsSpec(string(e.GetKv().GetKey()))
 		var err error
 		if d.body, err = (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend(binary.AppendUvarint(d.body, uint64(proto.Size(e))), e); err != nil {
 			return err

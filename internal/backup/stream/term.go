@@ -213,7 +213,7 @@ func (t *term) add(ctx context.Context, r chain.Revision) error {
 	if t.filesAt != 0 && r.Number > t.filesAt {
 		r.Files, t.filesAt = t.files, 0
 	}
-	if slices.ContainsFunc(r.Events, func(e *mvccpb.Event) bool { return rotation.IsGossipOrder(string(e.Kv.Key)) }) {
+	if slices.ContainsFunc(r.Events, func(e *mvccpb.Event) bool { return rotation.IsGossipSpec(string(e.Kv.Key)) }) {
 		r.Files = t.keys.Files // unlike other keys, a new gossip key is not in etcd, and the next revisions need it
 	}
 	if t.draft == nil {

@@ -49,7 +49,7 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 	case cluster.FrontDoor.Endpoint() != "":
 		k.Server = "https://" + cluster.EndpointAddress(config.Master{})
 	}
-	orders, within := f.Requests(before, on), recoveryTimeout
+	requests, within := f.Requests(before, on), recoveryTimeout
 	if f.Action == drill.CutPower {
 		within = bootTimeout
 	}
@@ -74,14 +74,14 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 			return nil
 		},
 		Harm: func(ctx context.Context) error {
-			err := d.order(ctx, orders, r, lasts)
+			err := d.order(ctx, requests, r, lasts)
 			if caused = err == nil; caused {
 				fmt.Fprintf(d.Progress, "%s: %s. This will be repaired in %v\n", on, f.What, lasts)
 			}
 			return err
 		},
 		Heal: func(ctx context.Context) error {
-			err := d.heal(ctx, orders, within)
+			err := d.heal(ctx, requests, within)
 			if err == nil && caused {
 				fmt.Fprintf(d.Progress, "%s: repaired; the cluster may need a moment to be healthy again\n", on)
 			}
@@ -129,8 +129,8 @@ func (d session) conclude(ctx context.Context, r *drill.Report, clients *drill.C
 	}
 }
 
-func (d session) order(ctx context.Context, orders map[string]drill.Request, r *drill.Report, lasts time.Duration) error {
-	for name, o := range orders {
+func (d session) order(ctx context.Context, requests map[string]drill.Request, r *drill.Report, lasts time.Duration) error {
+	for name, o := range requests {
 		o.Seconds, o.By, o.Reason = (lasts + margin).Seconds(), r.By, r.Reason
 		if err := d.ask(ctx, name, http.MethodPost, o); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
@@ -140,11 +140,11 @@ func (d session) order(ctx context.Context, orders map[string]drill.Request, r *
 }
 
 // heal retries until it succeeds: an agent that was killed is back soon.
-func (d session) heal(ctx context.Context, orders map[string]drill.Request, within time.Duration) error {
+func (d session) heal(ctx context.Context, requests map[string]drill.Request, within time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()
 	var errs []error
-	for name := range orders {
+	for name := range requests {
 		err := d.ask(ctx, name, http.MethodDelete, nil)
 		for err != nil && sleep.For(ctx, time.Second) {
 			err = d.ask(ctx, name, http.MethodDelete, nil)

@@ -81,7 +81,7 @@ const openingTurns = 3
 // closing them would make that request fail.
 func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 	var found []*conn
-	spare := func(c *conn) int32 { return c.ticksUntilNextRequest(l.tick(), t != nil) }
+	ticksLeft := func(c *conn) int32 { return c.ticksUntilNextRequest(l.tick(), t != nil) }
 	limit := l.tick() - int32(quiet.Milliseconds()/tickMS)
 	open := l.tick() - openRequestMS/tickMS
 	young := l.tick() - int32(l.eng.cfg.MoveAfter.Milliseconds()/tickMS)
@@ -89,11 +89,11 @@ func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 		if c.state != stStreaming || t != nil && (c.target != t || c.virtual || c.born > young) || c.lastBytes() > limit {
 			continue
 		}
-		if (c.answered() || c.lastBytes() <= open) && spare(c) > 0 {
+		if (c.answered() || c.lastBytes() <= open) && ticksLeft(c) > 0 {
 			found = append(found, c)
 		}
 	}
-	slices.SortFunc(found, func(a, b *conn) int { return int(spare(b) - spare(a)) })
+	slices.SortFunc(found, func(a, b *conn) int { return int(ticksLeft(b) - ticksLeft(a)) })
 	return found[:min(n, len(found))]
 }
 

@@ -65,10 +65,10 @@ func (t *session) look(ctx context.Context, now time.Time) Info {
 	text, err := pki.ReadToken(row.File)
 	if errors.Is(err, fs.ErrNotExist) {
 		row.Status = Missing
-		if t.orders == nil {
+		if t.tokens == nil {
 			return row
 		}
-		o, err := t.orders.Get(ctx)
+		o, err := t.tokens.Get(ctx)
 		row.Confirmed = err == nil
 		switch {
 		case err != nil:
@@ -95,11 +95,11 @@ func (t *session) look(ctx context.Context, now time.Time) Info {
 	if pki.TokenValid(text, now) != nil {
 		row.Status = Expired
 	}
-	if t.orders == nil {
+	if t.tokens == nil {
 		row.Problem = "this machine is not a master yet, so no cluster was asked"
 		return row
 	}
-	err = t.orders.Good(ctx, text)
+	err = t.tokens.Good(ctx, text)
 	row.Confirmed = err == nil || errors.Is(err, token.ErrNotGood)
 	if err != nil {
 		row.Problem = err.Error()

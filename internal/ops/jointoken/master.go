@@ -95,7 +95,7 @@ type session struct {
 	Options
 	cluster *config.Cluster
 	client  *clientv3.Client
-	orders  *token.Store // nil on a machine that is not a master yet
+	tokens  *token.Store // nil on a machine that is not a master yet
 }
 
 func open(o Options) (*session, error) {
@@ -111,7 +111,7 @@ func open(o Options) (*session, error) {
 	if t.client, err = t.connect(); err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err)
 	}
-	if t.orders, err = token.New(t.client, key, cluster.Name); err != nil {
+	if t.tokens, err = token.New(t.client, key, cluster.Name); err != nil {
 		t.close()
 		return nil, err
 	}
@@ -133,7 +133,7 @@ func (t *session) file() string { return t.Layout.Under(t.cluster.Token.File) }
 func (t *session) would(ctx context.Context, format string, args ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	if _, err := t.orders.Get(ctx); err != nil && !errors.Is(err, token.ErrSealed) {
+	if _, err := t.tokens.Get(ctx); err != nil && !errors.Is(err, token.ErrSealed) {
 		return t.etcdError(err)
 	}
 	fmt.Fprintln(t.Progress, "would", fmt.Sprintf(format, args...))
@@ -149,10 +149,10 @@ func (t *session) order(ctx context.Context, text string) error {
 	if err != nil {
 		return err
 	}
-	if err := t.orders.Put(ctx, token.Spec{Token: text, At: time.Now().UTC(), By: by}); err != nil {
+	if err := t.tokens.Put(ctx, token.Spec{Token: text, At: time.Now().UTC(), By: by}); err != nil {
 		return t.etcdError(err)
 	}
-	o, err := t.orders.Get(ctx)
+	o, err := t.tokens.Get(ctx)
 	if err != nil {
 		return t.etcdError(err)
 	}

@@ -15,7 +15,7 @@ type Report struct {
 
 // state is everything that the next step depends on.
 type state struct {
-	order   Spec
+	spec    Spec
 	masters []string
 	reports []Report
 	renewed bool // nothing needs the old key any more; found out after the spec was confirmed
@@ -41,16 +41,16 @@ type step struct {
 
 // next decides what to do. Nothing else moves a rotation on.
 func next(s state) step {
-	if s.order.Stage == Done {
+	if s.spec.Stage == Done {
 		return step{do: finish}
 	}
 	if missing := unconfirmed(s); len(missing) > 0 {
 		return step{awaitMasters, missing}
 	}
-	if s.order.pausing(s.now) {
+	if s.spec.pausing(s.now) {
 		return step{do: awaitOthers}
 	}
-	if s.order.Stage == Issue && !s.renewed {
+	if s.spec.Stage == Issue && !s.renewed {
 		return step{do: renew}
 	}
 	return step{do: advance}
@@ -61,7 +61,7 @@ func unconfirmed(s state) []string {
 	var missing []string
 	for _, m := range s.masters {
 		i := slices.IndexFunc(s.reports, func(r Report) bool { return r.Master == m })
-		if i < 0 || s.reports[i].Round != s.order.Round || !s.reports[i].Done {
+		if i < 0 || s.reports[i].Round != s.spec.Round || !s.reports[i].Done {
 			missing = append(missing, m)
 		}
 	}

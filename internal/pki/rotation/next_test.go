@@ -51,7 +51,7 @@ func TestNext(t *testing.T) {
 // new stage at a different, random time.
 type model struct {
 	*rand.Rand
-	order   Spec
+	spec    Spec
 	masters map[string]*machine
 	data    []string // the key with which each item was written
 	renewed bool
@@ -91,17 +91,17 @@ func (c *model) randomStep() error {
 	names := []string{"m1", "m2", "m3"}
 	name := names[c.IntN(len(names))]
 	if c.IntN(100) == 0 { // the command is started again
-		c.order, c.renewed = c.order.reopened(0), false
+		c.spec, c.renewed = c.spec.reopened(0), false
 	}
 	m := c.masters[name]
 	switch c.IntN(6) {
 	case 0: // its agent installs the files
-		if m.files = c.order.Files; m.report == nil || m.report.Round != c.order.Round {
-			m.report = &Report{Master: name, Round: c.order.Round}
+		if m.files = c.spec.Files; m.report == nil || m.report.Round != c.spec.Round {
+			m.report = &Report{Master: name, Round: c.spec.Round}
 		}
 	case 1: // its program reads the files, and the agent sees that
 		m.running = m.files
-		if m.report != nil && m.report.Round == c.order.Round {
+		if m.report != nil && m.report.Round == c.spec.Round {
 			m.report.Done = true
 		}
 	case 2: // its program writes data
@@ -113,11 +113,11 @@ func (c *model) randomStep() error {
 				reports = append(reports, *m.report)
 			}
 		}
-		seen := state{c.order, names, reports, c.renewed, time.Time{}}
+		seen := state{c.spec, names, reports, c.renewed, time.Time{}}
 		c.mistake(&seen)
 		switch next(seen).do {
 		case advance:
-			c.order, c.renewed = c.order.Advance(), false
+			c.spec, c.renewed = c.spec.Advance(), false
 		case renew: // one item at a time, by any master
 			i := slices.Index(c.data, "old")
 			if c.renewed = i < 0; !c.renewed {
@@ -128,7 +128,7 @@ func (c *model) randomStep() error {
 	for name, m := range c.masters {
 		for _, key := range c.data {
 			if !slices.Contains(m.known(), key) {
-				return fmt.Errorf("at the stage %s, %s does not know the %s key", c.order.Stage, name, key)
+				return fmt.Errorf("at the stage %s, %s does not know the %s key", c.spec.Stage, name, key)
 			}
 		}
 	}
@@ -138,14 +138,14 @@ func (c *model) randomStep() error {
 // simulate runs a rotation until it is done, or until a master cannot read some data.
 func simulate(seed uint64, mistake func(*state)) error {
 	c := &model{
-		Rand: rand.New(rand.NewPCG(seed, 1)), order: Begin(before, trust, issue, alone), masters: map[string]*machine{},
+		Rand: rand.New(rand.NewPCG(seed, 1)), spec: Begin(before, trust, issue, alone), masters: map[string]*machine{},
 		data: []string{"old", "old", "old"}, mistake: mistake,
 	}
 	for _, name := range []string{"m1", "m2", "m3"} {
 		c.masters[name] = &machine{files: before, running: before}
 	}
 	for range 5000 {
-		if err := c.randomStep(); err != nil || c.order.Stage == Done {
+		if err := c.randomStep(); err != nil || c.spec.Stage == Done {
 			return err
 		}
 	}
@@ -166,13 +166,13 @@ var mistakes = map[string]func(*state){
 	"a master that has not reported is not waited for": func(s *state) {
 		for _, m := range s.masters {
 			if !slices.ContainsFunc(s.reports, func(r Report) bool { return r.Master == m }) {
-				s.reports = append(s.reports, Report{Master: m, Round: s.order.Round, Done: true})
+				s.reports = append(s.reports, Report{Master: m, Round: s.spec.Round, Done: true})
 			}
 		}
 	},
 	"the confirmation of a stage also counts for the next": func(s *state) {
 		for i := range s.reports {
-			s.reports[i].Round = s.order.Round
+			s.reports[i].Round = s.spec.Round
 		}
 	},
 	"the report of a master that is not ready counts": func(s *state) {
@@ -201,20 +201,20 @@ func TestOrderInstalls(t *testing.T) {
 	knows.Past = sums(o.Past, keys("mine"))
 	for _, c := range []struct {
 		name, have string // "": there is no file
-		order      Spec
+		spec       Spec
 		wrote      int
 		err        error
 	}{
-		{name: "the file from before the rotation", have: "old", order: o, wrote: 1},
-		{name: "already the right file", have: "old new", order: o},
-		{name: "no file", order: o, wrote: 1},
-		{name: "two stages behind", have: "old", order: o.Advance().Advance(), wrote: 1},
-		{name: "one stage behind at the end", have: "new old", order: o.Advance().Advance().Advance(), wrote: 1},
-		{name: "ahead of a restored etcd", have: "new old", order: o, wrote: 1},
-		{name: "changed by hand", have: "mine", order: o, err: ErrEdited},
-		{name: "known from an earlier stage", have: "mine", order: knows, wrote: 1},
+		{name: "the file from before the rotation", have: "old", spec: o, wrote: 1},
+		{name: "already the right file", have: "old new", spec: o},
+		{name: "no file", spec: o, wrote: 1},
+		{name: "two stages behind", have: "old", spec: o.Advance().Advance(), wrote: 1},
+		{name: "one stage behind at the end", have: "new old", spec: o.Advance().Advance().Advance(), wrote: 1},
+		{name: "ahead of a restored etcd", have: "new old", spec: o, wrote: 1},
+		{name: "changed by hand", have: "mine", spec: o, err: ErrEdited},
+		{name: "known from an earlier stage", have: "mine", spec: knows, wrote: 1},
 	} {
-		wrote, err := c.order.Install(func(string) ([]byte, error) {
+		wrote, err := c.spec.Install(func(string) ([]byte, error) {
 			if c.have == "" {
 				return nil, fs.ErrNotExist
 			}

@@ -23,7 +23,7 @@ func TestOverlapPausesBeforeAndAfterIssue(t *testing.T) {
 	}
 	for _, stage := range []Stage{Trust, Issue} {
 		err := r.Run(ctx)
-		now, getErr := r.Store.order.Get(ctx)
+		now, getErr := r.Store.spec.Get(ctx)
 		if later := (*PostponedError)(nil); !errors.As(err, &later) || getErr != nil || now.Value.Stage != stage {
 			t.Fatalf("%v, %v, at %+v; want a pause at %s", err, getErr, now.Value, stage)
 		}

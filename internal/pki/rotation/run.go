@@ -16,7 +16,7 @@ type Rotation struct {
 	// Masters lists the masters that must confirm each stage.
 	Masters func() ([]string, error)
 	By      string // the name of this master
-	// Begin returns the first order of a new rotation.
+	// Begin returns the first spec of a new rotation.
 	Begin func() (Spec, error)
 	// Afresh replaces an interrupted rotation by a new one, which is safe only if masters keep all earlier keys.
 	Afresh bool
@@ -93,7 +93,7 @@ func (r *Rotation) step(ctx context.Context, o Spec, revision int64, renewed boo
 	if err != nil {
 		return step{}, err.Error()
 	}
-	now, err := r.Store.order.Get(ctx)
+	now, err := r.Store.spec.Get(ctx)
 	if err != nil {
 		return step{}, err.Error()
 	}
@@ -111,10 +111,10 @@ func (r *Rotation) step(ctx context.Context, o Spec, revision int64, renewed boo
 	return s, ""
 }
 
-// open writes the first order of this run to etcd, that of an interrupted rotation or a new one,
+// open writes the first spec of this run to etcd, that of an interrupted rotation or a new one,
 // and returns it.
 func (r *Rotation) open(ctx context.Context) (Spec, int64, error) {
-	last, err := r.Store.order.Get(ctx)
+	last, err := r.Store.spec.Get(ctx)
 	if err != nil {
 		return Spec{}, 0, err
 	}
@@ -140,7 +140,7 @@ func (r *Rotation) put(ctx context.Context, o *Spec, old int64) (int64, error) {
 	for {
 		revision, err := r.Store.put(ctx, *o, old)
 		if err != nil { // etcd may have written it all the same
-			now, getErr := r.Store.order.Get(ctx)
+			now, getErr := r.Store.spec.Get(ctx)
 			switch {
 			case getErr == nil && now.Value != nil && now.Value.Round == o.Round && now.Value.Used.Equal(o.Used):
 				revision, err = now.Revision, nil

@@ -78,7 +78,7 @@ func (o Spec) pausing(now time.Time) bool {
 // pauseEnd is valid once Used is set.
 func (o Spec) pauseEnd() time.Time { return o.Used.Add(o.Pause) }
 
-// Begin returns the first order of a rotation. now has the files that the masters have before it,
+// Begin returns the first spec of a rotation. now has the files that the masters have before it,
 // and the others those of each stage.
 func Begin(now, trust, issue, alone Files) Spec {
 	return Spec{Stage: Trust, Round: rand.Text(), Files: trust, Next: []Files{issue, alone}, Past: sums(nil, now)}

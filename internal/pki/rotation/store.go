@@ -26,10 +26,10 @@ const requestTimeout = 5 * time.Second
 // ErrTakenOver is returned, wrapped, if another command has changed the spec since it was read.
 var ErrTakenOver = errors.New("another command has taken over this rotation")
 
-// Store keeps the order of one rotation, and the masters' reports, in etcd.
+// Store keeps the spec of one rotation, and the masters' reports, in etcd.
 type Store struct {
 	client     *clientv3.Client
-	order      etcdrecord.Key[*Spec]
+	spec       etcdrecord.Key[*Spec]
 	reportsKey string // a prefix
 }
 
@@ -38,10 +38,10 @@ type Store struct {
 func NewStore(client *clientv3.Client, gossipKey []byte, cluster, what string) (*Store, error) {
 	key := prefix + what + "/"
 	s, err := pki.NewSealer(gossipKey, "rotation of cluster "+cluster, key)
-	order := etcdrecord.Key[*Spec]{
+	spec := etcdrecord.Key[*Spec]{
 		KV: client, Name: key + "order", What: "the rotation", Timeout: requestTimeout, Encode: sealer{s}.seal, Decode: sealer{s}.open,
 	}
-	return &Store{client, order, key + "masters/"}, err
+	return &Store{client, spec, key + "masters/"}, err
 }
 
 type sealer struct{ *pki.Sealer }
@@ -66,33 +66,33 @@ func (s sealer) open(value []byte) (*Spec, error) {
 	return o, nil
 }
 
-// IsOrder reports whether etcd's key has a rotation's Spec.
-func IsOrder(key string) bool {
+// IsSpec reports whether etcd's key has a rotation's Spec.
+func IsSpec(key string) bool {
 	return strings.HasPrefix(key, prefix) && strings.HasSuffix(key, "/order")
 }
 
-// IsGossipOrder reports whether etcd's key has the Spec of the rotation Gossip.
-func IsGossipOrder(key string) bool { return key == prefix+Gossip+"/order" }
+// IsGossipSpec reports whether etcd's key has the Spec of the rotation Gossip.
+func IsGossipSpec(key string) bool { return key == prefix+Gossip+"/order" }
 
-// OpenOrder decodes the value of a key for which IsOrder holds, without etcd.
-func OpenOrder(gossipKey []byte, cluster, key string, value []byte) (*Spec, error) {
+// OpenSpec decodes the value of a key for which IsSpec holds, without etcd.
+func OpenSpec(gossipKey []byte, cluster, key string, value []byte) (*Spec, error) {
 	s, err := NewStore(nil, gossipKey, cluster, path.Base(path.Dir(key)))
 	if err != nil {
 		return nil, err
 	}
-	return s.order.Decode(value)
+	return s.spec.Decode(value)
 }
 
 // Get returns the last spec, or nil if there never was one.
 func (s *Store) Get(ctx context.Context) (*Spec, error) {
-	e, err := s.order.Get(ctx)
+	e, err := s.spec.Get(ctx)
 	return e.Value, err
 }
 
 // put replaces the spec that has the revision old (0: there is none), and returns the new
 // revision. It returns ErrTakenOver if the spec has another revision.
 func (s *Store) put(ctx context.Context, o Spec, old int64) (int64, error) {
-	revision, err := s.order.PutIf(ctx, s.order.At(old), &o)
+	revision, err := s.spec.PutIf(ctx, s.spec.At(old), &o)
 	if errors.Is(err, etcdrecord.ErrChanged) {
 		return 0, ErrTakenOver
 	}
@@ -128,7 +128,7 @@ const retryAfter = 5 * time.Second
 // next spec.
 func (s *Store) Follow(ctx context.Context, master string, apply func(context.Context, Spec) error) {
 	var last Report
-	s.order.Follow(ctx, s.client, backoff.Backoff{Base: retryAfter, Max: retryAfter, Jitter: -1}, func(o *Spec, err error) (again bool) {
+	s.spec.Follow(ctx, s.client, backoff.Backoff{Base: retryAfter, Max: retryAfter, Jitter: -1}, func(o *Spec, err error) (again bool) {
 		if err != nil || last.Done && last.Round == o.Round {
 			return err != nil
 		}

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // api is a small API server in memory, which can make one mistake.
@@ -19,7 +21,7 @@ type api struct {
 	mistake string
 
 	mu      sync.Mutex
-	written []object
+	written []metav1.PartialObjectMetadata
 	changed chan struct{} // closed by the next write
 }
 
@@ -29,11 +31,11 @@ func (a *api) RoundTrip(r *http.Request) (*http.Response, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if r.Method == http.MethodPost {
-		var o object
+		var o metav1.PartialObjectMetadata
 		if err := json.NewDecoder(r.Body).Decode(&o); err != nil {
 			return nil, err
 		}
-		o.Metadata.ResourceVersion = strconv.Itoa(first + len(a.written))
+		o.ResourceVersion = strconv.Itoa(first + len(a.written))
 		a.written = append(a.written, o)
 		close(a.changed)
 		a.changed = make(chan struct{})
@@ -48,18 +50,15 @@ func (a *api) RoundTrip(r *http.Request) (*http.Response, error) {
 		go a.tell(r.Context(), out, since+1-first)
 		return &http.Response{StatusCode: http.StatusOK, Body: in}, nil
 	}
-	list := append([]object(nil), a.written...)
+	list := append([]metav1.PartialObjectMetadata(nil), a.written...)
 	switch n := len(list); {
 	case a.mistake == "a write is forgotten" && n > 10:
 		list = append(list[:5], list[6:]...)
 	case a.mistake == "a read is late" && n > 10 && n < 20:
 		list = list[:5]
 	}
-	var seen struct {
-		object
-		Items []object `json:"items"`
-	}
-	seen.Metadata.ResourceVersion, seen.Items = strconv.Itoa(first+len(a.written)-1), list
+	var seen metav1.PartialObjectMetadataList
+	seen.ResourceVersion, seen.Items = strconv.Itoa(first+len(a.written)-1), list
 	return answer(http.StatusOK, seen), nil
 }
 

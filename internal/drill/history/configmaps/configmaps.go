@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/drill/history"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -28,41 +30,34 @@ const prefix = "written-"
 
 func (s Store) path() string { return string(apiclient.ConfigMaps.In(s.Namespace)) }
 
-type object struct {
-	Metadata struct{ Name, ResourceVersion string }
-}
-
-func (o object) revision() (int64, error) {
-	return strconv.ParseInt(o.Metadata.ResourceVersion, 10, 64)
+func revision(o interface{ GetResourceVersion() string }) (int64, error) {
+	return strconv.ParseInt(o.GetResourceVersion(), 10, 64)
 }
 
 // Write creates a ConfigMap.
 func (s Store) Write(ctx context.Context, name string) (int64, error) {
-	var made object
+	var made metav1.PartialObjectMetadata
 	body := fmt.Sprintf(`{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":%q}}`, name)
 	if err := s.do(ctx, http.MethodPost, body, http.StatusCreated, &made); err != nil {
 		return 0, err
 	}
-	return made.revision()
+	return revision(&made)
 }
 
 // Read lists the ConfigMaps that were written.
 func (s Store) Read(ctx context.Context) (history.Seen, error) {
 	seen := history.Seen{Written: map[string]int64{}}
-	var list struct {
-		object
-		Items []object
-	}
+	var list metav1.PartialObjectMetadataList
 	err := s.do(ctx, http.MethodGet, "", http.StatusOK, &list)
 	if err != nil {
 		return seen, err
 	}
-	if seen.Revision, err = list.revision(); err != nil {
+	if seen.Revision, err = revision(&list); err != nil {
 		return seen, err
 	}
 	for _, o := range list.Items {
-		if strings.HasPrefix(o.Metadata.Name, prefix) {
-			if seen.Written[o.Metadata.Name], err = o.revision(); err != nil {
+		if strings.HasPrefix(o.Name, prefix) {
+			if seen.Written[o.Name], err = revision(&o); err != nil {
 				return seen, err
 			}
 		}

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/drill/history"
 )
 
@@ -60,16 +62,16 @@ func (n *news) changed(kind string, text json.RawMessage) {
 	}
 }
 
-func (n *news) read(text json.RawMessage) (name string, revision int64) {
-	var o object
+func (n *news) read(text json.RawMessage) (name string, at int64) {
+	var o metav1.PartialObjectMetadata
 	err := json.Unmarshal(text, &o)
 	if err == nil {
-		revision, err = o.revision()
+		at, err = revision(&o)
 	}
 	if err != nil {
 		n.wrong = append(n.wrong, fmt.Sprintf("%.200s: %v", text, err))
 	}
-	return o.Metadata.Name, revision
+	return o.Name, at
 }
 
 // judge compares what the informer was told with a later read. late is an error until it has been told

@@ -85,12 +85,12 @@ func (h runner) Run(ctx context.Context) error {
 		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }
 		if failed != nil {
 			h.Say("%s: failed: %v", h.Name, failed)
-			notBack := ""
+			rollbackError := ""
 			if changed {
-				notBack = h.rollBack(ctx, r, part)
+				rollbackError = h.rollBack(ctx, r, part)
 			}
 			e.Result = failed.Error()
-			end = func(r *upgrade.Record) { r.Fail(failed.Error(), notBack, time.Now().UTC()) }
+			end = func(r *upgrade.Record) { r.Fail(failed.Error(), rollbackError, time.Now().UTC()) }
 		}
 		if err := h.end(ctx, part, end); err != nil {
 			return err
