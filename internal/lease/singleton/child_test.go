@@ -260,7 +260,8 @@ func TestSuspendedCommand(t *testing.T) {
 	clock := lease.Boottime{}
 	deadline := clock.Now() + 5*time.Second
 	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Deadline: deadline, Command: &supervisedCommand{
-		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01; done`},
+		// For a command in the foreground sh uses vfork, and if it is suspended during that, its state is D and not T.
+		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01 & wait; done`},
 		Env: []string{"OUT=" + out, "PATH=" + os.Getenv("PATH")}, Slack: time.Minute, Suspend: time.Minute,
 	}}, nil)
 	if err != nil {

@@ -127,9 +127,7 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 	stop()
 	<-done
 	for _, s := range stores[3:] {
-		if err := past.Read(t.Context(), s); err != nil {
-			t.Error(err)
-		}
+		testwait.For(t, "a last read", patience, func() error { return past.Read(t.Context(), s) }) // Check judges what it has seen
 	}
 	r, err := past.Check()
 	t.Logf("measure: %+v", r)

@@ -136,6 +136,9 @@ func TestARefusedLeaveStartsEverythingAgain(t *testing.T) {
 	// Once the member is back, leave succeeds.
 	etcd.Members[2].Restart()
 	etcd.Members[0].Stop() // etcd panics if it is asked at the moment when it learns that it was removed
+	for _, m := range etcd.Running() {
+		m.WaitServing()
+	}
 	sd.stopping, sd.calls = nil, nil
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
