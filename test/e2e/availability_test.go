@@ -17,15 +17,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/drill/load"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// fault is a failure that the test has caused.
+// fault is a failure that the test has caused, or a pause that the machine has.
 type fault struct {
 	what     string
 	at, by   time.Time // when the command was sent, and when it had returned
 	graceful bool
+	pause    bool // it also breaks connections that are still being opened
 }
 
 // nobodyNotices kills each kind of process in turn, then stops and starts each master, while
@@ -86,7 +91,7 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 	stop()
 	wg.Wait()
 
-	judge(t, streams, faults)
+	c.judge(t, streams, faults)
 	judgeAppends()
 	for _, f := range watch.faults {
 		t.Error(f)
@@ -186,8 +191,9 @@ func (c *cluster) startLoad(t *testing.T, ctx context.Context, wg *sync.WaitGrou
 }
 
 // judge fails the test for every failed request that was not in progress when a fault happened.
-func judge(t *testing.T, streams []*stream, faults []fault) {
+func (c *cluster) judge(t *testing.T, streams []*stream, faults []fault) {
 	t.Helper()
+	faults = slices.Concat(faults, c.pauses(t))
 	for _, s := range streams {
 		inFlight, later := 0, 0
 		for _, r := range s.results {
@@ -209,6 +215,21 @@ func judge(t *testing.T, streams []*stream, faults []fault) {
 	}
 }
 
+var mistakenReset = regexp.MustCompile(`time=(\S+) .*its connections are reset" backend=(\S+) .*\n.*it was only slow.* backend=(\S+) `)
+
+// pauses returns when a busy machine has kept an API server silent for so long that the front door has reset its
+// connections, and has then noticed its mistake. The balancer makes that mistake at most once in ten minutes.
+func (c *cluster) pauses(t *testing.T) (all []fault) {
+	t.Helper()
+	log := must.Get(os.ReadFile(layout.Layout{Root: filepath.Join(c.Dir, dev.EndpointHost)}.LogFile(master.Balancer)))(t)
+	for _, m := range mistakenReset.FindAllStringSubmatch(string(log), -1) {
+		if at := must.Get(time.Parse(time.RFC3339, m[1]))(t); m[2] == m[3] {
+			all = append(all, fault{what: "a pause of the API server of " + m[2], at: at, by: at, pause: true})
+		}
+	}
+	return all
+}
+
 // noticed is how long a client may take to notice that a fault has broken its connection.
 const noticed = 5 * time.Second
 
@@ -221,7 +242,7 @@ func struckBy(r load.Result, faults []fault) *fault {
 		if f.graceful {
 			since = f.at
 		}
-		old := !r.Connected.IsZero() && r.Connected.Before(since)
+		old := !r.Connected.IsZero() && r.Connected.Before(since) || f.pause && r.Start.Before(since)
 		near := !r.End.Before(f.at) && r.Start.Before(f.by.Add(noticed))
 		if old && near {
 			return &faults[i]

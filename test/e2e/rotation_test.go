@@ -66,7 +66,7 @@ func (c *cluster) underLoad(t *testing.T, do func()) (ends []fault) {
 	do()
 	stop()
 	wg.Wait()
-	judge(t, streams, ends)
+	c.judge(t, streams, ends)
 	for _, s := range streams {
 		s.checkWrites(t)
 		in.Knows(t, s.written())

@@ -78,7 +78,7 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 	}
 	stop()
 	wg.Wait()
-	judge(t, streams, faults)
+	c.judge(t, streams, faults)
 	for _, f := range watch.faults {
 		t.Error(f)
 	}
