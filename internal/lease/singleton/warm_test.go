@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -20,10 +21,14 @@ import (
 const standsBy = `echo $$ >>$OUT; read x <&3 && echo $$ >>$OUT; exec sleep 1000`
 
 func TestAStandbyServesOneLease(t *testing.T) {
-	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget = 1 })
+	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer log.Close()
+	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget, c.Logger = 1, slog.New(slog.NewTextHandler(log, nil)) })
 	w := NewWarm(s.child)
 	w.rest = 0
-	var err error
 	if s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", YieldFor: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
@@ -38,9 +43,20 @@ func TestAStandbyServesOneLease(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	// The command may write its line before its start has returned, and a lease that begins then starts another.
+	standby := func(n int) int {
+		pid := line(n)
+		testwait.For(t, "the standby's start", time.Minute, func() error {
+			if text, err := os.ReadFile(log.Name()); !strings.Contains(string(text), fmt.Sprintf("stands by\" pid=%d\n", pid)) {
+				return errors.Join(err, errors.New(string(text)))
+			}
+			return nil
+		})
+		return pid
+	}
 
 	kill(line(1))
-	first := line(2)
+	first := standby(2)
 	restore := s.mem.Backup()
 	s.mem.Unpause()
 	if got := line(3); got != first {
@@ -49,7 +65,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 
 	restore(1000, false) // the store forgets the lease, and is paused again
 	awaitDeath(t, first)
-	second := line(4)
+	second := standby(4)
 	s.mem.Unpause()
 	if got := line(5); got != second {
 		t.Fatalf("pid %d works, not the standby %d", got, second)
