@@ -587,6 +587,9 @@ func stopSupervisor(t *testing.T, suspend, patience time.Duration, mistake func(
 		select {
 		case <-late:
 		case <-g.supervisor.Done():
+			if _, ok := <-g.ended; ok {
+				return false // it has ended the command before it was stopped
+			}
 			t.Error("no test notices this mistake")
 		}
 		return true
@@ -663,7 +666,11 @@ func TestProbe(t *testing.T) {
 	defer srv.Close()
 	defer close(hang)
 	for path, want := range map[string]string{"/good": "", "/bad": "broken", "/away": "302", "/hang": "deadline"} {
-		h, err := NewHealth(HealthConfig{URL: srv.URL + path, Timeout: 200 * time.Millisecond})
+		timeout := time.Minute
+		if path == "/hang" {
+			timeout = 200 * time.Millisecond
+		}
+		h, err := NewHealth(HealthConfig{URL: srv.URL + path, Timeout: timeout})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -303,6 +303,7 @@ func TestGateTakesBackWhatIsUnderWay(t *testing.T) {
 			}
 			return nil
 		})
+		g.Shut() // until the process is reaped, one of its threads may keep the sockets open
 		_ = out.SetReadDeadline(time.Now().Add(20 * time.Second))
 		var end error
 		got, end = io.Copy(io.Discard, out)

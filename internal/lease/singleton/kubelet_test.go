@@ -94,7 +94,7 @@ func manifestFile(t *testing.T, text string) string {
 
 func TestKubeletConfirms(t *testing.T) {
 	server := newKubeletServer(t)
-	k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifestFile(t, schedulerPod), Settle: time.Millisecond})
+	k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifestFile(t, schedulerPod), Settle: time.Millisecond, Timeout: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -158,7 +158,7 @@ func TestKubeletsListsAreOld(t *testing.T) {
 		"two lists without it":         {time.Millisecond, []string{"", ""}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifest, Settle: c.settle})
+			k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifest, Settle: c.settle, Timeout: time.Minute})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -35,7 +35,18 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	s.mem.Pause()
 	w.StandBy()
 	ctx, cancel := context.WithCancel(t.Context())
-	go func() { s.res <- s.e.Run(ctx, w.Lead) }()
+	thirdMayBegin, leases := make(chan struct{}), 0
+	go func() {
+		s.res <- s.e.Run(ctx, func(ctx context.Context, term *lease.Term) error {
+			if leases++; leases == 3 {
+				select {
+				case <-thirdMayBegin:
+				case <-ctx.Done():
+				}
+			}
+			return w.Lead(ctx, term)
+		})
+	}()
 	defer func() { cancel(); <-s.res; w.Dismiss() }()
 	line := func(n int) int { return atoi(t, s.lines(n)[n-1]) }
 	kill := func(pid int) {
@@ -74,6 +85,8 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	// A crash ends the lease, and this candidate competes for the next one, until its budget is used up.
 	before, _ := s.e.Status()
 	kill(second)
+	standby(6)
+	close(thirdMayBegin)
 	third := line(7)
 	if now, _ := s.e.Status(); now.Token <= before.Token {
 		t.Errorf("token %d after a crash, %d before", now.Token, before.Token)
