@@ -276,17 +276,19 @@ func (c *Candidate) vote(ctx context.Context) (string, error) {
 	var m etcdadmin.MemberStatus
 	debug := func(why string) { c.Logger.Debug("the member does not vote yet", "err", why) }
 	err = steps.Wait{Every: pauseTime, Say: debug, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
-		for m, err = admin.Member(ctx, own.Intent.MemberID); err == nil && m.Role == etcdadmin.Learner; m, err = admin.Member(ctx, own.Intent.MemberID) {
+		for { // after a promotion, it looks again without a pause
+			if m, err = admin.Member(ctx, own.Intent.MemberID); err != nil || m.Role == etcdadmin.Voter || m.Role == etcdadmin.Leader {
+				return err
+			}
+			if m.Role != etcdadmin.Learner {
+				return fmt.Errorf("the role of member %s is not known yet", m.IDText)
+			}
 			c.SayWaiting("the member is fetching the data, then it becomes a voter")
 			step := etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: c.Self.Name, URL: c.Self.EtcdPeerURL()}, ID: m.IDText, Why: "it has caught up"}
 			if _, err := admin.Do(ctx, step); err != nil {
 				return err
 			}
 		}
-		if err == nil && m.Role != etcdadmin.Voter && m.Role != etcdadmin.Leader {
-			return fmt.Errorf("the role of member %s is not known yet", m.IDText)
-		}
-		return err
 	})
 	if err != nil {
 		return "", err
