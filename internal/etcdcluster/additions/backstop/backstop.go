@@ -128,7 +128,11 @@ func EndFirst(f *os.File) (*os.File, error) {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
 		return nil, os.NewSyscallError("getrlimit", err)
 	}
-	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, int(min(limit.Cur, maxFiles))-spare)
+	from := int(min(limit.Cur, maxFiles)) - spare
+	fd, err := unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, from)
+	for ; errors.Is(err, unix.EMFILE) && from >= spare; from -= spare { // all numbers from there on are taken
+		fd, err = unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, from-spare)
+	}
 	if err != nil {
 		return nil, os.NewSyscallError("fcntl", err)
 	}
@@ -140,7 +144,7 @@ func EndFirst(f *os.File) (*os.File, error) {
 
 const (
 	maxFiles = 1 << 16 // a process with more open files may lose a connection when it is killed
-	spare    = 16      // how many files EndFirst can be used for
+	spare    = 16      // how many of the highest numbers EndFirst tries at a time
 )
 
 // ListenBehind listens as the second program, at a loopback address. Connections to other addresses

@@ -3,6 +3,7 @@ package backstop
 import (
 	"errors"
 	"net"
+	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -91,6 +92,24 @@ func TestNoAddress(t *testing.T) {
 	for _, address := range []string{"127.0.0.1", "[::1]:1", "localhost:1"} {
 		if _, err := Listen(address); err == nil {
 			t.Errorf("no error for %s", address)
+		}
+	}
+}
+
+// Each member needs three such files, and some tests run a dozen members in one process.
+func TestManyFilesCanEndFirst(t *testing.T) {
+	for range 3 * spare {
+		f, err := os.Open(os.DevNull)
+		if err != nil {
+			t.Fatal(err)
+		}
+		low := f.Fd()
+		if f, err = EndFirst(f); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = f.Close() })
+		if f.Fd() < low+spare {
+			t.Fatalf("file %d became file %d", low, f.Fd())
 		}
 	}
 }
