@@ -212,27 +212,28 @@ const requestsTime = 5 * time.Second
 // takePort lets the balancer listen as soon as kubeadm's API server no longer does.
 func (s *session) takePort(ctx context.Context) (string, error) {
 	pod, address := s.before.Pods[plan.APIServer], s.cluster.BalancerAddress(s.self)
-	if exists(pod.File) {
-		if err := s.awaitReady(ctx, s.cluster.APIServerAddress(s.self)); err != nil {
-			return "", err
+	free := func(ctx context.Context) error {
+		if !closely.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
+			return errors.New("the kubelet has yet to stop kube-apiserver")
 		}
+		return nil
 	}
-	if err := pod.withdraw(); err != nil {
-		return "", err
-	}
-	if !s.active(ctx, converge.Socket) {
-		free := func(ctx context.Context) error {
-			if !closely.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
-				return errors.New("the kubelet has yet to stop kube-apiserver")
+	vacate := func(ctx context.Context) error {
+		if exists(pod.File) {
+			if err := s.awaitReady(ctx, s.cluster.APIServerAddress(s.self)); err != nil {
+				return err
 			}
-			return nil
 		}
-		err := s.until(ctx, func(ctx context.Context) error { return s.converge(ctx, converge.Started(converge.Socket, free)) })
-		if err != nil {
-			return "", err
+		if err := pod.withdraw(); err != nil || s.active(ctx, converge.Socket) {
+			return err
 		}
+		return s.until(ctx, free)
 	}
-	if err := s.converge(ctx, converge.Started(systemd.FileName(master.Balancer))); err != nil {
+	// A start that fails is tried again, because nobody answers at the port meanwhile.
+	err := steps.Wait{Every: pause, Passing: steps.Uncoded, Say: s.SayWaiting, Ended: timedOut}.Retry(ctx, func(ctx context.Context) error {
+		return s.converge(ctx, converge.Started(vacate, converge.Socket, systemd.FileName(master.Balancer)))
+	})
+	if err != nil {
 		return "", err
 	}
 	end := time.Now().Add(requestsTime)
@@ -246,28 +247,39 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 
 // takeEtcd runs the same member, with the same data, in hactl.
 func (s *session) takeEtcd(ctx context.Context) (string, error) {
+	vacated := false
+	vacate := func(ctx context.Context) error {
+		err := s.vacateMember(ctx)
+		vacated = err == nil
+		return err
+	}
+	if err := s.converge(ctx, converge.Started(vacate, systemd.FileName(master.Etcd))); err != nil {
+		if vacated {
+			err = exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s; hactl adopt undo starts kubeadm's member again", master.Etcd)
+		}
+		return "", err
+	}
+	return "hactl runs the member, whose data is now in " + s.layout.EtcdData(), s.awaitMembers(ctx, "")
+}
+
+// vacateMember stops kubeadm's member once all others are healthy, and moves its data to hactl's directory.
+func (s *session) vacateMember(ctx context.Context) error {
 	pod := s.before.Pods[plan.Etcd]
 	if exists(pod.File) {
 		if err := s.awaitMembers(ctx, s.self.Name); err != nil {
-			return "", err
+			return err
 		}
 	}
 	if err := pod.withdraw(); err != nil {
-		return "", err
+		return err
 	}
 	if err := s.until(ctx, func(context.Context) error { return pod.gone() }); err != nil {
-		return "", err
+		return err
 	}
 	if err := moveMember(s.layout.Under(pod.Data), s.layout.EtcdData()); err != nil {
-		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl adopt undo starts kubeadm's member again")
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl adopt undo starts kubeadm's member again")
 	}
-	if err := putBarrier(s.layout.Under(pod.Data)); err != nil {
-		return "", err
-	}
-	if err := s.converge(ctx, converge.Started(systemd.FileName(master.Etcd))); err != nil {
-		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s; hactl adopt undo starts kubeadm's member again", master.Etcd)
-	}
-	return "hactl runs the member, whose data is now in " + s.layout.EtcdData(), s.awaitMembers(ctx, "")
+	return putBarrier(s.layout.Under(pod.Data))
 }
 
 // start replaces the bridge by the master's own API server, and starts all else.
@@ -305,15 +317,11 @@ func (s *session) awaitOthers(ctx context.Context) (string, error) {
 	return "hactl runs all masters", err
 }
 
-// converge brings this master to a goal, with the installed configuration. The steps of the adoption show the progress.
+// converge brings this master to a goal, with the installed configuration.
 func (s *session) converge(ctx context.Context, goal converge.Goal) error {
 	cfg := s.inner()
-	cfg.File, cfg.Progress = "", nil
-	err := converge.RunAny(ctx, cfg, goal)
-	if errors.Is(err, steps.ErrLocked) { // no refusal, which would end the wait while nobody serves
-		return errors.New(err.Error())
-	}
-	return err
+	cfg.File = ""
+	return converge.RunAny(ctx, cfg, goal)
 }
 
 // bootstrap makes the units run as the installed configuration says.

@@ -44,6 +44,9 @@ const (
 // closely is the wait for a port that changes hands, during which nobody answers there.
 var closely = steps.Wait{Every: 20 * time.Millisecond}
 
+// timedOut ends every wait that was in vain.
+var timedOut = steps.TimedOut("timed out", "run the same command again to continue")
+
 // stepCheck is the only step that a dry run takes.
 const stepCheck = "check"
 
@@ -115,7 +118,7 @@ func (s *session) alone() bool { return len(s.cluster.Masters) == 1 }
 func (s *session) until(ctx context.Context, try func(context.Context) error) error {
 	return steps.Wait{
 		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused },
-		Say: s.SayWaiting, Ended: steps.TimedOut("timed out", "run the same command again to continue"),
+		Say: s.SayWaiting, Ended: timedOut,
 	}.Retry(ctx, try)
 }
 

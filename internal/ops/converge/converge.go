@@ -50,17 +50,21 @@ func Written() Goal {
 	return func(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepFiles, Do: m.files}} }
 }
 
-// Started is a master on which one installed unit runs, whatever the others do. It starts as soon as the
-// caller's functions in after have returned, and is never restarted.
-func Started(unit string, after ...func(context.Context) error) Goal {
+// Started is a master on which the named, installed units run in place of another program, whatever the other
+// units do. They start as soon as vacate has stopped that program: by then the lock is held and the journal is
+// written, so neither another command nor a full disk can come in between. They are never restarted.
+func Started(vacate func(context.Context) error, units ...string) Goal {
 	return func(m *Master) []steps.Step {
 		return []steps.Step{{Name: journal.StepStart, Do: func(ctx context.Context) (string, error) {
-			for _, await := range after {
-				if err := await(ctx); err != nil {
+			if err := vacate(ctx); err != nil {
+				return "", err
+			}
+			for _, unit := range units {
+				if err := m.Host.Start(ctx, unit); err != nil {
 					return "", err
 				}
 			}
-			return "", m.Host.Start(ctx, unit)
+			return "", nil
 		}}}
 	}
 }

@@ -1,0 +1,136 @@
+package adopt
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/mountstest"
+)
+
+// starter is a machine that only notes which units it is asked to start.
+type starter struct {
+	*hosttest.Machine
+	started []string
+	fails   int // so many starts fail first
+}
+
+func (h *starter) Start(_ context.Context, unit string) error {
+	if h.fails--; h.fails >= 0 {
+		return errors.New("address already in use")
+	}
+	h.started = append(h.started, unit)
+	return nil
+}
+
+func (h *starter) State(context.Context, string) (units.State, error) { return units.State{}, nil }
+
+// inItsTurn returns the session of a lone master whose bridge is ready, and whose kubeadm pods are still there.
+func inItsTurn(t *testing.T) (*session, *starter) {
+	t.Helper()
+	m := hosttest.NewMachines(t, 1)[0]
+	h, l, bin := &starter{Machine: m}, m.Layout, m.Cluster.Kubernetes.BinDir
+	s := &session{Runner: steps.NewRunner(t.Output(), nil), layout: l, cluster: m.Cluster, self: m.Cluster.Masters[0]}
+	s.cfg = converge.Config{Layout: l, Host: h, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster")}
+	s.before = &before{Pods: map[string]staticPod{}}
+	for _, name := range []string{plan.APIServer, plan.Etcd} {
+		s.before.Pods[name] = staticPod{File: filepath.Join(t.TempDir(), "pod.yaml"), Argv: []string{"kubeadm's " + name}, Data: "/var/lib/etcd"}
+		put(t, s.before.Pods[name].File, "a manifest")
+	}
+	put(t, l.Under("/var/lib/etcd/member/wal/0"), "log")
+	if _, err := master.EnsureSecrets(l, m.Cluster); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.converge(t.Context(), converge.Written()); err != nil {
+		t.Fatal(err)
+	}
+	cert, err := tls.LoadX509KeyPair(filepath.Join(l.PKI(), "apiserver.crt"), filepath.Join(l.PKI(), "apiserver.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ln, err := net.Listen("tcp", m.Cluster.APIServerAddress(s.self))
+	if err != nil {
+		t.Fatal(err)
+	}
+	bridge := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}}}
+	go func() { _ = bridge.ServeTLS(ln, "", "") }()
+	t.Cleanup(func() { _ = bridge.Close() })
+	return s, h
+}
+
+// handOvers are the steps during which a master lacks a program, by the name of kubeadm's pod.
+var handOvers = map[string]func(*session, context.Context) (string, error){
+	plan.APIServer: (*session).takePort,
+	plan.Etcd:      (*session).takeEtcd,
+}
+
+func TestKubeadmsPodsStayOnAFullDisk(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	for name, take := range handOvers {
+		s, h := inItsTurn(t)
+		if err := unix.Mount("tmpfs", s.layout.State(), "tmpfs", 0, "size=4k,mode=0700"); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = unix.Unmount(s.layout.State(), unix.MNT_DETACH) })
+		put(t, filepath.Join(s.layout.State(), "filler"), "takes the only page")
+		if _, err := take(s, t.Context()); !errors.Is(err, syscall.ENOSPC) {
+			t.Errorf("%s: got %v, want a full disk", name, err)
+		}
+		if !exists(s.before.Pods[name].File) || len(h.started) > 0 {
+			t.Errorf("kubeadm's %s was stopped, and %v started", name, h.started)
+		}
+	}
+}
+
+func TestKubeadmsPodsStayWhileAnotherCommandRuns(t *testing.T) {
+	for name, take := range handOvers {
+		s, h := inItsTurn(t)
+		unlock, err := steps.Lock(s.layout.State())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(unlock)
+		ctx, giveUp := context.WithCancel(t.Context())
+		s.cfg.Progress = writerFunc(func(line string) {
+			if strings.Contains(line, "waiting") {
+				giveUp()
+			}
+		})
+		if _, err := take(s, ctx); err == nil || !exists(s.before.Pods[name].File) || len(h.started) > 0 {
+			t.Errorf("kubeadm's %s was stopped, and %v started: %v", name, h.started, err)
+		}
+	}
+}
+
+func TestThePortIsTakenAfterAStartThatFailed(t *testing.T) {
+	s, h := inItsTurn(t)
+	h.fails = 1
+	if _, err := s.takePort(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := os.Stat(s.before.Pods[plan.APIServer].File); err == nil {
+		t.Error("kubeadm's API server was not stopped")
+	}
+	if want := []string{converge.Socket, systemd.FileName(master.Balancer)}; !slices.Equal(h.started, want) {
+		t.Errorf("started %v, want %v", h.started, want)
+	}
+}
