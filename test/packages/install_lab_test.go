@@ -166,7 +166,7 @@ func (s site) bootstrap(token string) {
 	s.t.Helper()
 	s.write(s.Hosts(), "/etc/hactl/token", []byte(token+"\n"), 0o600)
 	s.write(s.Hosts(), "/etc/hactl/cluster.yaml", clusterOf(s.Hosts()), 0o644)
-	s.everywhere("hactl bootstrap")
+	s.everywhere("HACTL_IGNORE_PREFLIGHT=DiskFsync hactl bootstrap") // the hosts share one disk
 	s.healthy("m1")
 }
 
