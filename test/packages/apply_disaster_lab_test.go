@@ -50,7 +50,7 @@ func TestDisastersFromTheDesk(t *testing.T) {
 			s.erase("m3", "m4", "m5")
 			s.must("desk", atDesk(fmt.Sprintf(`export '%s'; place='%s'
 				hactl backup ls "$place" | tee backups
-				%s --restore "$place/$(grep -o '[^ /]*\.age' backups | sort | tail -n 1)" --identity recovery.key`,
+				%s --restore "$place/$(grep -m 1 -o '[^ /]*\.age' backups)" --identity recovery.key`,
 				strings.Join(s3.Environment(s.t, s.Host(5)), "' '"), bucket.Place, applyAll)))
 			s.whole("m3", "m4", "m5")
 			s.says("desk", atDesk(kept), "kept")
