@@ -39,7 +39,7 @@ func TestHowManySteps(t *testing.T) {
 
 		"finalize":            {young, final, "", false, 6, ""},
 		"one still emulates":  {young, func(f *Facts) { final(f); *f.Servers[0].Emulation = config.Emulation{} }, "", false, 6, ""},
-		"without a backup":    {young, func(f *Facts) { final(f); f.Report.Backups = nil }, "", false, 6, "there is no backup"},
+		"without a backup":    {young, func(f *Facts) { final(f); f.Report.Backups = nil }, "", false, 6, "no backup is known"},
 		"with mixed binaries": {young, func(f *Facts) { final(f); f.Servers[2].Version = "v1.36.1" }, "", false, 6, "m3 runs Kubernetes v1.36.1"},
 		"nothing to finalize": {old, func(f *Facts) { f.Final, f.Report.Backups = true, nil }, "", false, 0, ""},
 	} {

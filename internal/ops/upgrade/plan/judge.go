@@ -236,7 +236,10 @@ const freshBackup = 24 * time.Hour
 func judgeBackup(f *Facts, v *verdict) {
 	b := f.Report.Backups
 	switch {
-	case b == nil || b.Made.IsZero():
+	case b == nil:
+		v.Add(Error, "hactl status, or set etcd.backup.to in cluster.yaml", "no backup is known: etcd does not answer, or backups are turned off")
+		return
+	case b.Made.IsZero():
 		v.Add(Error, "hactl backup save", "there is no backup")
 		return
 	case f.Time.Sub(b.Made) > freshBackup:

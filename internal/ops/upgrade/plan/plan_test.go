@@ -103,7 +103,7 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 			f.Report.Reasons = append(f.Report.Reasons, status.Reason{Level: status.LevelDegraded, Code: status.CodeAddonFailed})
 		}, "", ""},
 		{"no backup", func(f *Facts) { f.Report.Backups.Made = time.Time{} }, "error Backup: there is no backup", "hactl backup save"},
-		{"nobody tells of backups", func(f *Facts) { f.Report.Backups = nil }, "error Backup: there is no backup", ""},
+		{"nobody tells of backups", func(f *Facts) { f.Report.Backups = nil }, "error Backup: no backup is known: etcd does not answer", "hactl status"},
 		{"an old backup", func(f *Facts) { f.Report.Backups.Made = now.Add(-30 * time.Hour) }, "error Backup: the newest backup is 30 hours old", ""},
 		{"a backup that is not proven", func(f *Facts) { f.Report.Backups.TestRestore.Error = "no room" }, "warning Backup: no backup was restored as a test", "hactl backup verify --restore"},
 	} {
