@@ -247,14 +247,8 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 
 // takeEtcd runs the same member, with the same data, in hactl.
 func (s *session) takeEtcd(ctx context.Context) (string, error) {
-	vacated := false
-	vacate := func(ctx context.Context) error {
-		err := s.vacateMember(ctx)
-		vacated = err == nil
-		return err
-	}
-	if err := s.converge(ctx, converge.Started(vacate, systemd.FileName(master.Etcd))); err != nil {
-		if vacated {
+	if err := s.converge(ctx, converge.Started(s.vacateMember, systemd.FileName(master.Etcd))); err != nil {
+		if ctx.Err() == nil && steps.Uncoded(err) { // the others have their own hints
 			err = exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s; hactl adopt undo starts kubeadm's member again", master.Etcd)
 		}
 		return "", err

@@ -52,7 +52,7 @@ func Written() Goal {
 
 // Started is a master on which the named, installed units run in place of another program, whatever the other
 // units do. They start as soon as vacate has stopped that program: by then the lock is held and the journal is
-// written, so neither another command nor a full disk can come in between. They are never restarted.
+// written, so that neither can hold them up. They are never restarted.
 func Started(vacate func(context.Context) error, units ...string) Goal {
 	return func(m *Master) []steps.Step {
 		return []steps.Step{{Name: journal.StepStart, Do: func(ctx context.Context) (string, error) {
