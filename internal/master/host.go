@@ -23,6 +23,7 @@ const (
 	Balancer  = config.BalancerUnit
 	Agent     = config.AgentUnit
 	Podmaster = config.PodmasterUnit
+	Upgrade   = "hactl-upgrade" // transient: it does this master's part of an upgrade
 )
 
 // Host is one master: its name, its file layout, and its programs.

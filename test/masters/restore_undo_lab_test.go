@@ -48,11 +48,13 @@ func TestUndoARestore(t *testing.T) {
 			t.FailNow()
 		}
 	}
+	m.shell(t, "m2", "systemd-run --collect --unit hactl-upgrade sleep infinity") // as the agent starts an upgrade's part
 	everywhere(func(n string) {
 		if o := m.run(t.Context(), n, "restore", "--yes", name); o.code != 0 || !strings.Contains(o.stderr, "hactl cert rotate-sa") {
 			t.Error(o)
 		}
 	})
+	m.shell(t, "m2", "! systemctl is-active hactl-upgrade")
 	m.healthy(t, all...)
 	if got := m.kubectlOn(t, "m1", "get", "secret", "-o", "name"); strings.Contains(got, "later") {
 		t.Fatalf("the restored cluster has what was written after the backup: %s", got)

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -40,7 +41,7 @@ type Follower struct {
 }
 
 // upgradeUnit survives this process, which restarts when the configuration changes.
-const upgradeUnit = "hactl-upgrade.service"
+const upgradeUnit = master.Upgrade + ".service"
 
 // Start runs the command that upgrades the named master in its own unit, unless it is
 // already running.

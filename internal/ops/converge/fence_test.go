@@ -12,7 +12,16 @@ import (
 func TestARestoreLeavesTheFencerRunning(t *testing.T) {
 	sd := &remover{have: []string{etcdUnit, fencer.Unit}}
 	_, err := New(Config{Layout: layout.Layout{Root: t.TempDir()}, Host: sd}).StopAll(t.Context())
-	if got := strings.Join(sd.calls, ", "); err != nil || got != "stop "+etcdUnit {
+	if got := strings.Join(sd.calls, ", "); err != nil || got != "stop hactl-upgrade.service, stop "+etcdUnit {
+		t.Errorf("%s (%v)", got, err)
+	}
+}
+
+// The agent would start the upgrade again, and the upgrade must be gone before it can miss the API server.
+func TestARestoreEndsThisMastersUpgrade(t *testing.T) {
+	sd := &remover{have: []string{apiServerUnit, "hactl-agent.service"}}
+	_, err := New(Config{Layout: layout.Layout{Root: t.TempDir()}, Host: sd}).StopAll(t.Context())
+	if got := strings.Join(sd.calls, ", "); err != nil || got != "stop hactl-agent.service, stop hactl-upgrade.service, stop "+apiServerUnit {
 		t.Errorf("%s (%v)", got, err)
 	}
 }

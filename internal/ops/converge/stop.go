@@ -47,8 +47,10 @@ func (m *Master) StopAll(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	slices.SortStableFunc(names, func(a, b string) int { return stopRank(a) - stopRank(b) })
-	if err := m.Stop(ctx, names...); err != nil {
+	// An upgrade would take the stopped API server for its own failure, roll back, and start units.
+	all := slices.Concat(names, []string{systemd.FileName(master.Upgrade)})
+	slices.SortStableFunc(all, func(a, b string) int { return stopRank(a) - stopRank(b) })
+	if err := m.Stop(ctx, all...); err != nil {
 		return "", err
 	}
 	return fmt.Sprintf("%d units are stopped", len(names)), m.sweepPods()
@@ -57,12 +59,12 @@ func (m *Master) StopAll(ctx context.Context) (string, error) {
 // stopRank orders units for stopping: the reverse of the order in Host.Units, and last the
 // target, which would stop them simultaneously.
 func stopRank(name string) int {
-	for i, prefix := range []string{"hactl-agent", "podmaster@", master.VIP, Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd"} {
+	for i, prefix := range []string{"hactl-agent", master.Upgrade, "podmaster@", master.VIP, Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd"} {
 		if strings.HasPrefix(name, prefix) {
 			return i
 		}
 	}
-	return 10
+	return 20
 }
 
 // Disable keeps the units from starting at the next boot.

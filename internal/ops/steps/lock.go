@@ -35,7 +35,7 @@ func Lock(stateDir string) (unlock func(), err error) {
 	if flock.Poll(ctx, f, lockWait/20, nil) != nil && flock.Try(f) != nil {
 		_ = f.Close()
 		return nil, exitcode.Errorf(exitcode.Refused, "%w", ErrLocked).
-			WithHint("wait for it, or end it: it can be run again")
+			WithHint("wait for it, or end it: it can be run again; it may also be a step of an upgrade (hactl upgrade status)")
 	}
 	return func() { flock.Release(f) }, nil
 }
