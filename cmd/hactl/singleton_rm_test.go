@@ -31,7 +31,11 @@ func TestSingletonRm(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		h, err := l.Take(t.Context(), seen, lease.Claim{ID: "1", Holder: "m1\x1b[2J", TTL: time.Second})
+		claim := lease.Claim{ID: "1", Holder: "m1\x1b[2J", TTL: time.Second}
+		if name == "alive" {
+			claim.TTL = time.Minute // also if its renewals stall
+		}
+		h, err := l.Take(t.Context(), seen, claim)
 		if err != nil {
 			t.Fatal(err)
 		}

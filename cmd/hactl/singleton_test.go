@@ -181,14 +181,14 @@ func TestSingletonWithADeadHolder(t *testing.T) {
 	}
 	// A holder that has not been watched yet does not count as dead.
 	long := take("long", time.Hour)
-	out, err := run("pause", "--yes", "--timeout=500ms", "long")
+	out, err := run("pause", "--yes", "--timeout=5s", "long")
 	if exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "the pause of long is set, but d1 still held it") {
 		t.Errorf("pause: %v\n%s", err, out)
 	}
 	if rec, err := long.Read(t.Context()); err != nil || !rec.Paused {
 		t.Errorf("%+v, %v", rec, err)
 	}
-	if out, err := run("resume", "--timeout=500ms", "long"); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "long is no longer paused, but no candidate took it") {
+	if out, err := run("resume", "--timeout=5s", "long"); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "long is no longer paused, but no candidate took it") {
 		t.Errorf("resume: %v\n%s", err, out)
 	}
 }

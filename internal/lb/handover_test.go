@@ -164,11 +164,11 @@ func TestHandedOverConnectionsAreNotReset(t *testing.T) {
 	stopped := make(chan struct{})
 	go func() { r.stop(); close(stopped) }()
 	counts := map[int64]bool{}
-	eventually(t, "all to have ended", func() bool {
-		open := r.engine.Open()
-		counts[open] = true
-		return open == 0
-	})
+	for end := time.Now().Add(patience); !counts[0]; time.Sleep(5 * time.Millisecond) { // much more often than eventually looks
+		if counts[r.engine.Open()] = true; time.Now().After(end) {
+			t.Fatalf("%d connections do not end", r.engine.Open())
+		}
+	}
 	if len(counts) < len(conns)/4 {
 		t.Errorf("of %d open connections many ended at once: seen were %v", len(conns), counts)
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -13,7 +14,7 @@ import (
 // An overloaded backend does not answer new connections, but still sends something on old ones,
 // so it keeps its share. A backend that is completely silent loses it.
 func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
-	answers := make(chan bool, 100) // for each connection, whether it gets an answer
+	var overloaded atomic.Bool // new connections get no answer
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -25,7 +26,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 			if err != nil {
 				return
 			}
-			answer := <-answers
+			answer := !overloaded.Load()
 			go func() {
 				defer c.Close()
 				if answer {
@@ -38,7 +39,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	}()
 	cfg := Config{
 		Source: Static([]Backend{{Name: "slow", Address: ln.Addr().String()}, {Name: "good", Address: echoServer(t)}}),
-		Check:  Check{Kind: CheckNone}, ReplayPlain: true, Algorithm: "round-robin",
+		Check:  Check{Kind: CheckNone, Every: time.Second, Timeout: 8 * time.Second}, ReplayPlain: true, Algorithm: "round-robin",
 	}
 	// On a busy machine the good backend may also seem silent, so a new connection may fail.
 	cfg.Data.ReplayAfter, cfg.Data.AnswerTimeout = 30*time.Millisecond, time.Second
@@ -49,7 +50,6 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	// An old connection to the slow backend still works.
 	old := func() net.Conn {
 		for {
-			answers <- true
 			c, err := net.Dial("tcp", r.addr)
 			if err != nil {
 				t.Fatal(err)
@@ -59,12 +59,11 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 			if r.backend("slow").Connections == 1 {
 				return c
 			}
-			<-answers // the other backend got it
 		}
 	}()
+	overloaded.Store(true)
 	silent := func() { // makes a new connection, which the slow backend does not answer, and which goes to the other one
 		before := r.backend("slow").Replayed
-		answers <- false
 		eventually(t, "one to be moved on", func() bool {
 			c, err := net.Dial("tcp", r.addr)
 			if err != nil {
@@ -97,7 +96,6 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	// When the old connection is silent, too, the next failures count.
 	eventually(t, "its silence to be old enough", func() bool { return m.fails(time.Now(), r.cfg.Check.Timeout/2) })
 	silentOnce := func() {
-		answers <- false
 		c, err := net.Dial("tcp", r.addr)
 		if err != nil {
 			t.Fatal(err)

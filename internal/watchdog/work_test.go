@@ -35,7 +35,11 @@ func TestOrWorking(t *testing.T) {
 			mux.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, tc.metrics) })
 			s := httptest.NewServer(mux)
 			defer s.Close()
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			limit := 2 * time.Second // which a hang lasts
+			if tc.good || tc.at != "" {
+				limit = 12 * time.Second
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
 			defer cancel()
 			err := OrWorking(HTTP(s.Client(), s.URL+"/livez"), Work(s.Client(), s.URL+"/metrics", signs))(ctx)
 			var w *Working

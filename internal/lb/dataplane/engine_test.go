@@ -201,7 +201,8 @@ func TestCloseQuietTakesTheLongestQuiet(t *testing.T) {
 	if n := p.CloseQuiet(nil, 2, time.Hour); n != 0 {
 		t.Errorf("closed %d that were not quiet for an hour", n)
 	}
-	eventually(t, "two quiet ones", func() bool { return p.CloseQuiet(nil, 2, 100*time.Millisecond) == 2 })
+	left := 2 // they may become quiet one by one
+	eventually(t, "two quiet ones", func() bool { left -= p.CloseQuiet(nil, left, 100*time.Millisecond); return left == 0 })
 	eventually(t, "two to be left", func() bool { return a.Active() == 2 })
 	for _, c := range conns[:2] {
 		if err := ended(t, c); err != nil {

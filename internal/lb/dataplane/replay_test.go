@@ -256,20 +256,15 @@ func TestLastBackendMayTakeLonger(t *testing.T) {
 
 // A slow backend is given up for others, but gets more time if they all fail.
 func TestSlowOneIsBetterThanNone(t *testing.T) {
-	var mu sync.Mutex
-	n := 0
+	r := &inOrder{}
 	slow := server(t, "slow", func(c *net.TCPConn) {
 		_, _ = io.ReadFull(c, make([]byte, len(testHello)))
-		mu.Lock()
-		n++
-		mine := n
-		mu.Unlock()
-		if mine == 2 {
+		if r.had("y", Refused) {
 			_, _ = c.Write([]byte("slow"))
 		}
 		_, _ = io.Copy(io.Discard, c)
 	})
-	r := &inOrder{targets: []*Target{slow, targetOf(t, "x", listenAndClose(t)), targetOf(t, "y", listenAndClose(t))}}
+	r.set(slow, targetOf(t, "x", listenAndClose(t)), targetOf(t, "y", listenAndClose(t)))
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 50 * time.Millisecond})
 	if got := p.ask(t, p.dial(t), 4); got != "slow" {
 		t.Fatal(got)

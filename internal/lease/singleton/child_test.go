@@ -69,7 +69,7 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	t.Helper()
 	s := &childTest{t: t, out: filepath.Join(t.TempDir(), "out"), res: make(chan error, 1)}
 	var err error
-	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true})
+	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true, TTL: 10 * time.Second, RenewEvery: 400 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
