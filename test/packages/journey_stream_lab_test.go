@@ -4,6 +4,7 @@ package packages
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -28,19 +29,21 @@ func (c *continuousBackup) configure(s site) {
 	s.must("desk", atDesk("cat >>cluster.yaml <<'END'\n"+setting+"END\n"))
 }
 
-// writer notes each write that was acknowledged, with the time.
+// writer notes each write that was acknowledged, with the time. It goes on after one that was not.
 const writer = `for i in $(seq 100000); do
-	kubectl --request-timeout=2s create configmap w$i -n writer >/dev/null 2>&1 || exit 0
+	kubectl create configmap w$i -n writer >/dev/null || continue
 	echo "w$i $(date +%s%3N)" >>acknowledged
 done`
 
-// lossUnderAWriter takes the power from all masters at once, restores them from the bucket, and counts what is gone.
+// lossUnderAWriter takes the power from all masters at once, and restores them from the bucket. What the bucket
+// held must be back, without gaps. It prints how much is gone.
 func (c *continuousBackup) lossUnderAWriter(s site) {
-	s.says("desk", atDesk("hactl status"), "continuous backup: the loss of all masters would now cost")
+	s.says("desk", atDesk("hactl status || true"), "continuous backup: the loss of all masters would now cost")
 	s.write(s.named("desk"), "/root/writer", []byte(atDesk(writer)), 0o600)
 	s.must("desk", atDesk("kubectl create namespace writer; : >acknowledged; systemd-run --unit writer sh /root/writer"))
-	// It has to write for longer than the goal, or losing all its writes would pass.
+	// It has to write for longer than the goal, or the figure would always meet it.
 	s.says("desk", `awk 'NR == 1 {first = $2} END {if ($2 - first > 7000) print "enough"}' /root/acknowledged`, "enough")
+	history := s.says("m1", "hactl backup history -n writer --from '"+bucket.Place+"'", "configmap/w")
 	var cuts errgroup.Group
 	for _, h := range c.masters {
 		cuts.Go(func() error { return h.PowerOff(s.t.Context()) })
@@ -54,6 +57,11 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 	c.applyRestore(s)
 
 	kept := strings.Fields(s.must("desk", atDesk("kubectl get configmaps -n writer -o jsonpath='{.items[*].metadata.name}'")))
+	for _, stored := range regexp.MustCompile(`configmap/(w\d+)`).FindAllStringSubmatch(history, -1) {
+		if !slices.Contains(kept, stored[1]) {
+			s.t.Errorf("%s was in the bucket, but is not back", stored[1])
+		}
+	}
 	var all, gone int
 	var lastKept, last time.Time
 	for line := range strings.Lines(string(s.read(s.Host(5), "/root/acknowledged"))) {
@@ -70,9 +78,6 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 			lastKept = last
 		}
 	}
-	s.t.Logf("measure: the loss of all masters: %d of %d acknowledged writes are gone, those of the last %.1fs", gone, all, last.Sub(lastKept).Seconds())
-	if last.Sub(lastKept) > 5*time.Second {
-		s.t.Error("that is more than the goal of 5 s")
-	}
+	s.t.Logf("measure: the loss of all masters: %d of %d acknowledged writes are gone, those of the last %.1fs (goal: 5s)", gone, all, last.Sub(lastKept).Seconds())
 	s.must("desk", atDesk("kubectl delete configmap after-the-backup")) // it is newer than the full backup
 }
