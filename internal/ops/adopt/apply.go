@@ -286,7 +286,9 @@ func (s *session) start(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := s.remove(ctx, systemd.FileName(bridgeUnit)); err != nil {
+	// As a goal, so that a full disk or another command shows while the bridge still serves.
+	vacate := func(ctx context.Context) error { return s.remove(ctx, systemd.FileName(bridgeUnit)) }
+	if err := s.converge(ctx, converge.Started(vacate)); err != nil {
 		return "", err
 	}
 	if err := s.bootstrap(ctx); err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -119,6 +120,21 @@ func (b *before) restore(paths ...string) error {
 		}
 	}
 	return nil
+}
+
+// checkRoom fails unless the disk of the manifests can take all the files back. Without them, none of kubeadm's
+// pods could follow hactl's units.
+func (b *before) checkRoom() error {
+	var size int
+	for _, f := range b.Files {
+		size += len(f.Data) + os.Getpagesize() // each file fills whole blocks
+	}
+	dir := filepath.Dir(b.Pods[plan.Etcd].File)
+	probe := filepath.Join(dir, ".hactl-undo")
+	if err := atomicfile.Write(probe, make([]byte, size), 0o600); err != nil {
+		return steps.Unwritten("kubeadm's manifests cannot be put back", dir, err)
+	}
+	return os.Remove(probe)
 }
 
 // outgrown lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of an

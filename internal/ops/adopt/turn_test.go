@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -25,11 +26,11 @@ import (
 	"github.com/hactl/hactl/test/mountstest"
 )
 
-// starter is a machine that only notes which units it is asked to start.
+// starter is a machine that only notes which units it is asked to start and to stop.
 type starter struct {
 	*hosttest.Machine
-	started []string
-	fails   int // so many starts fail first
+	started, stopped []string
+	fails            int // so many starts fail first
 }
 
 func (h *starter) Start(_ context.Context, unit string) error {
@@ -37,6 +38,11 @@ func (h *starter) Start(_ context.Context, unit string) error {
 		return errors.New("address already in use")
 	}
 	h.started = append(h.started, unit)
+	return nil
+}
+
+func (h *starter) Stop(_ context.Context, unit string) error {
+	h.stopped = append(h.stopped, unit)
 	return nil
 }
 
@@ -61,6 +67,9 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 	if err := s.converge(t.Context(), converge.Written()); err != nil {
 		t.Fatal(err)
 	}
+	if err := h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}); err != nil {
+		t.Fatal(err)
+	}
 	cert, err := tls.LoadX509KeyPair(filepath.Join(l.PKI(), "apiserver.crt"), filepath.Join(l.PKI(), "apiserver.key"))
 	if err != nil {
 		t.Fatal(err)
@@ -75,33 +84,76 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 	return s, h
 }
 
-// handOvers are the steps during which a master lacks a program, by the name of kubeadm's pod.
+// handOvers are the steps during which a master lacks a program.
 var handOvers = map[string]func(*session, context.Context) (string, error){
-	plan.APIServer: (*session).takePort,
-	plan.Etcd:      (*session).takeEtcd,
+	"port":  (*session).takePort,
+	"etcd":  (*session).takeEtcd,
+	"start": (*session).start,
 }
 
-func TestKubeadmsPodsStayOnAFullDisk(t *testing.T) {
+// untouchedBy fails the test if the step has stopped or started anything.
+func untouchedBy(t *testing.T, step string, s *session, h *starter) {
+	t.Helper()
+	for name, pod := range s.before.Pods {
+		if !exists(pod.File) {
+			t.Errorf("%s has stopped kubeadm's %s", step, name)
+		}
+	}
+	if len(h.stopped)+len(h.started) > 0 {
+		t.Errorf("%s has stopped %v, and started %v", step, h.stopped, h.started)
+	}
+}
+
+// fill puts a disk without room at dir.
+func fill(t *testing.T, dir string) {
+	t.Helper()
+	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4k,mode=0700"); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
+	put(t, filepath.Join(dir, "filler"), "takes the only page")
+}
+
+func TestNothingStopsOnAFullDisk(t *testing.T) {
 	if !mountstest.Inside(t) {
 		return
 	}
 	for name, take := range handOvers {
 		s, h := inItsTurn(t)
-		if err := unix.Mount("tmpfs", s.layout.State(), "tmpfs", 0, "size=4k,mode=0700"); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(func() { _ = unix.Unmount(s.layout.State(), unix.MNT_DETACH) })
-		put(t, filepath.Join(s.layout.State(), "filler"), "takes the only page")
+		fill(t, s.layout.State())
 		if _, err := take(s, t.Context()); !errors.Is(err, syscall.ENOSPC) {
 			t.Errorf("%s: got %v, want a full disk", name, err)
 		}
-		if !exists(s.before.Pods[name].File) || len(h.started) > 0 {
-			t.Errorf("kubeadm's %s was stopped, and %v started", name, h.started)
-		}
+		untouchedBy(t, name, s, h)
 	}
 }
 
-func TestKubeadmsPodsStayWhileAnotherCommandRuns(t *testing.T) {
+func TestUndoStopsNothingUntilTheManifestsHaveRoom(t *testing.T) {
+	if !mountstest.Inside(t) {
+		return
+	}
+	s, h := inItsTurn(t)
+	manifest := s.before.Pods[plan.Etcd].File
+	s.before.Files = map[string]file{manifest: {Data: []byte("a manifest")}}
+	dir := filepath.Dir(manifest)
+	fill(t, dir)
+	_, err := s.stop(t.Context())
+	if !errors.Is(err, syscall.ENOSPC) || !strings.Contains(exitcode.HintOf(err), "df -h "+dir) || len(h.stopped) > 0 {
+		t.Errorf("it has stopped %v: %v (%s)", h.stopped, err, exitcode.HintOf(err))
+	}
+
+	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, "size=1m"); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.stop(t.Context()); err != nil || len(h.stopped) == 0 {
+		t.Errorf("with room, it has stopped %v: %v", h.stopped, err)
+	}
+	if left, _ := os.ReadDir(dir); len(left) != 1 {
+		t.Errorf("the manifests' directory has %v, want only the filler", left)
+	}
+}
+
+func TestNothingStopsWhileAnotherCommandRuns(t *testing.T) {
 	for name, take := range handOvers {
 		s, h := inItsTurn(t)
 		unlock, err := steps.Lock(s.layout.State())
@@ -115,9 +167,10 @@ func TestKubeadmsPodsStayWhileAnotherCommandRuns(t *testing.T) {
 				giveUp()
 			}
 		})
-		if _, err := take(s, ctx); err == nil || !exists(s.before.Pods[name].File) || len(h.started) > 0 {
-			t.Errorf("kubeadm's %s was stopped, and %v started: %v", name, h.started, err)
+		if _, err := take(s, ctx); err == nil {
+			t.Errorf("%s has succeeded", name)
 		}
+		untouchedBy(t, name, s, h)
 	}
 }
 

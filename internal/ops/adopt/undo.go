@@ -94,6 +94,9 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 
 // stop leaves only the member, the balancer and the bridge.
 func (s *session) stop(ctx context.Context) (string, error) {
+	if err := s.before.checkRoom(); err != nil {
+		return "", err
+	}
 	names, err := s.cfg.Host.Rendered()
 	if err != nil {
 		return "", err
