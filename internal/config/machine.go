@@ -26,6 +26,15 @@ func Emulating(version string) Emulation { return Emulation{APIServer: version, 
 // Version returns the version that any of the components emulates; empty: none.
 func (e Emulation) Version() string { return cmp.Or(e.Controllers, e.APIServer) }
 
+// Emulated returns the older minor release that the master emulates; empty: none. A restore may have gone back
+// to the emulated release, whose binaries then only emulate themselves.
+func (k Kubernetes) Emulated() string {
+	if v := k.Emulation.Version(); (Kubernetes{Version: v}).Minor() < k.Minor() {
+		return v
+	}
+	return ""
+}
+
 // Effective returns the version whose APIs and stored formats the master has.
 func (k Kubernetes) Effective() string { return cmp.Or(k.Emulation.Version(), k.Version) }
 

@@ -100,7 +100,7 @@ func (u *Follower) Notices() []status.WatchNotice {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r := u.known
-	if emulated := u.Kubernetes.Emulation.Version(); emulated != "" && !r.UnderWay() {
+	if emulated := u.Kubernetes.Emulated(); emulated != "" && !r.UnderWay() {
 		text := fmt.Sprintf("Kubernetes %s emulates %s: the upgrade can be rolled back until it is finalized, and kubelets must wait", u.Kubernetes.Version, emulated)
 		return []status.WatchNotice{{Name: "kubernetes", Code: status.CodeUpgradeNotFinal, Since: r.Ended, Text: text}}
 	}

@@ -124,4 +124,8 @@ func TestAnEmulationIsReportedBetweenTheSteps(t *testing.T) {
 	if got := u.Notices(); len(got) > 0 {
 		t.Errorf("during a step: %+v", got)
 	}
+	u.known, u.Kubernetes.Version = upgrade.Record{}, "v1.36.3"
+	if got := u.Notices(); len(got) > 0 {
+		t.Errorf("after a restore to the old release: %+v", got)
+	}
 }

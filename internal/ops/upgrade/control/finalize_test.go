@@ -25,10 +25,11 @@ func TestStatusSaysWhatIsEmulated(t *testing.T) {
 		"after the first step":         {upgrade.Record{Format: 1, Emulates: old, Ended: ended}, old, old, true},
 		"hactl was upgraded since":     {upgrade.Record{Format: 2, Ended: ended}, old, old, true},
 		"only this master is finished": {upgrade.Record{Format: 3, Emulates: old, Final: true}, "", old, true},
+		"a restore has gone back":      {upgrade.Record{}, young, "", false},
 		"all are":                      {upgrade.Record{Format: 1, Emulates: old, Final: true, Ended: ended}, "", "", false},
 	} {
 		cluster := config.DefaultV1()
-		cluster.Kubernetes.Emulation = config.Emulating(c.here)
+		cluster.Kubernetes.Version, cluster.Kubernetes.Emulation = young, config.Emulating(c.here)
 		if got := reportOf(cluster, c.r); got.EmulatedVersion != c.want || got.AwaitsFinalize != c.awaits {
 			t.Errorf("%s: %+v", name, got)
 		}

@@ -39,7 +39,7 @@ func Status(ctx context.Context, o Options) (Report, error) {
 // reportOf takes the emulation from this master unless it is changing: an upgrade of hactl or a restore
 // may have replaced the record.
 func reportOf(c *config.Cluster, r upgrade.Record) Report {
-	report := Report{Cluster: c.Name, EmulatedVersion: c.Kubernetes.Emulation.Version()}
+	report := Report{Cluster: c.Name, EmulatedVersion: c.Kubernetes.Emulated()}
 	if r.UnderWay() && r.Emulates != "" {
 		report.EmulatedVersion = r.Emulates
 	}
