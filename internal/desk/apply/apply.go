@@ -311,7 +311,7 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		return fault(t.Machine, err)
 	})
 	if err == nil && len(s.Tasks) > 0 && s.Tasks[0].Action == plan.Restore { // the backup has an old join token
-		err = fault(r.leadName(), r.lead().quiet().do(ctx, "token", "rotate", "--yes"))
+		err = fault(r.leadName(), r.lead().quiet().do(ctx, "token", "rotate", "--yes", "--timeout", "2m")) // all pods are starting
 	}
 	return err
 }

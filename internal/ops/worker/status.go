@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -87,7 +88,7 @@ func (s *Status) add(level status.Level, code, hint, format string, args ...any)
 }
 
 func (s *Status) checkUnit(ctx context.Context, all Units, name string, level status.Level) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := pressure.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	switch state, err := all.State(ctx, name); {
 	case err != nil:

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/pods"
 	"github.com/hactl/hactl/internal/units"
@@ -37,7 +38,7 @@ func podsFault(ctx context.Context, r Record, all Units) string {
 	if r.Settings == nil || !r.Settings.Service.IsValid() {
 		return ""
 	}
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := pressure.WithTimeout(ctx, statusTimeout)
 	defer cancel()
 	state, err := all.State(ctx, podsUnit)
 	switch why, failed := pods.Failure(state.Status); {
