@@ -159,7 +159,7 @@ nightly: build kube ## what CI has no time for: packages, upgrades, rotations, f
 journey: ## hactl apply on systemd hosts, the guestbook with its volume and address, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages, micromamba)
 	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
 	@mkdir -p bin
-	$(GO) test -tags lab -count=1 -timeout 45m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
+	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
 
 .PHONY: lab

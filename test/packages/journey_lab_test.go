@@ -339,7 +339,7 @@ func (s site) says(host, script, words string) (out string) {
 func tell(ctx context.Context, t *testing.T, lab *hosts.Lab) {
 	for _, h := range lab.Hosts() {
 		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		out, err := h.Exec(ctx, "journalctl", "--no-pager", "-o", "short-precise", "-n", "60", "-u", "hactl*", "-u", "kube*", "-u", "podmaster*")
+		out, err := h.Exec(ctx, "journalctl", "--no-pager", "-o", "short-precise", "-n", "60", "-u", "hactl*", "-u", "kube*", "-u", "podmaster*", "-u", "writer")
 		cancel()
 		t.Logf("=== %s (%v)\n%s", h.Name(), err, out)
 	}

@@ -43,7 +43,8 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 	s.must("desk", atDesk("kubectl create namespace writer; : >acknowledged; systemd-run --unit writer sh /root/writer"))
 	// It has to write for longer than the goal, or the figure would always meet it.
 	s.says("desk", `awk 'NR == 1 {first = $2} END {if ($2 - first > 7000) print "enough"}' /root/acknowledged`, "enough")
-	history := s.says("m1", "hactl backup history -n writer --from '"+bucket.Place+"'", "configmap/w")
+	latest := s.must("desk", "tail -1 /root/acknowledged | cut -d' ' -f1")
+	history := s.says("m1", "hactl backup history -n writer --from '"+bucket.Place+"'", "configmap/"+latest)
 	var cuts errgroup.Group
 	for _, h := range c.masters {
 		cuts.Go(func() error { return h.PowerOff(s.t.Context()) })
