@@ -83,6 +83,9 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's certificates have expired meanwhile: %s", strings.Join(expired, ", ")).WithHint("hactl adopt commit")
 	}
 	// An undo that has begun rules out the commit, and can only end with all masters.
+	if err := s.before.checkRoom(); err != nil {
+		return "", err
+	}
 	if err := s.awaitMembers(ctx, s.self.Name); err != nil {
 		return "", err
 	}
@@ -94,7 +97,7 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 
 // stop leaves only the member, the balancer and the bridge.
 func (s *session) stop(ctx context.Context) (string, error) {
-	if err := s.before.checkRoom(); err != nil {
+	if err := s.before.checkRoom(); err != nil { // again, since the turn may have come much later
 		return "", err
 	}
 	names, err := s.cfg.Host.Rendered()
