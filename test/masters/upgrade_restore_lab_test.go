@@ -77,11 +77,11 @@ func (m *masters) restoreOldRelease(t *testing.T, file string) string {
 	var each sync.WaitGroup
 	for i, n := range three {
 		restore := func() outcome {
-			return m.run(t.Context(), n, "restore", "--yes", "--config", "/root/old.yaml", "--identity", savedKey, file)
+			return m.run(t.Context(), n, "restore", "--yes", "--timeout", "8m", "--config", "/root/old.yaml", "--identity", savedKey, file)
 		}
 		each.Go(func() {
 			if outcomes[i] = restore(); outcomes[i].code != 0 && strings.Contains(outcomes[i].stderr, "runs on this machine") {
-				t.Log(outcomes[i], m.command(t.Context(), n, "sh", "-c", "systemctl stop hactl-agent; systemctl stop hactl-upgrade"))
+				t.Log(outcomes[i], m.command(t.Context(), n, "systemctl", "stop", "hactl-agent", "hactl-upgrade"))
 				outcomes[i] = restore()
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -137,6 +139,21 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 				t.Errorf("%q, want %q\n%+v\n%+v\n%s", brief, c.want, now, old, out)
 			}
 		})
+	}
+}
+
+// A restore to the old release leaves its emulation in the record, but nothing to finalize.
+func TestOnlyAnOlderReleaseIsEmulated(t *testing.T) {
+	const old = "v1.36.3"
+	for runs, want := range map[string]string{"v1.37.3": old, old: ""} {
+		l := layout.Layout{Root: t.TempDir()}
+		if err := errors.Join(config.RecordKubernetesVersion(l, runs), config.RecordEmulation(l, config.Emulating(old))); err != nil {
+			t.Fatal(err)
+		}
+		found, err := facts.Gather(t.Context(), l, allActive{})
+		if got := facts.Of(found).Emulated; err != nil || got != want {
+			t.Errorf("%s emulates %q, want %q: %v", runs, got, want, err)
+		}
 	}
 }
 

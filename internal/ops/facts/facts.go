@@ -69,7 +69,10 @@ func Of(e Evidence) Facts {
 		intent etcddata.Intent
 		last   journal.Record
 		node   worker.Record
-		kube   struct{ Emulation config.Emulation }
+		kube   struct {
+			Version   string
+			Emulation config.Emulation
+		}
 	)
 	for name, record := range map[string]any{
 		layout.EtcdIntentName: &intent, layout.BootstrapJournalName: &last, layout.WorkerJournalName: &node, layout.KubernetesName: &kube,
@@ -80,9 +83,10 @@ func Of(e Evidence) Facts {
 			}
 		}
 	}
+	runs := config.Kubernetes{Version: kube.Version, Emulation: kube.Emulation}
 	f := Facts{
 		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns,
-		Emulated: kube.Emulation.Version(), OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
+		Emulated: runs.Emulated(), OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
 	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)
 	if last.InterruptedAt() != "" && !refusedLeave {
