@@ -81,27 +81,25 @@ func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
 	if err := ms[0].Stop(); err != nil {
 		t.Fatal(err)
 	}
-	restart := func() {
+	restart := func(at time.Time) {
 		t.Helper()
 		for _, m := range others {
 			if err := m.Stop(); err != nil {
 				t.Fatal(err)
 			}
 		}
+		began.Store(&at) // only now, or a member might end by itself before it is stopped
 		for _, m := range others {
 			m.Start()
 		}
 	}
 
 	membertest.MustPut(t, others[0], "k", "written meanwhile")
-	earlier := time.Now().Add(-time.Minute)
-	began.Store(&earlier)
-	restart()
+	restart(time.Now().Add(-time.Hour))
 	for _, m := range others {
 		m.WaitSaid("READY=1")
 	}
-	began.Store(new(time.Time)) // without the time it would be unknown that they have newer writes
-	restart()
+	restart(time.Time{}) // without the time it would be unknown that they have newer writes
 	for _, m := range others {
 		membertest.WantErr(t, m.Wait(), ErrOvertaken)
 	}

@@ -57,7 +57,7 @@ func moveTo(m *membertest.Master, address string) {
 // find each other again, and the death of each is noticed at its new address.
 func TestMembersMove(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	registry := prometheus.NewRegistry()
 	ms[2].Cfg.Registerer = registry
 	membertest.StartAll(ms)
@@ -118,7 +118,7 @@ func TestMembersMove(t *testing.T) {
 // own.
 func TestMostMembersMoveAtOnce(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	for _, m := range ms[:2] {
 		if err := m.Stop(); err != nil {

@@ -22,7 +22,7 @@ import (
 // never starts under its old ID.
 func TestReplaceALostMember(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "k", "before")
 	lost := ms[2]
@@ -97,7 +97,7 @@ func TestReplaceALostMember(t *testing.T) {
 
 func TestMembershipStepByStep(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 4)
+	ms := calmMasters(t, 4)
 	membertest.StartAll(ms[:3])
 	admin := adminOf(ms[:3])
 	lead, m4 := membertest.LeaderOf(t, ms[:3]), etcddata.Peer{Name: ms[3].Cfg.Name, URL: ms[3].Cfg.PeerURL}

@@ -28,7 +28,7 @@ func (h onMessage) Handle(_ context.Context, r slog.Record) error { h.f(r.Messag
 // command completes it when the leader is back. Without a quorum, nothing changes.
 func TestMembersChangeWhileTheLeaderIsLost(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 4)
+	ms := calmMasters(t, 4)
 	three, add := ms[:3], Step{Kind: AddLearner, Peer: etcddata.Peer{Name: ms[3].Cfg.Name, URL: ms[3].Cfg.PeerURL}}
 	procs := map[*membertest.Master]*membertest.Process{}
 	for _, m := range three {

@@ -17,7 +17,7 @@ import (
 
 func TestDowngradeWaitsForEveryMember(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	try := func() error { return adminOf(ms).Downgrade(membertest.Within(t), "3.6") }
 	membertest.StopEach(ms[2])

@@ -91,7 +91,7 @@ func rebuildFault(mistake func(ms []MemberStatus, at *string)) string {
 // original stays a member.
 func TestACopyTakesNobodyOut(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	if err := ms[2].Stop(); err != nil {
 		t.Fatal(err)
@@ -113,7 +113,7 @@ func TestACopyTakesNobodyOut(t *testing.T) {
 // why, and the member is rebuilt with the others' data.
 func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	for i := range 50 { // more pages than remain undamaged below
 		membertest.MustPut(t, ms[0], fmt.Sprint("kept", i), strings.Repeat("x", 8<<10))
@@ -170,7 +170,7 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 // the others serve again.
 func TestTheAlarmGoesWithTheDamagedMember(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "kept", "1")
 	in, err := etcddata.ReadIntent(ms[2].Cfg.StateDir)
