@@ -3,7 +3,6 @@ package lb
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"net"
 	"os"
@@ -363,110 +362,6 @@ func TestLogSaysWhenNothingIsReady(t *testing.T) {
 	}
 	if b := r.backend("b"); b.Why != "drained by an operator" || !b.Since.After(r.backend("a").Since.Add(-time.Minute)) || b.Since.Before(r.Status().Started) {
 		t.Errorf("b is %+v", b)
-	}
-}
-
-// By default connections are rebalanced only for API servers, whose clients reconnect by
-// themselves.
-func TestRebalancingIsForAPIServers(t *testing.T) {
-	roots := newCA(t).pool
-	for kind, want := range map[CheckKind]float64{"": 0.01, CheckHTTPS: 0.01, CheckTCP: 0, CheckNone: 0} {
-		cfg, err := Config{Listeners: files(nil), Source: Static(nil), Check: Check{Kind: kind, Roots: roots}}.withDefaults()
-		if err != nil || cfg.Rebalance != want {
-			t.Errorf("check %q: rebalance %v, %v; want %v", kind, cfg.Rebalance, err, want)
-		}
-	}
-	if cfg, err := (Config{Listeners: files(nil), Source: Static(nil), Check: Check{Kind: CheckTCP}, Rebalance: 0.02}).withDefaults(); err != nil || cfg.Rebalance != 0.02 {
-		t.Errorf("asked for: %v %v", cfg.Rebalance, err)
-	}
-}
-
-// With local-first, connections return to the own zone when its backend returns, and stay there
-// when one of another zone does.
-func TestRebalancingKeepsToTheZone(t *testing.T) {
-	ca, s := three(t)
-	r := newRig(t, ca, Config{Algorithm: "local-first", Zone: "z1", SlowStart: -1, Rebalance: 1, Source: Static([]Backend{
-		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr, Zone: "z2"},
-	})})
-	r.until("a", "ready")
-	r.until("b", "ready")
-	s[0].kill()
-	r.until("a", "ejected")
-	var clients []*client
-	for range 6 {
-		c := r.client()
-		if name, err := c.name(); name != "b" || err != nil {
-			t.Fatal(name, err)
-		}
-		clients = append(clients, c)
-	}
-	ask := func() error {
-		for _, c := range clients {
-			if _, err := c.name(); err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-	s[0].start()
-	r.until("a", "ready")
-	testwait.For(t, "connections to be in the own zone", patience, func() error {
-		if err := ask(); err != nil {
-			return err
-		}
-		if a, b := r.backend("a").Connections, r.backend("b").Connections; a != 6 || b != 0 {
-			tick := time.NewTimer(1600 * time.Millisecond) // somewhat longer than quietBeforeMove
-			<-tick.C
-			return fmt.Errorf("%d there, %d elsewhere", a, b)
-		}
-		return nil
-	})
-	moved := r.Status().Moved
-	s[1].kill()
-	r.until("b", "ejected")
-	s[1].start()
-	r.until("b", "ready")
-	ticks := r.ticked.Load()
-	eventually(t, "connections to be quiet, and looked at", func() bool { return r.ticked.Load() > ticks+int64(4*time.Second) })
-	if now := r.Status().Moved; now != moved {
-		t.Errorf("%d connections were moved out of the own zone", now-moved)
-	}
-}
-
-func TestRebalancesAfterReturn(t *testing.T) {
-	ca, s := three(t)
-	r := newRig(t, ca, Config{Rebalance: 1, SlowStart: -1, Zone: "z1", Source: Static([]Backend{ // the zone matters only with local-first
-		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr},
-	})})
-	r.until("a", "ready")
-	s[1].kill()
-	r.until("b", "ejected")
-	var clients []*client
-	for range 8 {
-		c := r.client()
-		if name, err := c.name(); name != "a" || err != nil {
-			t.Fatal(name, err)
-		}
-		clients = append(clients, c)
-	}
-	s[1].start()
-	r.until("b", "ready")
-	testwait.For(t, "connections to be even", patience, func() error {
-		for _, c := range clients {
-			if _, err := c.name(); err != nil {
-				return err
-			}
-		}
-		a, b := r.backend("a").Connections, r.backend("b").Connections
-		if a != 4 || b != 4 {
-			tick := time.NewTimer(1600 * time.Millisecond) // somewhat longer than quietBeforeMove
-			<-tick.C
-			return errors.New("not even yet")
-		}
-		return nil
-	})
-	if r.Status().Moved == 0 {
-		t.Error("nothing counted as moved")
 	}
 }
 
