@@ -20,6 +20,8 @@ var mutants = mutant.Set{
 	"the queue has no limit":             mutant.New("backup/stream/term.go", "if t.queued >= t.cfg.Buffer {", "if false {", "backup/stream", "TestALongOutage"),
 	"ticks follow without a pause":       mutant.New("backup/stream/term.go", "ticks.Reset(t.cfg.Tick)", "", "backup/stream", "TestSlowTicksLeaveTimeForChanges"),
 	"heartbeats are urgent":              mutant.New("backup/stream/term.go", "!t.heartbeats.all(r.Events) ||", "true ||", "backup/stream", "TestHeartbeatsWait"),
+	"a write waits like a heartbeat":     mutant.New("backup/stream/term.go", "t.urgent != 0 || time.Since(t.opened)", "time.Since(t.opened)", "backup/stream", "TestAWriteLeavesWithinTheGoal"),
+	"a tick uses up the goal":            mutant.New("backup/stream/writer.go", "cmp.Or(cfg.Tick, time.Second)", "cmp.Or(cfg.Tick, Goal)", "backup/stream", "TestAWriteLeavesWithinTheGoal"),
 	"a failed upload counts as stored":   mutant.New("backup/stream/outbox.go", "t.retry = nil, time.Now().Add(t.cfg.Tick)\n", "t.retry = nil, time.Now().Add(t.cfg.Tick)\nt.queue = t.queue[1:]\n", "backup/stream", "TestALongOutage"),
 	"events need not fit their keys":     mutant.New("etcdcluster/etcdrestore/changes.go", "if !fits {", "if _ = fits; false {", "backup/stream", "TestAdvance"),
 	"later rows of a snapshot stay":      mutant.New("etcdcluster/etcdrestore/changes.go", "err != nil || at.Main > a.base {", "err != nil {", "backup/stream", "TestAdvance"),

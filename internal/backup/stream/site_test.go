@@ -141,14 +141,21 @@ func (r *running) kill() {
 	r.stop()
 }
 
-func (s *site) start(m *etcdtest.Member, changes ...func(*Config)) *running {
-	r, own := &running{}, s.etcd.Client(m)
-	cfg := Config{
-		URL: url, Master: m.Name, Etcd: own, Ledger: s.ledgerOn(own), Prefix: "/registry", Tick: 30 * time.Millisecond, Linger: 2 * time.Second, Retention: chain.Retention{Keep: 48, Every: time.Hour},
-		Open: func() (backup.Target, error) { return shared{s.target, s, &r.cut}, nil },
+// config is that of a writer on m's master, with the default times.
+func (s *site) config(m *etcdtest.Member, cut *atomic.Bool) Config {
+	own := s.etcd.Client(m)
+	return Config{
+		URL: url, Master: m.Name, Etcd: own, Ledger: s.ledgerOn(own), Prefix: "/registry", Retention: chain.Retention{Keep: 48, Every: time.Hour},
+		Open: func() (backup.Target, error) { return shared{s.target, s, cut}, nil },
 		Keys: func(context.Context) (Keys, error) { return s.keys, nil },
 		Save: func(ctx context.Context) error { _, err := s.job.Save(ctx); return err },
 	}
+}
+
+func (s *site) start(m *etcdtest.Member, changes ...func(*Config)) *running {
+	r := &running{}
+	cfg := s.config(m, &r.cut)
+	cfg.Tick, cfg.Linger = 30*time.Millisecond, 2*time.Second
 	for _, change := range changes {
 		change(&cfg)
 	}
