@@ -24,6 +24,9 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
+// shortTTL is a lease whose end a test can wait for, and that outlasts the start of a supervisor or gate on a busy machine.
+const shortTTL = 10 * time.Second
+
 func TestMain(m *testing.M) {
 	if len(os.Args) == 2 && os.Args[1] == SupervisorArg {
 		err := SupervisorMain(func(_ context.Context, raw json.RawMessage) {
@@ -69,7 +72,7 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	t.Helper()
 	s := &childTest{t: t, out: filepath.Join(t.TempDir(), "out"), res: make(chan error, 1)}
 	var err error
-	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true, TTL: 10 * time.Second, RenewEvery: 400 * time.Millisecond})
+	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true, TTL: shortTTL, RenewEvery: 400 * time.Millisecond})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -258,7 +261,7 @@ func TestLostRecordKillsTheChild(t *testing.T) {
 func TestSuspendedCommand(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	clock := lease.Boottime{}
-	deadline := clock.Now() + 5*time.Second
+	deadline := clock.Now() + shortTTL
 	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Deadline: deadline, Command: &supervisedCommand{
 		// For a command in the foreground sh uses vfork, and if it is suspended during that, its state is D and not T.
 		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01 & wait; done`},
@@ -338,7 +341,7 @@ func TestSuspendedCommand(t *testing.T) {
 // A suspended command is killed if podmaster hangs.
 func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
 	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{
-		Deadline: lease.Boottime{}.Now() + 5*time.Second,
+		Deadline: lease.Boottime{}.Now() + shortTTL,
 		Command:  &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
 	}, nil)
 	if err != nil {

@@ -132,7 +132,7 @@ func TestGate(t *testing.T) {
 	if _, err := echo(g.Addr().String()); err == nil {
 		t.Error("open without a term")
 	}
-	during(t, 3*time.Second, func(term *lease.Term) {
+	during(t, shortTTL, func(term *lease.Term) {
 		conn := through(t, g, term)
 		if conn == nil {
 			return
@@ -156,7 +156,7 @@ func TestGate(t *testing.T) {
 // kills it.
 func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
 	g := openGate(t)
-	during(t, 3*time.Second, func(term *lease.Term) {
+	during(t, shortTTL, func(term *lease.Term) {
 		conn := through(t, g, term)
 		if conn == nil {
 			return
@@ -178,7 +178,7 @@ func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
 func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
 	g := openGate(t)
 	g.margin = -time.Hour
-	during(t, 3*time.Second, func(term *lease.Term) {
+	during(t, shortTTL, func(term *lease.Term) {
 		conn := through(t, g, term)
 		if conn == nil {
 			return
@@ -275,7 +275,7 @@ func TestGateTakesBackWhatIsUnderWay(t *testing.T) {
 	defer g.Close()
 	const sent = 300 << 10 // more than the target's buffer takes, and little enough for the gate to take the rest
 	var got int64
-	during(t, 3*time.Second, func(term *lease.Term) {
+	during(t, shortTTL, func(term *lease.Term) {
 		g.Open(term)
 		in, err := net.Dial("tcp", g.Addr().String())
 		if err != nil {
@@ -348,7 +348,7 @@ func echo(addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = c.SetDeadline(time.Now().Add(10 * time.Second))
+	_ = c.SetDeadline(time.Now().Add(3 * shortTTL))
 	if _, err := io.WriteString(c, "x\n"); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}

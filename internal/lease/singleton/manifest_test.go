@@ -53,7 +53,7 @@ func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := lease.New(lease.Config{Lock: &s.mem, Holder: "m1", LockDelay: time.Minute})
+	e, err := lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, LockDelay: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}

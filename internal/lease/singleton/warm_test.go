@@ -29,7 +29,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget, c.Logger = 1, slog.New(slog.NewTextHandler(log, nil)) })
 	w := NewWarm(s.child)
 	w.rest = 0
-	if s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", YieldFor: time.Hour}); err != nil {
+	if s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, YieldFor: time.Hour}); err != nil {
 		t.Fatal(err)
 	}
 	s.mem.Pause()
