@@ -147,7 +147,9 @@ func TestConnectionsOfABackendWithoutEtcdAreCutAtLast(t *testing.T) {
 // not cut.
 func TestBusyBackendIsNotCut(t *testing.T) {
 	ca, s := three(t)
-	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1])})
+	check := patient(ca)
+	check.Timeout /= 2 // the test waits for it
+	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: check})
 	r.until("a", "ready")
 	r.until("b", "ready")
 	var old *client

@@ -95,12 +95,12 @@ func TestEarlyJudgementCuts(t *testing.T) {
 	}
 	a, b := r.member("a"), r.member("b")
 	eventually(t, "a's last bytes to be old", func() bool { return time.Since(a.target.Heard()) > r.cfg.Check.Timeout })
-	silent := time.Since(a.target.Heard()) / 2 // neither has answered a probe since then
-	if r.unanswered(a, silent) {
+	sent := time.Now().Add(-time.Since(a.target.Heard()) / 2) // neither has answered a probe since then
+	if r.unanswered(a, time.Since(sent)) {
 		t.Error("cut although nobody else has answered since")
 	}
 	r.observed(b, probe.Result{Answer: pool.OK, Why: "as the test says"})
-	if !r.unanswered(a, silent) {
+	if !r.unanswered(a, time.Since(sent)) {
 		t.Error("not cut")
 	}
 	r.mu.Lock()

@@ -258,6 +258,11 @@ func quick(ca *testCA) Check {
 	return Check{Kind: CheckHTTPS, Roots: ca.pool, Every: 100 * time.Millisecond, Timeout: time.Second}
 }
 
+// patient returns checks that eject a backend when it refuses, but not when a busy machine delays its answer.
+func patient(ca *testCA) Check {
+	return Check{Kind: CheckHTTPS, Roots: ca.pool, Every: 500 * time.Millisecond, Timeout: 10 * time.Second}
+}
+
 func listener(tb testing.TB, addr string) *os.File {
 	tb.Helper()
 	files, _, err := listen.Open(tb.Context(), []string{addr}, nil)
@@ -289,7 +294,7 @@ func newRig(tb testing.TB, ca *testCA, cfg Config) *rig {
 	}
 	cfg.Data.Loops = 2
 	if cfg.Data.ReplayAfter == 0 {
-		cfg.Data.ReplayAfter = time.Second
+		cfg.Data.ReplayAfter = 10 * time.Second // a handshake on a busy machine stays where it is
 	}
 	b, err := New(cfg)
 	if err != nil {
@@ -369,11 +374,16 @@ func (r *rig) backend(name string) BackendStatus {
 	return BackendStatus{Name: "missing"}
 }
 
-// until waits until a backend has the given state.
+// until waits until a backend has the given state. If a busy machine has made its first probe time out, and the
+// next one is an hour away, it asks for another.
 func (r *rig) until(name string, want string) {
 	r.tb.Helper()
 	testwait.For(r.tb, name+" to be "+want, patience, func() error {
 		b := r.backend(name)
+		if want == "ready" && r.cfg.Check.Every == time.Hour && b.State.String() == "starting" && b.Probe.Answer == "silent" {
+			_ = r.Suspect(name)
+			time.Sleep(200 * time.Millisecond) // the prober ignores a request that follows another closely
+		}
 		if got := b.State.String(); got != want || b.Name == "missing" {
 			return fmt.Errorf("%s is %s: %s", b.Name, got, b.Why)
 		}

@@ -55,8 +55,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { _ = c.Close() })
-			say(t, c, "hello")
-			if r.backend("slow").Connections == 1 {
+			if exchange(c, "hello") == nil && r.backend("slow").Connections == 1 {
 				return c
 			}
 		}

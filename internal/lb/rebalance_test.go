@@ -9,12 +9,6 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// patient returns checks that eject a backend when it refuses, but not when a busy machine delays its answer:
-// that would move connections, too.
-func patient(ca *testCA) Check {
-	return Check{Kind: CheckHTTPS, Roots: ca.pool, Every: 500 * time.Millisecond, Timeout: 10 * time.Second}
-}
-
 // clientsAt returns n clients, each with a connection to the named backend.
 func (r *rig) clientsAt(backend string, n int) (clients []*client) {
 	r.tb.Helper()

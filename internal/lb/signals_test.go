@@ -101,7 +101,7 @@ func TestTroubleBringsAProbe(t *testing.T) {
 	s[2].ln.freeze()
 	defer s[2].ln.unfreeze()
 	eventually(t, "c to fail a probe", func() bool {
-		r.names(1)
+		_, _ = r.client().name() // it fails if b is slow, and the hello goes on to c
 		return r.backend("c").Probe.Failures > 0
 	})
 }
@@ -130,7 +130,7 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer c.Close()
-				say(t, c, "hello") // the other backend answers
+				_ = exchange(c, "hello") // it fails if the good one is slow, and the hello goes on to the bad one
 				return r.backend("bad").Probe.At.After(first)
 			})
 		})

@@ -278,7 +278,7 @@ func TestCloseQuietMovesOnlyOldConnections(t *testing.T) {
 	aged := make(chan struct{})
 	p.loops[0].post(func(l *loop) {
 		for _, c := range l.conns {
-			c.rhythm, c.up.last, c.down.last = 30, l.tick()-11, l.tick()-11
+			c.rhythm, c.up.last, c.down.last = 600, l.tick()-11, l.tick()-11
 		}
 		l.conns[0].born -= int32(time.Hour.Milliseconds() / tickMS)
 		close(aged)

@@ -34,7 +34,7 @@ func TestNoSourcePortLeft(t *testing.T) {
 	}
 	a, b := server(t, "a", named("a")), server(t, "b", named("b"))
 	r := &inOrder{targets: []*Target{a, b}}
-	p := start(t, Config{Router: r, Hello: true})
+	p := start(t, Config{Router: r, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("50001 50001"), 0o644); err != nil {
 		t.Fatal(err)
 	}

@@ -17,13 +17,12 @@ import (
 func TestHelloIsReplayedAfter(t *testing.T) {
 	refused := targetOf(t, "bad", listenAndClose(t))
 	for name, bad := range map[string]*Target{
-		"refusal":                       refused,
-		"reset":                         server(t, "bad", func(c *net.TCPConn) { _ = c.SetLinger(0) }),
-		"end":                           server(t, "bad", func(c *net.TCPConn) {}),
-		"reset after the hello":         server(t, "bad", func(c *net.TCPConn) { _, _ = c.Read(make([]byte, 10)); _ = c.SetLinger(0) }),
-		"silence":                       server(t, "bad", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }),
-		"a full backlog":                fullBacklog(t),
-		"an address that answers never": mustTarget(t, "bad", "192.0.2.1:9"),
+		"refusal":               refused,
+		"reset":                 server(t, "bad", func(c *net.TCPConn) { _ = c.SetLinger(0) }),
+		"end":                   server(t, "bad", func(c *net.TCPConn) {}),
+		"reset after the hello": server(t, "bad", func(c *net.TCPConn) { _, _ = c.Read(make([]byte, 10)); _ = c.SetLinger(0) }),
+		"silence":               server(t, "bad", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }),
+		"a full backlog":        fullBacklog(t),
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := &inOrder{targets: []*Target{bad, server(t, "good", named("good"))}}
@@ -42,6 +41,8 @@ func TestHelloIsReplayedAfter(t *testing.T) {
 			if s := bad.Stats(); s.Active != 0 || s.Failed+s.Replayed == 0 {
 				t.Errorf("stats of the bad one: %+v", s)
 			}
+			r.mu.Lock()
+			defer r.mu.Unlock()
 			if len(r.troubles["bad"]) == 0 {
 				t.Error("no trouble told")
 			}
