@@ -84,6 +84,13 @@ func (j *journey) guestbook(s site) {
 func (j *journey) volumeOnTheWorker(s site) {
 	node, dir := j.volume(s)
 	s.must("m1", "set -e; "+kubectl+"cordon m1 m2 m3; "+inGuestbook+"delete persistentvolumeclaim store --wait=false; "+inGuestbook+"delete pod -l app=store")
+	testwait.For(s.t, "a new claim", 3*patience, func() error { // an overloaded master checks an add-on only every five minutes
+		claim, err := s.sh("m1", inGuestbook+"get persistentvolumeclaim store -o 'jsonpath={.metadata.deletionTimestamp}'")
+		if err == nil && strings.TrimSpace(claim) != "" {
+			return errors.New("the old one is still there")
+		}
+		return err
+	})
 	s.says("m1", inGuestbook+"get pods -l app=store -o 'jsonpath={..nodeName} {..containerStatuses[0].ready}'", "w1 true")
 	s.must("m1", kubectl+"uncordon m1 m2 m3")
 	s.says(node, "test ! -e "+dir+" && echo deleted", "deleted")

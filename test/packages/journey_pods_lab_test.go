@@ -71,7 +71,7 @@ func fetch(master, service string) string {
 // deploy creates an application, which takes the controller manager, the scheduler and a kubelet.
 func (s site) deploy(master, name string) {
 	s.t.Helper()
-	s.must(master, apply(fmt.Sprintf(application, name, images.PodworkName)))
+	s.says(master, apply(fmt.Sprintf(application, name, images.PodworkName)), "service/"+name)
 }
 
 // answers waits until an application answers a pod on a master, and that master can read its log.

@@ -14,7 +14,8 @@ import (
 )
 
 // The goal is counted in ticks here, so that the machine's speed does not matter: the first tick after a write
-// sends it to the destination, even if etcd has stopped by then, and leaves the upload half of the goal.
+// sends it to the destination, even if etcd has stopped by then, and leaves the upload half of the goal unless
+// etcd is slow.
 func TestAWriteLeavesWithinTheGoal(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, etcdtest.Options{})
