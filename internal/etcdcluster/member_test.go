@@ -27,7 +27,7 @@ import (
 
 func TestThreeMembers(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 	for _, m := range ms {
 		m.Cfg.WatchdogEvery = 50 * time.Millisecond
 	}
@@ -49,6 +49,7 @@ func TestThreeMembers(t *testing.T) {
 	// A stopping leader hands its leadership over, ends watches immediately, and notifies the
 	// service manager in the right order.
 	leader := membertest.LeaderOf(t, ms)
+	leader.WaitSaid("STATUS=leader, 3 members")
 	watch := leader.Client().Watch(t.Context(), "k")
 	if err := leader.Stop(); err != nil {
 		t.Fatalf("stop the leader: %v", err)
@@ -272,9 +273,7 @@ func TestDamagedLog(t *testing.T) {
 	ms := membertest.NewMasters(t, 3)
 	// Only the leader to which the member has acknowledged the entries misses them: a later one would
 	// send them again. So the member is a follower, and nobody is quick to elect.
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
-	}
+	membertest.MakeCalm(ms)
 	membertest.StartAll(ms)
 	bad := ms[2]
 	membertest.StopEach(bad)

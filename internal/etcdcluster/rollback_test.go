@@ -139,7 +139,7 @@ func image(m *membertest.Master) (back func()) {
 
 // twoOldImages returns three stopped members, of which only the last still has the key "late".
 func twoOldImages(t *testing.T) []*membertest.Master {
-	ms := membertest.NewMasters(t, 3)
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 	membertest.StartAll(ms)
 	membertest.StopEach(ms...)
 	back := []func(){image(ms[0]), image(ms[1])}
@@ -228,10 +228,7 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 // Raft panics if the leader counts on entries that a member no longer has. The member says so first.
 func TestOneOldImageIsNoticed(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
-	}
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 	membertest.StartAll(ms)
 	old := ms[2]
 	membertest.StopEach(old)

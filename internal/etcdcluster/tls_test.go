@@ -3,6 +3,7 @@ package etcdcluster
 import (
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -22,26 +23,27 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	ms, ls, c := membertest.TLSMasters(t, 3)
-	membertest.StartAll(ms)
+	membertest.StartAll(membertest.MakeCalm(ms))
 	good := etcdconf.ClientFiles(ls[0])
 	client, err := pki.ClientTLS(pki.Files{Cert: good.Cert, Key: good.Key, CA: good.CA})
 	if err != nil {
 		t.Fatal(err)
 	}
-	all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, m := range all {
-		if !m.Reachable || m.LeaderID == "" {
-			t.Errorf("with the right certificate: %+v", m)
+	testwait.For(t, "all members to answer the right certificate", membertest.Patience, func() error {
+		all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
+		for _, m := range all {
+			if !m.Reachable || m.LeaderID == "" {
+				return fmt.Errorf("%+v", m)
+			}
 		}
-	}
+		return err
+	})
 
 	// No client without a certificate of etcd's CA, and no version older than TLS 1.3.
 	bare := &tls.Config{RootCAs: client.RootCAs}
@@ -60,18 +62,18 @@ func TestMutualTLS(t *testing.T) {
 	}
 
 	// A client certificate is accepted only at the client port.
-	if err := handshake(t, ms[0].Cfg.ClientURL, client); err != nil {
+	if err := handshake(t, ms[0].Cfg.ClientURL, client, time.Second); err != nil {
 		t.Errorf("the tool's certificate at the client port: %v", err)
 	}
-	if err := handshake(t, ms[0].Cfg.PeerURL, client); err == nil {
-		t.Error("the tool's certificate is taken at the peer port")
+	if err := handshake(t, ms[0].Cfg.PeerURL, client, membertest.Patience); err == nil || !strings.Contains(err.Error(), "remote error") {
+		t.Errorf("the tool's certificate at the peer port: %v, want a refusal", err)
 	}
 	peer := client.Clone()
 	peer.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		pair, err := tls.LoadX509KeyPair(ms[1].Cfg.PeerTLS.Cert, ms[1].Cfg.PeerTLS.Key)
 		return &pair, err
 	}
-	if err := handshake(t, ms[0].Cfg.PeerURL, peer); err != nil {
+	if err := handshake(t, ms[0].Cfg.PeerURL, peer, time.Second); err != nil {
 		t.Errorf("a member's certificate at the peer port: %v", err)
 	}
 
@@ -85,9 +87,9 @@ func TestMutualTLS(t *testing.T) {
 	}
 }
 
-// handshake does a TLS handshake and then reads, because with TLS 1.3 a server's refusal
-// arrives only after the client's handshake.
-func handshake(t *testing.T, to string, conf *tls.Config) error {
+// handshake does a TLS handshake and then waits for an answer, because with TLS 1.3 a server's
+// refusal arrives only after the client's handshake.
+func handshake(t *testing.T, to string, conf *tls.Config, wait time.Duration) error {
 	t.Helper()
 	u, err := url.Parse(to)
 	if err != nil {
@@ -100,7 +102,7 @@ func handshake(t *testing.T, to string, conf *tls.Config) error {
 		return err
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(time.Second)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(wait)); err != nil {
 		return err
 	}
 	_, err = conn.Read(make([]byte, 1))

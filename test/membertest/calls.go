@@ -49,10 +49,7 @@ func Within(t *testing.T) context.Context {
 // WithDamagedLeader starts three members, and changes a value in the leader's database.
 func WithDamagedLeader(t *testing.T) (bad *Master, good []*Master) {
 	t.Helper()
-	ms := NewMasters(t, 3)
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = 200*time.Millisecond, 2*time.Second
-	}
+	ms := MakeCalm(NewMasters(t, 3))
 	StartAll(ms)
 	MustPut(t, ms[0], "k", "good value")
 	bad = LeaderOf(t, ms)

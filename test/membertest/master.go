@@ -49,6 +49,14 @@ func Main[R Runner](m *testing.M, constructor func(etcdconf.Config) (R, error)) 
 // Calm are options for tests in which no leader must be lost only because the machine is busy.
 var Calm = etcdtest.Options{Heartbeat: 300 * time.Millisecond, Election: 3 * time.Second}
 
+// MakeCalm gives masters that have not started the times of Calm, and returns them.
+func MakeCalm(ms []*Master) []*Master {
+	for _, m := range ms {
+		m.Cfg.Heartbeat, m.Cfg.Election = Calm.Heartbeat, Calm.Election
+	}
+	return ms
+}
+
 // Master is a machine of a test's cluster.
 type Master struct {
 	TB  testing.TB

@@ -23,7 +23,7 @@ func TestDisabledAdditions(t *testing.T) {
 	for _, off := range []config.Addition{config.EarlyElection, config.RepeatWrites, config.Detour} {
 		t.Run(string(off), func(t *testing.T) {
 			var log membertest.LockedBuffer
-			ms := membertest.NewMasters(t, 3)
+			ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 			for _, m := range ms {
 				m.Cfg.Disabled, m.Cfg.Logger = []config.Addition{off}, slog.New(slog.NewTextHandler(&log, nil))
 			}

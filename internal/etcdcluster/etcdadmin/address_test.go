@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -101,8 +102,11 @@ func TestMembersMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := membertest.Observed(t, registry, "hactl_etcd_held_write_seconds")
-	for i := range 20 {
-		membertest.MustPut(t, ms[2], "k", fmt.Sprint(i))
+	kv := pb.NewKVClient(ms[2].Client().ActiveConnection())
+	for i := range 5 { // a plain put is never repeated
+		if _, err := kv.Txn(membertest.Within(t), membertest.PutIf(fmt.Sprint("new", i), 0)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	if n := membertest.Observed(t, registry, "hactl_etcd_held_write_seconds") - before; n > 0 {
 		t.Errorf("%d writes were repeated, though the leader lives", n)

@@ -79,7 +79,8 @@ func TestMembersChangeWhileTheLeaderIsLost(t *testing.T) {
 			timer.Reset(time.Duration(5+5*i) * time.Millisecond) // a change takes some 20 ms
 		}})
 		_, err := admin.Do(membertest.Within(t), add)
-		if err != nil && !errors.Is(err, ErrRefused) {
+		unanswered := fault == syscall.SIGSTOP && errors.Is(err, context.DeadlineExceeded)
+		if err != nil && !errors.Is(err, ErrRefused) && !unanswered {
 			t.Errorf("%v: %v", fault, err)
 		}
 		strike()

@@ -8,11 +8,7 @@ import (
 
 // calmMasters keep their leader on a busy machine. During an election, a change would rightly be refused.
 func calmMasters(t *testing.T, n int) []*membertest.Master {
-	ms := membertest.NewMasters(t, n)
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
-	}
-	return ms
+	return membertest.MakeCalm(membertest.NewMasters(t, n))
 }
 
 func adminOf(ms []*membertest.Master) *Admin {

@@ -31,11 +31,14 @@ import (
 // would remember.
 func saved(t *testing.T) (ms []*membertest.Master, file string, revision int64) {
 	t.Helper()
-	ms = membertest.NewMasters(t, 3)
+	ms = membertest.MakeCalm(membertest.NewMasters(t, 3))
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "kept", "before")
 	// The snapshot contains an alarm, with which a restored cluster would refuse all writes.
 	alarm(t, ms[0], etcdserverpb.AlarmRequest_ACTIVATE)
+	for _, m := range ms {
+		m.WaitServing() // the snapshot is a follower's
+	}
 	file = filepath.Join(t.TempDir(), "snapshot")
 	s, err := adminOf(ms).Save(membertest.Within(t), file, nil)
 	if err != nil {

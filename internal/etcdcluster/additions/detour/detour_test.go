@@ -22,9 +22,7 @@ import (
 func TestClientsNoticeNoDefragmentation(t *testing.T) {
 	t.Parallel()
 	ms, ls, _ := membertest.TLSMasters(t, 3)
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
-	}
+	membertest.MakeCalm(ms)
 	membertest.StartAll(ms)
 	for i, m := range ms {
 		s := m.Server()

@@ -131,7 +131,7 @@ func writeThrough(ctx context.Context, cl *clientv3.Client, key string, started 
 // leader stops. Then only writes that were under way through it may fail.
 func TestNobodyMissesAHandOver(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3)) // Raft gives a hand-over up after an election timeout
 	membertest.StartAll(ms)
 	ctx, cancel := context.WithTimeout(t.Context(), membertest.Patience)
 	defer cancel()

@@ -150,9 +150,7 @@ func must(t *testing.T, err error) {
 func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 	t.Parallel()
 	ms, ls, _ := membertest.TLSMasters(t, 3)
-	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election = membertest.Calm.Heartbeat, membertest.Calm.Election
-	}
+	membertest.MakeCalm(ms)
 	membertest.StartAll(ms)
 	m, ctx := ms[0], membertest.Within(t)
 	conf, full := limitedTLS(t, ls[0]), membertest.ClientWith(t, m, ls[0], "etcd/healthcheck-client")
