@@ -220,13 +220,13 @@ func TestBadInput(t *testing.T) {
 		"command: no program":    {[]string{etcd, "--key=bad", "--", dir}, 1, "is a directory"},
 		"command not found":      {[]string{etcd, "--key=bad", "--", "no-such-program-here"}, 1, "not found"},
 		"etcd: no URL":           {append([]string{"--etcd-servers=ftp://127.0.0.1", "--key=bad"}, command...), 2, "scheme"},
-		"etcd: nobody there":     {append([]string{"--etcd-servers=http://127.0.0.1:1", "--key=bad", "--start-timeout=1s"}, command...), 5, "refused"},
+		"etcd: nobody there":     {append([]string{"--etcd-servers=http://127.0.0.1:1", "--key=bad", "--start-timeout=5s"}, command...), 5, "refused"},
 		"etcd: told at once":     {append([]string{"--etcd-servers=http://127.0.0.1:1", "--key=bad", "--start-timeout=1s"}, command...), 5, "does not answer yet\" unit=bad"},
 		"etcd: refuses plain":    {append([]string{"--etcd-servers=http://" + strings.TrimPrefix(tlsCluster.Endpoints()[0], "https://"), "--key=bad", "--start-timeout=2s"}, command...), 5, "etcd cannot be used"},
 		"etcd: unknown CA":       {append([]string{"--etcd-servers=" + tlsCluster.Endpoints()[0], "--key=bad"}, command...), 5, "certificate"},
 		"etcd: wrong CA":         {append([]string{"--etcd-servers=" + tlsCluster.Endpoints()[0], "--key=bad", "--etcd-cafile=" + otherCA}, command...), 5, "certificate"},
 		"etcd: no certificate":   {append([]string{"--etcd-servers=" + tlsCluster.Endpoints()[0], "--key=bad", "--start-timeout=10s", "--etcd-cafile=" + tlsCluster.TLSFiles().CA}, command...), 5, "certificate"},
-		"etcd: is not TLS":       {append([]string{"--etcd-servers=https://" + strings.TrimPrefix(cluster.Endpoints()[0], "http://"), "--key=bad", "--start-timeout=1s"}, command...), 5, "handshake"},
+		"etcd: is not TLS":       {append([]string{"--etcd-servers=https://" + strings.TrimPrefix(cluster.Endpoints()[0], "http://"), "--key=bad", "--start-timeout=10s"}, command...), 5, "handshake"},
 		"etcd: no CA file":       {with("--etcd-cafile=" + filepath.Join(dir, "none")), 2, "no such file"},
 		"etcd: empty CA file":    {with("--etcd-cafile=" + file("ca", "x")), 2, "no certificate"},
 		"etcd: half a pair":      {with("--etcd-certfile=" + file("crt", "x")), 2, "both or neither"},
@@ -346,6 +346,9 @@ func TestLife(t *testing.T) {
 	testwait.For(t, "a new term of m2", 20*time.Second, func() error {
 		if three := waitHolder(t, cluster, "life", "m2"); three.Token <= two.Token {
 			return fmt.Errorf("token %d after %d", three.Token, two.Token)
+		}
+		if !strings.Contains(third.out.String(), "the command runs") { // until etcd has answered, it has nothing to release
+			return errors.New("podmaster does not know of it")
 		}
 		return nil
 	})
@@ -487,7 +490,7 @@ func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
 			if tc.want == 137 {
 				grace = "200ms"
 			}
-			c := startCmd(t, etcd, "--key=half", "--whoami=m1", "--oneshot", "--stop-grace="+grace, "--", "sh", "-c", tc.script)
+			c := startCmd(t, etcd, "--key=half", "--whoami=m1", "--ttl=15s", "--oneshot", "--stop-grace="+grace, "--", "sh", "-c", tc.script)
 			testwait.For(t, "the command", 20*time.Second, func() error {
 				if !strings.Contains(c.out.String(), "the command runs") {
 					return errors.New("podmaster does not say so")
@@ -812,7 +815,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	out := filepath.Join(t.TempDir(), "out")
 	script := `exec >` + out + `; for s in HUP USR1 USR2 QUIT WINCH; do trap "echo $s" $s; done; echo ready; while :; do sleep 0.02; done`
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=signals", "--whoami=m1", "--", "sh", "-c", script)
+	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=signals", "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
 	expect := func(want string) {
 		t.Helper()
 		testwait.For(t, "the command to say "+want, 20*time.Second, func() error {

@@ -102,7 +102,7 @@ func TestTerminal(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	start := func(t *testing.T, key, script string) *terminal {
 		t.Helper()
-		return startTerminal(t, "--etcd-servers="+cluster.Endpoints()[0], "--key="+key, "--whoami=m1", "--", "sh", "-c", script)
+		return startTerminal(t, "--etcd-servers="+cluster.Endpoints()[0], "--key="+key, "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
 	}
 	released := func(t *testing.T, key string) {
 		t.Helper()

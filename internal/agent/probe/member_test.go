@@ -34,8 +34,8 @@ func TestAMemberAtWorkIsNotHung(t *testing.T) {
 		t.Cleanup(func() { _ = server.Close() })
 
 		p := &Probes{self: self, Etcd: http.DefaultClient}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		defer cancel()
+		ctx, cancel := context.WithCancel(t.Context()) // with a deadline, it would wait a quarter of the time before it asks
+		defer time.AfterFunc(time.Minute, cancel).Stop()
 		var working *watchdog.Working
 		if err := p.Member()(ctx); !errors.As(err, &working) {
 			t.Errorf("%s: %v, want that it is at work", gauge, err)

@@ -22,6 +22,7 @@ type apiServer struct {
 	nodes, refusal string // the answers to a list of nodes, and to the creation of a pod
 	stubborn       bool   // no pod gets a node
 	pod            string // what it stores in place of a pod
+	giveUp         func() // ends the client's wait for a stubborn one
 
 	mu      sync.Mutex
 	objects map[string]int // how often each was read
@@ -52,7 +53,9 @@ func (a *apiServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case seen > 0 && !a.stubborn:
 		fmt.Fprint(w, `{"spec": {"nodeName": "n1"}}`)
 	default:
-		a.objects[name]++
+		if a.objects[name]++; seen > 1 {
+			a.giveUp()
+		}
 		fmt.Fprint(w, `{"spec": {}}`)
 	}
 }
@@ -124,12 +127,9 @@ func TestProofByAPod(t *testing.T) {
 		{"all nodes are full", &apiServer{nodes: some, pod: `{"status": {"conditions": [{"reason": "Unschedulable"}]}}`}, true, ""},
 		{"nobody schedules", &apiServer{nodes: some, stubborn: true}, true, "a new pod gets no node"},
 	} {
-		client := serve(t, c.server)
-		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-		if c.want == "" {
-			ctx = t.Context()
-		}
-		err := proveScheduling(ctx, client, "m1")
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		c.server.giveUp = cancel
+		err := proveScheduling(ctx, serve(t, c.server), "m1")
 		cancel()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)
