@@ -48,18 +48,16 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	r.until("good", "ready")
 
 	// An old connection to the slow backend still works.
-	old := func() net.Conn {
-		for {
-			c, err := net.Dial("tcp", r.addr)
-			if err != nil {
-				t.Fatal(err)
-			}
-			t.Cleanup(func() { _ = c.Close() })
-			if exchange(c, "hello") == nil && r.backend("slow").Connections == 1 {
-				return c
-			}
+	var old net.Conn
+	eventually(t, "a connection to the slow one", func() bool {
+		c, err := net.Dial("tcp", r.addr)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}()
+		t.Cleanup(func() { _ = c.Close() })
+		old = c
+		return exchange(c, "hello") == nil && r.backend("slow").Connections == 1
+	})
 	overloaded.Store(true)
 	silent := func() { // makes a new connection, which the slow backend does not answer, and which goes to the other one
 		before := r.backend("slow").Replayed
