@@ -43,9 +43,8 @@ func testImages() ([]images.Image, error) {
 	}
 	dns := shell("glibc-dns-testing:2.1.1")
 	dns.Debian = debian("/usr/bin/dig", "/usr/bin/getent")
-	// Debian's busybox, unlike the original, hides variables with names such as data-1 from its commands.
 	busybox := shell("busybox:1.37.0-2")
-	busybox.Debian, busybox.Links = debian("/bin/bash"), map[string]string{"/bin/sh": "bash"}
+	busybox.Debian, busybox.Files = debian("/bin/bash"), map[string]string{"/bin/sh": busyboxShell}
 	nonroot := shell("nonroot:1.5")
 	nonroot.User = "1234"
 	return []images.Image{
@@ -58,6 +57,15 @@ func testImages() ([]images.Image, error) {
 		{Name: "registry.k8s.io/etcd:3.7.0-0", Programs: map[string]images.Source{"/usr/local/bin/etcd": images.From(programs.Peers, "etcd")}},
 	}, nil
 }
+
+// busyboxShell is busybox's shell, whose messages the specs compare word for word. Debian's build, unlike the
+// original, hides variables with names such as data-1 from its commands, so bash stands in if there is one.
+const busyboxShell = `#!/bin/bash
+while IFS== read -r -d '' name _; do
+	[[ $name =~ ^[A-Za-z_][A-Za-z0-9_]*$ ]] || exec -a "$0" /bin/bash "$@"
+done </proc/$$/environ
+exec -a "$0" /bin/busybox "$@"
+`
 
 const nginxConf = `daemon off;
 user nobody nogroup;
