@@ -25,10 +25,14 @@ func TestMembersMoveAndAreCopied(t *testing.T) {
 	for _, n := range []string{"m1", "m2"} {
 		at[n] = m.changeAddress(t, n)
 		m.configureAt(t, at, "", all...)
-		var list struct{ Quorum bool }
-		if o := m.run(t.Context(), "m3", "etcd", "member", "list", "-o", "json"); json.Unmarshal([]byte(o.stdout), &list) != nil || !list.Quorum {
-			t.Errorf("before the cluster knows the new address of %s its old one counts as one more voter: %v", n, o)
-		}
+		// The new address must not count as a fourth voter. If the leader has moved, the others first elect one.
+		testwait.For(t, "a quorum without "+n, time.Minute, func() error {
+			var list struct{ Quorum bool }
+			if o := m.run(t.Context(), "m3", "etcd", "member", "list", "-o", "json"); json.Unmarshal([]byte(o.stdout), &list) != nil || !list.Quorum {
+				return fmt.Errorf("it says %v", o)
+			}
+			return nil
+		})
 		m.untilVote(t, "bootstrap", n)
 		if urls := m.peerURLs(t, "m3"); !slices.Contains(urls, "https://"+at[n]+":2380") || len(urls) != 3 {
 			t.Errorf("%s has moved to %s, and the members are at %v", n, at[n], urls)
