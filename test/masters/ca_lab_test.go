@@ -53,7 +53,8 @@ func TestANodeGetsANewCA(t *testing.T) {
 		on   string
 		more []string
 	}{{"m1", nil}, {"m2", []string{"--at-once"}}} {
-		users := m.clients(t, "m3") // with the current admin.conf, as the documentation says
+		// They have the current admin.conf, as the documentation says. Faster ones would overload two slow cores.
+		users := m.clients(t, "m3", 300*time.Millisecond)
 		began := time.Now()
 		o := m.must(t, call.on, append([]string{"cert", "rotate-ca", "kubernetes", "--yes"}, call.more...)...)
 		t.Logf("measure: %.0fs: %v", time.Since(began).Seconds(), o)

@@ -33,8 +33,8 @@ type stream struct {
 	results []load.Result
 }
 
-// clients begin; unharmed ends them.
-func (m *masters) clients(t *testing.T, door string) *clients {
+// clients begin, each with one request per interval, whether or not the last was answered; unharmed ends them.
+func (m *masters) clients(t *testing.T, door string, interval time.Duration) *clients {
 	t.Helper()
 	h, err := m.Named(door)
 	if err != nil {
@@ -48,7 +48,7 @@ func (m *masters) clients(t *testing.T, door string) *clients {
 		add := func(what string, name func(int) string, request func(context.Context, int) (*http.Request, error)) {
 			c.streams = append(c.streams, &stream{name: name, Config: load.Config{
 				Name: what + " over " + kind + " connections", KeepConnections: kept, RetryAfter: true,
-				TLS: conf, Dial: m.DialContext, Request: request, Every: 100 * time.Millisecond,
+				TLS: conf, Dial: m.DialContext, Request: request, Every: interval,
 			}})
 		}
 		add("reads", nil, func(ctx context.Context, _ int) (*http.Request, error) {

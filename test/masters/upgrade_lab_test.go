@@ -32,7 +32,7 @@ const kubeDir = "/srv/kube" // kubernetes.binDir
 func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 	m, before, between := upgradable(t)
 	undisturbed := m.bystander(t)
-	users := m.clients(t, "m2")
+	users := m.clients(t, "m2", 100*time.Millisecond)
 	m.upgrade(t, between, "/opt/hactl/between")()
 	m.emulates(t, before)
 	t.Log(m.must(t, "m1", "upgrade", "status"))
