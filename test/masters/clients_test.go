@@ -112,7 +112,7 @@ func (c *clients) unharmed(t *testing.T, during string) {
 			}
 		}
 		c.informer.Knows(t, written)
-		if len(s.results) < 100 {
+		if len(s.results) < int(10*time.Second/s.Every) {
 			t.Errorf("%s: only %d %s", during, len(s.results), s.Name)
 		}
 		t.Logf("measure: %s: %d %s, %d were asked to come again; %d took more than 0.5 s, the slowest %.2f s, at %s",
