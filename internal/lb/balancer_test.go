@@ -37,6 +37,25 @@ func TestSpreadsOverReadyBackends(t *testing.T) {
 	}
 }
 
+// The pool is renewed each second, which must not change whose turn it is.
+func TestRoundRobinKeepsItsOrder(t *testing.T) {
+	ca, s := three(t)
+	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Algorithm: "round-robin", Check: Check{Kind: CheckNone}, SlowStart: -1})
+	for _, n := range []string{"a", "b", "c"} {
+		r.until(n, "ready")
+	}
+	var order strings.Builder
+	for range 60 {
+		r.age(time.Now())
+		for name := range r.names(1) {
+			order.WriteString(name)
+		}
+	}
+	if got := order.String(); !strings.Contains(strings.Repeat("abc", 21), got) {
+		t.Errorf("the connections went to %s", got)
+	}
+}
+
 func TestKilledBackendCostsNoNewConnection(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})

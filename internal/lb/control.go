@@ -2,6 +2,8 @@ package lb
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/beat"
@@ -176,7 +178,8 @@ func (b *Balancer) refresh(now time.Time) {
 	b.markForeign(now)
 	shunned := b.shun(now)
 	entries := make([]pool.Entry[targetHandle], 0, len(b.members))
-	for _, m := range b.members {
+	for _, key := range slices.Sorted(maps.Keys(b.members)) { // round-robin needs the same order each time
+		m := b.members[key]
 		entries = append(entries, pool.Entry[targetHandle]{
 			Handle: m.target,
 			Weight: float64(m.backend.Weight) * m.ramp(now, b.cfg.SlowStart),
