@@ -69,7 +69,7 @@ func run(ctx context.Context, bin, peers, network, scratch string, megabytes, re
 		if err != nil {
 			return err
 		}
-		fmt.Printf("%-12s %6d MB\n", name, fi.Size()>>20)
+		fmt.Printf("%-12s %6d MiB\n", name, fi.Size()>>20)
 	}
 	return b.compare(ctx, repeats)
 }

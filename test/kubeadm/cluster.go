@@ -301,7 +301,7 @@ kind: JoinConfiguration
 discovery: {bootstrapToken: {apiServerEndpoint: %q, token: %q, unsafeSkipCAVerification: true}}
 `
 
-// haproxyConfig has the guide's settings, except that it checks every second instead of every ten.
+// haproxyConfig has the guide's settings, except that it notices a failure after two seconds instead of six.
 const haproxyConfig = `defaults
     mode tcp
     option redispatch

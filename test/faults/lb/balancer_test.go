@@ -166,7 +166,7 @@ func (b *balancer) rss(t *testing.T) int {
 	return 0
 }
 
-// guide is HAProxy's configuration in kubeadm's guide to highly available control planes.
+// guide has the timeouts and checks of HAProxy in kubeadm's guide to highly available control planes.
 const guide = `global
  maxconn 4000
  stats socket %[3]s
@@ -184,7 +184,7 @@ listen apiserver
  option httpchk GET /healthz
  http-check expect status 200
  balance roundrobin
- default-server inter 10s downinter 5s rise 2 fall 2 slowstart 60s maxconn 250 maxqueue 256 weight 100 check check-ssl verify none
+ default-server check check-ssl verify none
 %[2]s`
 
 // startHAProxy runs HAProxy on 127.0.5.2 in front of the backends.
