@@ -30,6 +30,7 @@ func TestBackupsOnSchedule(t *testing.T) {
 		return slices.ContainsFunc(r.Reasons, func(x status.Reason) bool { return x.Code == code })
 	}
 	var r status.Report
+	var first time.Time
 	awaitTimers(t, "two backups, one of them restored as a test", 3*patience, func() error {
 		r = m.report(t, "m2")
 		switch b := r.Backups; {
@@ -37,6 +38,9 @@ func TestBackupsOnSchedule(t *testing.T) {
 			return errors.New("no backup is there")
 		case b.Failed != nil || b.Destinations[0].Failed != nil:
 			t.Fatalf("a backup failed: %+v", b)
+		case first.IsZero() || b.Made.Equal(first):
+			first = b.Made
+			return errors.New("only one backup is there")
 		case b.TestRestore == nil:
 			return errors.New("none was restored as a test")
 		case b.TestRestore.Error != "" || b.TestRestore.Keys == 0: // the backup may be older than Kubernetes' first key
@@ -81,7 +85,7 @@ func TestBackupsOnSchedule(t *testing.T) {
 			t.Errorf("two masters made one at the same time: %+v", stored)
 		}
 	}
-	if len(stored) == 0 {
-		t.Error("no backup is in any folder")
+	if len(stored) < 2 {
+		t.Errorf("the folders have only %+v", stored)
 	}
 }
