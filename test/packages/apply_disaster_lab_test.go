@@ -57,7 +57,7 @@ func TestDisastersFromTheDesk(t *testing.T) {
 			s.says("desk", atDesk("hactl backup save"), ".age") // with the keys that were restored
 		}},
 		{"the first worker taints the masters", func(s site) {
-			const taints = "kubectl get nodes -o jsonpath='{.items[*].spec.taints[*].key}' | grep -o control-plane | wc -l"
+			const taints = "keys=$(kubectl get nodes -o jsonpath='{.items[*].spec.taints[*].key}'); echo $keys | grep -o control-plane | wc -l"
 			s.says("desk", atDesk(taints), "0")
 			s.must("desk", atDesk(s.listWorkers("w1")+applyAll))
 			s.says("desk", atDesk(taints), "3")

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestApplyWithObstacles makes a cluster of one master, which the desk only reaches through a jump host in
@@ -37,7 +38,7 @@ func TestApplyWithObstacles(t *testing.T) {
 			s.says("desk", "cat /root/log", "warning: the image ghcr.io/flannel-io/flannel")
 			s.ok(registry.Push(s.t.Context(), all...))
 			log := s.says("desk", "cat /root/log", "\nexit ")
-			if s.t.Log(log); !strings.HasSuffix(log, "exit 0") || !strings.Contains(log, "not found") || strings.Contains(log, "NetworkPolicies") {
+			if s.t.Log(log); !strings.HasSuffix(log, "exit 0") || !strings.Contains(log, "not found") || strings.Contains(log, "warning: the pod network works") {
 				s.t.Fatal("it has failed, or lacks the registry's answer")
 			}
 		}},
@@ -46,7 +47,11 @@ func TestApplyWithObstacles(t *testing.T) {
 			const state = "hactl addon ls network -o json"
 			s.says("m1", state, `"state": "ready"`)
 			s.must("m1", `systemd-run --unit no-rules sh -c 'while sleep 0.2; do nft delete table inet kube-network-policies; done 2>/dev/null'`)
-			s.says("m1", state+" || true", "kube-network-policies: InProgress")
+			// Two probes must fail, and an overloaded master checks an add-on only every five minutes.
+			testwait.For(s.t, "the add-on's new state", 3*patience, func() error {
+				_, err := s.sh("m1", "{ "+state+" || true; } | grep 'kube-network-policies: InProgress'")
+				return err
+			})
 			s.says("m1", kubectl+"-n kube-system describe pods -l k8s-app=kube-network-policies", "failed: NetworkPolicies are not enforced")
 		}},
 	})

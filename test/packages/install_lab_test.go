@@ -238,7 +238,9 @@ func othersUpgraded(s site) {
 func others(s site) {
 	before := s.units("m1")
 	s.must("m1", install+"/srv/now/podmaster_*.deb /srv/now/hactl-lb_*.deb")
-	s.must("m1", "systemctl cat hactl-lb.service podmaster@kube-scheduler.service | grep -c 'Rendered by hactl'")
+	for _, unit := range []string{"hactl-lb.service", "podmaster@kube-scheduler.service"} {
+		s.must("m1", "grep 'Rendered by hactl' \"$(systemctl show --value -p FragmentPath "+unit+")\"")
+	}
 	s.must("m1", "apt-get purge --yes podmaster hactl-lb")
 	if after := s.units("m1"); after != before {
 		s.t.Errorf("they restarted something:\n%s\nbefore:\n%s", after, before)
