@@ -176,16 +176,22 @@ func (c *cluster) underLoad(ctx context.Context, work func() error) (*waits, tim
 			return nil, 0, err
 		}
 		revision := first.Header.Revision
+		unsure := false               // a write that failed may have been applied
 		busy(&w.write, func() error { // like Kubernetes
 			resp, err := cl.Txn(ctx).If(clientv3.Compare(clientv3.ModRevision(key), "=", revision)).
 				Then(clientv3.OpPut(key, "x")).Else(clientv3.OpGet(key)).Commit()
-			if err != nil {
+			switch {
+			case err != nil:
+				unsure = true
 				return err
-			}
-			if !resp.Succeeded {
+			case resp.Succeeded:
+				revision = resp.Header.Revision
+			case unsure:
+				revision = resp.Responses[0].GetResponseRange().Kvs[0].ModRevision
+			default:
 				return fmt.Errorf("%s has changed, although nobody changed it", key)
 			}
-			revision = resp.Header.Revision
+			unsure = false
 			return nil
 		})
 		busy(&w.read, func() error { _, err := cl.Get(ctx, key); return err })
