@@ -77,6 +77,9 @@ func Ask(ctx context.Context, c *config.Cluster, master string) ([]Refusal, erro
 
 const kubeAPIServer = "kube-apiserver"
 
+// fatalExit is the exit code after klog.Fatal.
+const fatalExit = 255
+
 // question is a program with its flags.
 type question struct {
 	program string
@@ -138,6 +141,8 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 		return "", err
 	case strings.Contains(why, absent):
 		return "", nil // it got to its first connection
+	case cmd.ProcessState.ExitCode() == fatalExit && strings.Contains(string(out), absent+": no such file"):
+		return "", nil // likewise, in JSON logs, where a fatal line looks like any other
 	case why == "":
 		return "it exits immediately without a message", nil
 	default:

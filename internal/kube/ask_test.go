@@ -2,6 +2,7 @@ package kube
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -13,6 +14,9 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
+// lateLine is logged by another goroutine, while the program is about to exit.
+const lateLine = `I1219 18:02:03.3 4168 shared_informer.go:370] "Waiting for caches to sync"`
+
 func TestReasonFromTheLastOutput(t *testing.T) {
 	for _, c := range []struct{ name, out, want string }{
 		{"a flag that nobody knows", "Error: unknown flag: --nosuch\n", "unknown flag: --nosuch"},
@@ -23,6 +27,8 @@ E1219 18:02:03.219216    4168 run.go:72] "command failed" err="[no \"a\", no b]"
 		},
 		{"several lines", "E1219 18:02:01.0 1 x.go:1] \"other\" err=\"not this\"\nE1219 18:02:03.2 4168 run.go:72] \"command failed\" err=<\n\tone:\n\t  two\n >\n", "one: two"},
 		{"JSON", `{"ts":1,"msg":"Version"}` + "\n" + `{"ts":2,"msg":"command failed","err":"no \"a\""}` + "\n", `no "a"`},
+		{"JSON, with a late line", `{"msg":"command failed","err":"no a"}` + "\n" + `{"msg":"Unable to sync","err":"not this"}`, "no a"},
+		{"fatal, with a late line", "F1219 18:02:03.2    4168 instance.go:233] Error creating leases: no [a]\n" + lateLine, "Error creating leases: no [a]"},
 		{"a panic", "panic: oh\n\ngoroutine 1 [running]:\nexit status 2\n", "exit status 2"},
 		{"silence", "\n", ""},
 	} {
@@ -75,6 +81,32 @@ exit 1`)
 	}
 	if left, err := os.ReadDir(os.TempDir()); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)
+	}
+}
+
+// The API server ends with klog.Fatal at its first connection, and may still log afterwards.
+func TestALateLineIsNoRefusal(t *testing.T) {
+	const missing = `Error creating leases: open $cert: no such file or directory`
+	for name, c := range map[string]struct {
+		log     string
+		exit    int
+		refusal string
+	}{
+		"text":          {"F1219 18:02:03.2 4168 instance.go:233] " + missing + "\n" + lateLine, fatalExit, ""},
+		"JSON":          {`{"msg":"` + missing + `","v":0}` + "\n" + `{"msg":"Waiting for caches to sync","v":0}`, fatalExit, ""},
+		"another fault": {`I1219 18:02:03.1 4168 flags.go:64] FLAG: --etcd-certfile="$cert"` + "\nF1219 18:02:03.2 4168 instance.go:270] no range\n" + lateLine, fatalExit, "no range"},
+		"a later fault": {"W1219 18:02:03.1 4168 x.go:1] " + missing + "\nError: no plugin", 1, "no plugin"},
+	} {
+		cluster := three()
+		cluster.Singletons = nil
+		program(t, cluster, fmt.Sprintf("for a; do case $a in --etcd-certfile=*) cert=${a#*=}; esac; done\ncat <<END\n%s\nEND\nexit %d", c.log, c.exit))
+		var want []Refusal
+		if c.refusal != "" {
+			want = []Refusal{{kubeAPIServer, c.refusal}}
+		}
+		if got, err := Ask(t.Context(), cluster, "m1"); err != nil || !slices.Equal(got, want) {
+			t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)
+		}
 	}
 }
 

@@ -2,6 +2,8 @@ package kube
 
 import (
 	"encoding/json"
+	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -11,16 +13,23 @@ import (
 //
 //	E1219 18:02:03.219216 4168 run.go:72] "command failed" err="no such thing"
 //
-// it is the error, and likewise in JSON logs. Before logging has started, it is what follows
-// "Error: ", otherwise the last line.
+// it is the error, and likewise in JSON logs; in a line of klog.Fatal, it is the message. Neither
+// needs to be last, since other goroutines log until the process ends. Before logging has started,
+// it is what follows "Error: ", otherwise the last line.
 func LastWords(out string) string {
 	out = strings.TrimSpace(out)
-	last := out[strings.LastIndexByte(out, '\n')+1:]
-	var entry struct {
-		Err string `json:"err"`
-	}
-	if json.Unmarshal([]byte(last), &entry) == nil && entry.Err != "" {
-		return entry.Err
+	lines := strings.Split(out, "\n")
+	for _, line := range slices.Backward(lines) {
+		var entry struct {
+			Msg string `json:"msg"`
+			Err string `json:"err"`
+		}
+		if json.Unmarshal([]byte(line), &entry) == nil && entry.Msg == "command failed" && entry.Err != "" {
+			return entry.Err
+		}
+		if fatal := fatalLine.FindStringSubmatch(line); fatal != nil {
+			return fatal[1]
+		}
 	}
 	if why := loggedError(after(out, `"command failed" err=`)); why != "" {
 		return why
@@ -28,8 +37,10 @@ func LastWords(out string) string {
 	if why := strings.TrimSpace(after(out, "Error: ")); why != "" {
 		return why
 	}
-	return last
+	return lines[len(lines)-1]
 }
+
+var fatalLine = regexp.MustCompile(`^F\d{4} [^\]]*\] (.+)`)
 
 // loggedError parses a value in klog's text format: quoted, or between < and > if it has several
 // lines.
