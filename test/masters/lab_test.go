@@ -219,8 +219,14 @@ func (m *masters) bootstrap(t *testing.T, names []string, args ...string) {
 	var wg sync.WaitGroup
 	results := make([]outcome, len(names))
 	began := time.Now()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
 	for i, n := range names {
-		wg.Go(func() { results[i] = m.run(t.Context(), n, append([]string{"bootstrap"}, args...)...) })
+		wg.Go(func() {
+			if results[i] = m.run(ctx, n, append([]string{"bootstrap"}, args...)...); results[i].code != 0 {
+				cancel() // the others would wait for this one for ever
+			}
+		})
 	}
 	wg.Wait()
 	for _, o := range results {
