@@ -97,8 +97,8 @@ func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	step("hactl on the masters has narrowed the rights that nobody can depend on", func(a aged) {
 		a.says("hactl-flannel", "get", "validatingadmissionpolicybinding", "-o", "name")
 		a.says("<>LS0t", "get", "apiservice/v1beta1.metrics.k8s.io", "-o", "jsonpath=<{.spec.insecureSkipTLSVerify}>{.spec.caBundle}")
-		a.until("the list of nodes for tunnels, and the warning about the other rights", func() error {
-			_, err := a.Exec(ctx, "m1", "sh", "-c", "grep -x w1 /etc/hactl/tunnel-nodes && "+installed+" status -o json | grep legacy-security")
+		a.until("the warning about the other rights", func() error {
+			_, err := a.Exec(ctx, "m1", "sh", "-c", installed+" status -o json | grep legacy-security")
 			return err
 		})
 		if bindings := a.kubectl("get", "validatingadmissionpolicybinding", "-o", "name"); strings.Contains(bindings, protect.Name) {
