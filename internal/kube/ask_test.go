@@ -92,9 +92,9 @@ func TestALateLineIsNoRefusal(t *testing.T) {
 		exit    int
 		refusal string
 	}{
-		"text":          {"F1219 18:02:03.2 4168 instance.go:233] " + missing + "\n" + lateLine, fatalExit, ""},
-		"JSON":          {`{"msg":"` + missing + `","v":0}` + "\n" + `{"msg":"Waiting for caches to sync","v":0}`, fatalExit, ""},
-		"another fault": {`I1219 18:02:03.1 4168 flags.go:64] FLAG: --etcd-certfile="$cert"` + "\nF1219 18:02:03.2 4168 instance.go:270] no range\n" + lateLine, fatalExit, "no range"},
+		"text":          {"F1219 18:02:03.2 4168 instance.go:233] " + missing + "\n" + lateLine, 255, ""},
+		"JSON":          {`{"msg":"` + missing + `","v":0}` + "\n" + `{"msg":"Waiting for caches to sync","v":0}`, 255, ""},
+		"another fault": {`I1219 18:02:03.1 4168 flags.go:64] FLAG: --etcd-certfile="$cert"` + "\nF1219 18:02:03.2 4168 instance.go:270] no range\n" + lateLine, 255, "no range"},
 		"a later fault": {"W1219 18:02:03.1 4168 x.go:1] " + missing + "\nError: no plugin", 1, "no plugin"},
 	} {
 		cluster := three()
