@@ -60,13 +60,13 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 	)
 	for table, wants := range map[string][]string{
 		summary(all): {
-			"Recorded at `abc`", "| person | pause | 0.06 s | 0.30 s | not measured |  |\n",
-			"| person | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
+			"Recorded at `abc`", "| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |  |\n",
+			"| at the virtual IP | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
 			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
 		},
 		wholeTable(all): {
-			"| person | pause | 0.06 s | 0.30 s | not measured |", "|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |",
-			"| person | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
+			"| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |", "|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |",
+			"| at the virtual IP | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
 			"| new pod | wait | not measured | not measured | 17 s | 17 s | not measured | not measured | 0, 1, 0 |",
 		},
 	} {
@@ -115,7 +115,7 @@ func TestGoals(t *testing.T) {
 		failing(ours, 0, 5, 9), failing(guide, 2, 3, 50), failing(tuned, 90),
 	))
 	for _, want := range []string{
-		"| a person's pause | at most 0.70 s | at least 0.60 s | not measured | not measured |  | 3 of 5 repeats |",
+		"| the pause at the virtual IP | at most 0.70 s | at least 0.60 s | not measured | not measured |  | 3 of 5 repeats |",
 		"| all failed requests | no more than the others | 6 | 4 | 91 | not clearly different from either | **1 of 3 repeats: missed** |",
 	} {
 		if !strings.Contains(table, want) {

@@ -18,12 +18,17 @@ type row struct {
 // rows returns those of the clients, and the new pod's if there was one.
 func (all samples) rows(failure string) (rows []row) {
 	for _, kind := range kinds() {
-		rows = append(rows, row{kind, metricsOf(kind)})
+		rows = append(rows, row{placeOf(kind), metricsOf(kind)})
 	}
 	if slices.ContainsFunc(all, func(s sample) bool { return s.Failure == failure && s.NewPod.Value > 0 }) {
 		rows = append(rows, row{"new pod", []metric{newPod()}})
 	}
 	return rows
+}
+
+// placeOf says in words where a kind of client is.
+func placeOf(kind string) string {
+	return map[string]string{onNode: "on a node", inPod: "in a pod", person: "at the virtual IP"}[kind]
 }
 
 func tableLine(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
@@ -34,7 +39,7 @@ func tableHead(names ...string) string {
 
 // comparing returns the names of the columns of metric.cells, between others.
 func comparing(before []string, after ...string) []string {
-	return slices.Concat(before, stacks(), []string{"hactl is"}, after)
+	return slices.Concat(before, []string{ours, guide + ": kubeadm's HA guide", tuned + ": the same with short timers", "hactl is"}, after)
 }
 
 // measured returns the names of the failures that have samples.
@@ -95,7 +100,7 @@ func appTable(all samples) string {
 	if t == "" {
 		return ""
 	}
-	return tableHead(comparing([]string{"failure", "the application: median of"})...) + t + "\n"
+	return tableHead(comparing([]string{"failure", "the application: median, or the worse of two"})...) + t + "\n"
 }
 
 // wholeTable returns the tables for bench/failover/README.md.
@@ -132,7 +137,7 @@ func summary(all samples) string {
 			tally[stack][v]++
 		}
 	})
-	t += "\n" + tableHead("in all figures, hactl against", "wins", "ties", "losses")
+	t += "\n" + tableHead("in all figures of the benchmark's README, hactl against", "wins", "ties", "losses")
 	for _, stack := range []string{guide, tuned} {
 		n := tally[stack]
 		t += tableLine(stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
@@ -34,6 +35,14 @@ func report(o options, r *results) error {
 	return errors.Join(replaceTable(sizingPage, sizing), replaceTable(limitsPage, verdicts))
 }
 
+// inWords says what was timed, where the name in the record does not.
+var inWords = map[string]string{
+	schedulerKilled:   "the scheduler is killed, until a new pod has a node (s)",
+	schedulerPowerCut: "the scheduler's master stops answering, until a new pod has a node (s)",
+	controllersKilled: "the controller manager is killed, until a new ReplicaSet is acted on (s)",
+	allPowerCut:       "all masters start after a kill, until all is healthy (s)",
+}
+
 func sizingTable(r *results, sizes []size) string {
 	rows := []string{database}
 	for _, kind := range sized {
@@ -41,16 +50,16 @@ func sizingTable(r *results, sizes []size) string {
 	}
 	rows = append(rows, schedulerKilled, schedulerPowerCut, controllersKilled, allPowerCut, backupSave, testRestore, restore, defrag, apiStart, masterUpgrade, rotation)
 	var w strings.Builder
-	w.WriteString("| nodes/pods |")
+	w.WriteString("| |")
 	for _, s := range sizes {
-		fmt.Fprintf(&w, " %d/%d |", s.nodes, s.pods)
+		fmt.Fprintf(&w, " %d nodes, %d pods |", s.nodes, s.pods)
 	}
-	fmt.Fprintf(&w, " %d/%d, extrapolated |\n|---|%s\n", largest.nodes, largest.pods, strings.Repeat("--:|", len(sizes)+1))
+	fmt.Fprintf(&w, " %d nodes, %d pods, extrapolated |\n|---|%s\n", largest.nodes, largest.pods, strings.Repeat("--:|", len(sizes)+1))
 	for _, name := range rows {
 		if !slices.ContainsFunc(sizes, func(s size) bool { _, measured := r.median(s, name); return measured }) {
 			continue
 		}
-		fmt.Fprintf(&w, "| %s |", name)
+		fmt.Fprintf(&w, "| %s |", cmp.Or(inWords[name], name))
 		for _, s := range sizes {
 			fmt.Fprintf(&w, " %s |", cell(r.median(s, name)))
 		}
