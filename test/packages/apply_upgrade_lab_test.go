@@ -68,7 +68,7 @@ func TestApplyUpgrades(t *testing.T) {
 		{"the first step", func(s site) {
 			s.must("desk", atDesk("ln -sfn /srv/next dist; sed -i s/"+old+"/"+young+"/ cluster.yaml"))
 			s.on(s.named("m1", "w2"), "apt-mark hold hactl hactl-node")
-			s.interrupt(applyAll+quick, "KILL", "m2: upgrades kube-apiserver")
+			s.interrupt(applyAll+quick, "KILL", "upgrades kube-apiserver.*; 4 of 9") // the last one; no master has all its new programs
 			applies("", quick, kubectl+"get --raw /version | grep -q 'emulationMinor.*"+strings.Split(old, ".")[1]+"'")(s)
 			s.on(s.named("m1", "m2", "m3", "w1", "w2", "w3"), "hactl version | grep -q v99.0.0")
 			s.kubelets(old, "m1", "m2", "m3", "w1", "w2", "w3")

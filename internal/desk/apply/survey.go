@@ -74,6 +74,7 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 	}
 	if v := path.Base(said["kubernetes"]); config.Supported(v) {
 		f.Kubernetes = v
+		f.Emulated = cmp.Or(f.Emulated, config.Kubernetes{Version: v, Emulation: config.Emulating(own.Emulation)}.Emulated())
 	}
 	return f, nil
 }

@@ -142,17 +142,24 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 	}
 }
 
-// A restore to the old release leaves its emulation in the record, but nothing to finalize.
 func TestOnlyAnOlderReleaseIsEmulated(t *testing.T) {
-	const old = "v1.36.3"
-	for runs, want := range map[string]string{"v1.37.3": old, old: ""} {
+	const old, young = "v1.36.3", "v1.37.3"
+	for name, c := range map[string]struct{ recorded, apiServer, want string }{
+		"after the first step":               {young, young, old},
+		"before the controllers are changed": {old, young, old},
+		"restored to the old release":        {old, old, ""},
+	} {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := errors.Join(config.RecordKubernetesVersion(l, runs), config.RecordEmulation(l, config.Emulating(old))); err != nil {
+		if err := errors.Join(config.RecordKubernetesVersion(l, c.recorded), config.RecordEmulation(l, config.Emulating(old))); err != nil {
 			t.Fatal(err)
 		}
 		found, err := facts.Gather(t.Context(), l, allActive{})
-		if got := facts.Of(found).Emulated; err != nil || got != want {
-			t.Errorf("%s emulates %q, want %q: %v", runs, got, want, err)
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, _ := json.Marshal(facts.Of(found))
+		if f, err := parseSurvey(fmt.Appendf(nil, "kubernetes %s\nfacts %s\nend\n", c.apiServer, report)); err != nil || f.Emulated != c.want {
+			t.Errorf("%s: it emulates %q, want %q: %v", name, f.Emulated, c.want, err)
 		}
 	}
 }

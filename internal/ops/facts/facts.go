@@ -41,6 +41,9 @@ type Facts struct {
 	DropIns      bool   `json:"dropIns,omitempty"`
 	Emulated     string `json:"emulated,omitempty"`     // the version of Kubernetes that a master emulates
 	OtherRuntime bool   `json:"otherRuntime,omitempty"` // its kubelet does not use containerd
+	// Emulation is the version that its API server is told to emulate, which may be its own. An upgrade sets this
+	// first, and Emulated only when all of the master's programs are new.
+	Emulation string `json:"emulation,omitempty"`
 }
 
 // Records are the files in the state directory from which the Facts follow.
@@ -86,7 +89,8 @@ func Of(e Evidence) Facts {
 	runs := config.Kubernetes{Version: kube.Version, Emulation: kube.Emulation}
 	f := Facts{
 		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns,
-		Emulated: runs.Emulated(), OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
+		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer,
+		OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
 	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)
 	if last.InterruptedAt() != "" && !refusedLeave {

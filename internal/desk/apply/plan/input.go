@@ -103,7 +103,7 @@ type Facts struct {
 
 	Config     *config.Cluster // a master's cluster.yaml; nil: none that can be read
 	DropIns    bool
-	Kubernetes string // the version in a master's binDir
+	Kubernetes string // the version of the API server in a master's binDir
 	Emulated   string // the version that it emulates
 }
 
