@@ -200,17 +200,16 @@ func (p *planner) chooseMachines() {
 func (p *planner) chooseVersions() {
 	p.wanted = p.Cluster.Kubernetes.Version
 	emulated := ""
+	for _, m := range p.machines {
+		if f := p.Machines[m.Name]; f.Role == Master && !f.Left && f.Kubernetes != "" {
+			if p.running == "" || older(f.Kubernetes, p.running) {
+				p.running = f.Kubernetes
+			}
+			emulated = cmp.Or(emulated, f.Emulated)
+		}
+	}
 	if p.Backup != nil {
 		p.running = p.Backup.Kubernetes
-	} else {
-		for _, m := range p.machines {
-			if f := p.Machines[m.Name]; f.Role == Master && !f.Left && f.Kubernetes != "" {
-				if p.running == "" || older(f.Kubernetes, p.running) {
-					p.running = f.Kubernetes
-				}
-				emulated = cmp.Or(emulated, f.Emulated)
-			}
-		}
 	}
 	if !p.NamesVersion {
 		p.wanted = cmp.Or(p.running, p.versionAtHand(), p.wanted)
@@ -219,12 +218,14 @@ func (p *planner) chooseVersions() {
 		p.running = p.wanted
 	}
 	switch {
-	case p.Finalize:
+	case p.Finalize && p.Backup == nil:
 		p.served = p.wanted
-	case sameMinor(p.running, p.wanted):
-		p.served = cmp.Or(emulated, p.wanted)
-	default:
+	case !sameMinor(p.running, p.wanted):
 		p.served = p.running
+	case emulated != "" && older(emulated, p.wanted) && !sameMinor(emulated, p.wanted): // a restore keeps that, too
+		p.served = emulated
+	default:
+		p.served = p.wanted
 	}
 }
 

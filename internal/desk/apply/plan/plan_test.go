@@ -199,6 +199,27 @@ func TestPlans(t *testing.T) {
 	}
 }
 
+// A restore leaves the emulation that the machines have recorded, and is no finalization.
+func TestARestoreGivesNoKubeletNewerThanTheAPI(t *testing.T) {
+	for version, want := range map[string]string{"v1.37.3": "v1.36.3", "v1.36.4": "v1.36.4"} {
+		for _, finalize := range []bool{false, true} {
+			w := running(t)
+			w.wantNext()
+			w.change(func(f *Facts) { f.Kubernetes, f.Emulated = "v1.37.3", "v1.36.3" }, "m1", "m2", "m3")
+			w.erase("w2")
+			w.Cluster.Kubernetes.Version, w.Finalize, w.Backup = version, finalize, &Backup{Cluster: "prod", CA: w.Machines["m1"].CA}
+			p, err := Make(*w)
+			if err != nil {
+				t.Fatal(err)
+			}
+			installs := p.Stages[0].Tasks
+			if last := installs[len(installs)-1]; last.Machine != "w2" || w.Machines["w2"].kubelet(last) != want {
+				t.Errorf("to %s, finalize %v: want kubelet %s on w2, got %+v", version, finalize, want, last)
+			}
+		}
+	}
+}
+
 func TestRefusals(t *testing.T) {
 	on := func(name string, do func(*Facts)) func(*Input) { return func(w *Input) { w.change(do, name) } }
 	for want, falsify := range map[string]func(*Input){
@@ -219,7 +240,11 @@ func TestRefusals(t *testing.T) {
 		"no quorum":                                     func(w *Input) { w.erase("m2", "m3"); w.Status.Etcd.Quorum = status.No },
 		"does not report the cluster's status":          func(w *Input) { w.Refresh, w.Status = true, nil },
 		"other keys than the backup":                    func(w *Input) { w.Backup = &Backup{Cluster: "prod", CA: newCA(t)} },
-		"on their way to v1.36.9":                       func(w *Input) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
+		"masters cannot join during an upgrade": func(w *Input) { // all API servers are new already
+			w.Upgrade = &upgrade.Record{Format: 1, From: "v1.36.2", To: "v1.36.3", Began: time.Now()}
+			w.erase("m3")
+		},
+		"on their way to v1.36.9": func(w *Input) { w.Upgrade = &upgrade.Record{Format: 1, To: "v1.36.9", Began: time.Now()} },
 	} {
 		w := running(t)
 		falsify(w)

@@ -90,6 +90,8 @@ func (p *planner) refuseBusyMasters(joins bool) {
 		p.refuse(p.lead, "hactl apply --finalize", "the upgrade to %s is partly finalized", p.wanted)
 	case older(p.wanted, p.running):
 		p.refuse(p.lead, "write "+p.running+" into the file; or hactl upgrade rollback", "it runs Kubernetes %s, and the file names the older %s", p.running, p.wanted)
+	case joins && underWay && !p.Upgrade.Kind().OfHactl():
+		p.refuse(p.lead, "first finish it: hactl upgrade status, docs/upgrade.md#if-an-upgrade-stops", "masters cannot join during an upgrade")
 	case joins && p.running != p.wanted:
 		p.refuse(p.lead, "first apply the file with kubernetes.version: "+p.running, "masters cannot join during an upgrade")
 	case joins && !p.hasQuorum() && lead.Running && lead.Unfinished == "":
