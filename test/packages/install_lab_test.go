@@ -114,7 +114,7 @@ func nextRelease(t *testing.T) string {
 
 const install = "DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends "
 
-// TestInstall follows docs/install.md on fresh hosts of each Debian release: packages, a cluster,
+// TestInstall tries the packages on fresh hosts of each Debian release: an installation, a cluster,
 // an upgrade, and all ways to remove hactl.
 func TestInstall(t *testing.T) {
 	now, next := packages(t, clone(t), "hactl,hactl-kube,podmaster,hactl-lb"), packages(t, nextRelease(t), "hactl")
@@ -170,7 +170,8 @@ func (s site) bootstrap(token string) {
 	s.healthy("m1")
 }
 
-// clusterOf returns a cluster.yaml with nothing but the masters.
+// clusterOf returns a cluster.yaml with nothing but the masters. They are not nodes, since Debian 11's containerd
+// is too old for that, and the tests are about the masters' packages. TestByHand has the manual's own file.
 func clusterOf(masters []*hosts.Host) []byte {
 	config := []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n")
 	for _, h := range masters {
