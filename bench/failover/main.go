@@ -148,7 +148,7 @@ func report(w io.Writer, o options) error {
 	if err != nil || len(all.measured()) == 0 && appTable(all) == "" {
 		return err
 	}
-	fmt.Fprintf(w, "\n%s\n%s", wholeTable(all), summary(all))
+	fmt.Fprintf(w, "\n%s\n%s\n%s", spreadTable(all), medianTable(all, otherFigures), summary(all))
 	if err := all.controlHolds(); err != nil || !o.write {
 		return err
 	}
@@ -157,7 +157,7 @@ func report(w io.Writer, o options) error {
 		return nil
 	}
 	if err := errors.Join(
-		replaceTable("bench/failover/README.md", wholeTable(all)),
+		replaceTable("bench/failover/README.md", medianTable(all, otherFigures)),
 		replaceTable("docs/benchmarks.md", summary(all)+caption),
 		os.WriteFile("docs/failover.svg", picture(all), 0o644),
 	); err != nil {

@@ -64,8 +64,8 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 			"| at the virtual IP | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
 			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
 		},
-		wholeTable(all): {
-			"| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |", "|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |",
+		medianTable(all, otherFigures): {"|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |"},
+		spreadTable(all): {
 			"| at the virtual IP | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
 			"| new pod | wait | not measured | not measured | 17 s | 17 s | not measured | not measured | 0, 1, 0 |",
 		},

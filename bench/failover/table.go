@@ -54,16 +54,20 @@ func (all samples) measured() (names []string) {
 	})
 }
 
-// each calls f for every figure that was measured. names has the failure, the client and the figure, of which
-// the first two are empty unless they differ from the call before. With firstOnly, a client has only one figure.
-func (all samples) each(firstOnly bool, f func(names []string, failure string, m metric)) {
+// A selection chooses among a row's figures, of which the first is the pause.
+type selection func([]metric) []metric
+
+func pauses(m []metric) []metric       { return m[:1] }
+func otherFigures(m []metric) []metric { return m[1:] }
+func allFigures(m []metric) []metric   { return m }
+
+// each calls f for every selected figure that was measured. names has the failure, the client and the figure, of which
+// the first two are empty unless they differ from the call before.
+func (all samples) each(selected selection, f func(names []string, failure string, m metric)) {
 	for _, name := range all.measured() {
 		failure := name
 		for _, r := range all.rows(name) {
-			if firstOnly {
-				r.metrics = r.metrics[:1]
-			}
-			for _, m := range r.metrics {
+			for _, m := range selected(r.metrics) {
 				f([]string{failure, r.name, m.name}, name, m)
 				failure, r.name = "", ""
 			}
@@ -72,9 +76,9 @@ func (all samples) each(firstOnly bool, f func(names []string, failure string, m
 }
 
 // medianTable returns medians with their verdicts.
-func medianTable(all samples, firstOnly bool) string {
+func medianTable(all samples, selected selection) string {
 	t := tableHead(comparing([]string{"failure", "client", "median of"})...)
-	all.each(firstOnly, func(names []string, failure string, m metric) {
+	all.each(selected, func(names []string, failure string, m metric) {
 		cells, _ := m.cells(all, failure)
 		t += tableLine(append(names, cells...)...)
 	})
@@ -103,14 +107,14 @@ func appTable(all samples) string {
 	return tableHead(comparing([]string{"failure", "the application: median, or the worse of two"})...) + t + "\n"
 }
 
-// wholeTable returns the tables for bench/failover/README.md.
-func wholeTable(all samples) string {
+// spreadTable returns each figure's worst repeats.
+func spreadTable(all samples) string {
 	head := []string{"failure", "client", "figure"}
 	for _, stack := range stacks() {
 		head = append(head, stack+": 90th percentile", stack+": worst")
 	}
-	t := appTable(all) + medianTable(all, false) + "\n" + tableHead(append(head, "repeats of each")...)
-	all.each(false, func(cells []string, failure string, m metric) {
+	t := tableHead(append(head, "repeats of each")...)
+	all.each(allFigures, func(cells []string, failure string, m metric) {
 		var repeats []string
 		for _, stack := range stacks() {
 			got := m.sorted(all.of(stack, failure))
@@ -129,15 +133,15 @@ func wholeTable(all samples) string {
 // how many wins, ties and losses there are in all figures.
 func summary(all samples) string {
 	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
-	t += appTable(all) + goalTable(all) + "\n" + medianTable(all, true)
+	t += appTable(all) + goalTable(all) + "\n" + medianTable(all, pauses)
 	tally := map[string]map[verdict]int{guide: {}, tuned: {}}
-	all.each(false, func(_ []string, failure string, m metric) {
+	all.each(allFigures, func(_ []string, failure string, m metric) {
 		_, verdicts := m.cells(all, failure)
 		for stack, v := range verdicts {
 			tally[stack][v]++
 		}
 	})
-	t += "\n" + tableHead("in all figures of the benchmark's README, hactl against", "wins", "ties", "losses")
+	t += "\n" + tableHead("in these medians and those of the benchmark's README, hactl against", "wins", "ties", "losses")
 	for _, stack := range []string{guide, tuned} {
 		n := tally[stack]
 		t += tableLine(stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))
