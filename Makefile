@@ -1,4 +1,4 @@
-# The two that matter: `make up` and `make test`. CI runs `make lint`, `make test` and `make journey`.
+# The two that matter: `make up` and `make test`. CI runs `make lint`, `make test RACE=1` and `make journey`.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -50,27 +50,30 @@ $(LINT):
 	@mv $(TOOLS)/new/golangci-lint $@
 
 .PHONY: check
+check: RACE = 1
 check: lint unit ## the quick loop: format, vet, lint, layers, unit tests with the race detector
 
-# The linter's govet is go vet, so that neither it nor the tests' own run is needed.
+# The linter's govet is go vet, so `make test` does not run that again.
 .PHONY: lint
 lint: $(LINT) ## format, vet and lint, on the code of all build tags
 	@bad=$$(gofmt -l $$(git ls-files '*.go')); test -z "$$bad" || { echo "$$bad"; echo "run: gofmt -w on these" >&2; exit 1; }
 	$(LINT) run --build-tags $(TAGS) ./...
 
-# With the race detector, each process would sleep for a second before it exits, and the tests start hundreds.
+# The race detector compiles everything a second time, and makes the tests several times slower, so RACE=1 asks for it.
+# With it, each process would sleep for a second before it exits, and the tests start hundreds.
+UNIT = $(if $(filter 1,$(RACE)),CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race,$(GO) test)
+
 .PHONY: unit
 unit:
-	CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
-	$(GO) test -vet=off -count=1 ./test/macos # a type check, which the race detector would only slow down
+	$(UNIT) -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
+	$(if $(filter 1,$(RACE)),$(GO) test -vet=off -count=1 ./test/macos # a type check that the race detector leaves out)
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
 .PHONY: e2e
 e2e: build kube ## the end-to-end tests, on real Kubernetes components
 	@deploy/vagrant/lxc/packages prometheus
-	@$(KUBEBIN) kwok >/dev/null
-	@$(KUBEBIN) peers >/dev/null
-	$(GO) test -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby ./internal/ops/adopt/plan
+	@for set in kwok peers kubeadm; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) test -vet=off -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby ./internal/ops/adopt/plan
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
@@ -120,7 +123,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
-	$(GO) test -tags faults,browser,prometheus -count=1 -timeout 60m -skip '^Test(Attacks|Liars)$$' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '^Test(Attacks|Liars)$$' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures
@@ -201,7 +204,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 	deploy/vagrant/validate
 
 .PHONY: test
-test: build kube unit vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest)
+test: build kube unit vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest); RACE=1 adds the race detector
 
 .PHONY: figures
 figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (over two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=
