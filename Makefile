@@ -66,7 +66,7 @@ UNIT = $(if $(filter 1,$(RACE)),CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) tes
 .PHONY: unit
 unit:
 	$(UNIT) -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
-	$(if $(filter 1,$(RACE)),$(GO) test -vet=off -count=1 ./test/macos # a type check that the race detector leaves out)
+	$(GO) test -vet=off -count=1 ./test/macos # a type check: the race detector leaves it out, and Go's cache misses a new file
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
 .PHONY: e2e
