@@ -1,11 +1,14 @@
 package listen
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -124,12 +127,13 @@ func TestIPv6AloneIsNotBoth(t *testing.T) {
 	}
 }
 
-// ipv6Alone returns a socket on [::] without IPv4, and its port.
+// ipv6Alone returns a socket on [::] without IPv4, and its port, which is free in IPv4.
 func ipv6Alone(t *testing.T) (*os.File, string) {
 	t.Helper()
+	port := reservePort(t)
 	lc := net.ListenConfig{}
 	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(t.Context(), "tcp6", "[::]:0")
+	ln, err := lc.Listen(t.Context(), "tcp6", "[::]:"+port)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -138,8 +142,31 @@ func ipv6Alone(t *testing.T) (*os.File, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, port, _ := net.SplitHostPort(ln.Addr().String())
 	return f, port
+}
+
+// reservePort returns a port of both IP versions that the kernel gives to nobody else until the test ends.
+// The socket that holds it does not listen, so listeners with SO_REUSEADDR can still ask for it.
+func reservePort(t *testing.T) string {
+	t.Helper()
+	fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = syscall.Close(fd) })
+	if err := errors.Join(
+		syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, 0),
+		syscall.Bind(fd, &syscall.SockaddrInet6{}),
+		syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1),
+	); err != nil {
+		t.Fatal(err)
+	}
+	at, err := syscall.Getsockname(fd)
+	six, ok := at.(*syscall.SockaddrInet6)
+	if !ok {
+		t.Fatalf("bound to %v: %v", at, err)
+	}
+	return strconv.Itoa(six.Port)
 }
 
 func TestTakeInherited(t *testing.T) {
