@@ -64,7 +64,7 @@ lint: $(LINT) ## format, vet and lint, on the code of all build tags
 UNIT = $(if $(filter 1,$(RACE)),CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) test -race,$(GO) test)
 
 .PHONY: unit
-unit:
+unit: ## only the unit tests; RACE=1 adds the race detector
 	$(UNIT) -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
 	$(GO) test -vet=off -count=1 ./test/macos # a type check: the race detector leaves it out, and Go's cache misses a new file
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
