@@ -63,7 +63,7 @@ type Release struct {
 type Record struct {
 	Rev   int64 // the store's revision; it only grows, except by a restore
 	Token int64 // of the current lease, or the revision of its release if Ended; 0: never taken, or the record was deleted
-	Beat  int64 // changes with every renewal
+	Beat  int64 // the revision of the latest take or renewal
 	Order int64 // changes with every order
 
 	// A store that was restored from a backup uses revisions again. These fields tell, as far
@@ -96,7 +96,8 @@ func (r Record) taken(token int64, c Claim) Record {
 // Forgets reports whether the store has lost data that old, an earlier answer, contained:
 // somebody deleted the record, or restored the store from a backup.
 func (r Record) Forgets(old Record) bool {
-	return r.Token < old.Token || r.lastLease() < old.lastLease() || r.Rev < old.Rev || r.Epoch < old.Epoch || r.Store != old.Store
+	return r.Token < old.Token || r.lastLease() < old.lastLease() || r.Beat < old.Beat ||
+		r.Rev < old.Rev || r.Epoch < old.Epoch || r.Store != old.Store
 }
 
 // lastLease is the token of the latest lease. Unlike Token, it does not grow when an old lease is

@@ -50,7 +50,7 @@ func TestValidFor(t *testing.T) {
 }
 
 func TestForgets(t *testing.T) {
-	old := Record{Rev: 10, Token: 5, Epoch: 3, Store: 7}
+	old := Record{Rev: 10, Token: 5, Beat: 9, Epoch: 3, Store: 7}
 	for name, c := range map[string]struct {
 		edit func(*Record)
 		want bool
@@ -59,6 +59,8 @@ func TestForgets(t *testing.T) {
 		"a later one":                    {func(r *Record) { r.Rev, r.Token, r.Epoch = 11, 11, 4 }, false},
 		"an earlier revision":            {func(r *Record) { r.Rev-- }, true},
 		"an earlier token":               {func(r *Record) { r.Rev, r.Token = 1000, 4 }, true},
+		"a later renewal":                {func(r *Record) { r.Rev, r.Beat = 11, 11 }, false},
+		"an earlier renewal":             {func(r *Record) { r.Rev, r.Beat = 1000, 8 }, true},
 		"an earlier leader of the store": {func(r *Record) { r.Rev, r.Epoch = 1000, 2 }, true},
 		"another store":                  {func(r *Record) { r.Rev, r.Store = 1000, 8 }, true},
 	} {

@@ -247,6 +247,45 @@ func TestSuspendedWorkDoesNotContinueAfterARestore(t *testing.T) {
 	}
 }
 
+// A backup has m1's short lease. m1 then renews it for the full TTL, and is cut off. Only the
+// heartbeat tells m2 that the backup was restored.
+func TestARestoreHidesThatAShortLeaseWasLengthened(t *testing.T) {
+	for _, mutant := range []string{"", "a restored store is believed"} {
+		inBubble(t, func(b *arena) {
+			lock := &islandLock{Memory: &b.mem}
+			terms := make(chan *lease.Term, 1)
+			b.run("m1", b.elector("m1", func(c *lease.Config) { c.QuickTTL, c.Suspends, c.Once, c.Lock = quick, true, true, lock }),
+				func(ctx context.Context, t *lease.Term) error {
+					terms <- t
+					<-ctx.Done()
+					return nil
+				})
+			time.Sleep(time.Minute)
+			m2, taken := b.elector("m2", nil), make(chan time.Duration, 1)
+			if mutant != "" {
+				lease.Mutants[mutant](m2)
+			}
+			b.run("m2", m2, func(ctx context.Context, _ *lease.Term) error {
+				taken <- b.clock.Now()
+				<-ctx.Done()
+				return nil
+			})
+			restore := b.mem.Backup()
+			lock.cut.Store(true) // one renewal gets no answer
+			time.Sleep(500 * time.Millisecond)
+			lock.cut.Store(false)
+			time.Sleep(time.Second)
+			lock.cut.Store(true)
+			synctest.Wait()
+			deadline, _ := (<-terms).Deadline()
+			restore(1e9, false)
+			if at := <-taken; (at < deadline) != (mutant != "") {
+				t.Errorf("mutant %q: m2 took the lock at %v, and m1's deadline was %v", mutant, at, deadline)
+			}
+		})
+	}
+}
+
 // While its work stops, m1 sees m2's lease, and then a restored store that has only its own. It must
 // remember both when it campaigns again.
 func TestRestoredWhileTheWorkStops(t *testing.T) {

@@ -155,7 +155,8 @@ func (w *world) deleteOnceSeen(ctx context.Context, after time.Duration, parties
 }
 
 // restoreOnceKnown restores the lock from a backup. If that changes the store's ID, it may
-// happen at any time; else only while each party knows the latest lease: see internal/lease/FENCING.md.
+// happen at any time. Otherwise each party must know the latest lease, and with short leases
+// its latest renewal: see internal/lease/FENCING.md.
 func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []*party) {
 	age, after := time.Duration(rng.Int64N(int64(chaos/3))), time.Duration(rng.Int64N(int64(chaos/3)))
 	raise, another := rng.Int64N(2)*1000, rng.IntN(2) == 0
@@ -164,7 +165,8 @@ func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []
 	time.Sleep(age)
 	if w.await(ctx, parties, func(knows lease.Record) bool {
 		now, _ := w.mem.Read(context.Background())
-		return knows.Rev != 0 && (another || knows.Token == now.Token && now.Token != 0)
+		current := now.Token != 0 && knows.Token == now.Token && (w.cfg.QuickTTL == 0 || knows.Beat == now.Beat)
+		return knows.Rev != 0 && (another || current)
 	}) {
 		backup, arrive := fmt.Sprint(age, " old"), func() {}
 		if take, sent := w.anyTake(rng); sent && rng.IntN(2) == 0 {
