@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
@@ -42,6 +43,8 @@ type world struct {
 	deaf  bool // watches never send anything
 	loss  int  // one in this many answers is lost
 	cfg   lease.Config
+
+	restoredAlike atomic.Bool // a backup was restored, and the store kept its ID
 
 	mu    sync.Mutex
 	takes []sentTake
@@ -272,9 +275,14 @@ type heldLink struct {
 func (h heldLink) Token() int64 { return h.h.Token() }
 
 func (h heldLink) Renewal(validFor time.Duration) func(context.Context) error {
-	arrive := h.h.Renewal(validFor)
+	arrive, restored := h.h.Renewal(validFor), h.p.w.restoredAlike.Load()
 	return func(ctx context.Context) error {
-		_, err := send(ctx, h.p, func() (struct{}, error) { return struct{}{}, arrive(context.Background()) })
+		_, err := send(ctx, h.p, func() (struct{}, error) {
+			if validFor != 0 && restored != h.p.w.restoredAlike.Load() {
+				return struct{}{}, errLink // see restoreOnceKnown
+			}
+			return struct{}{}, arrive(context.Background())
+		})
 		return err
 	}
 }

@@ -247,9 +247,9 @@ func TestSuspendedWorkDoesNotContinueAfterARestore(t *testing.T) {
 	}
 }
 
-// A backup has m1's short lease. m1 then renews it for the full TTL, and is cut off. Only the
+// A backup has m1's short lease. m1 then renews it for the full TTL, and falls silent. Only the
 // heartbeat tells m2 that the backup was restored.
-func TestARestoreHidesThatAShortLeaseWasLengthened(t *testing.T) {
+func TestARestoredShortLeaseIsNotBelieved(t *testing.T) {
 	for _, mutant := range []string{"", "a restored store is believed"} {
 		inBubble(t, func(b *arena) {
 			lock := &islandLock{Memory: &b.mem}
@@ -261,6 +261,7 @@ func TestARestoreHidesThatAShortLeaseWasLengthened(t *testing.T) {
 					return nil
 				})
 			time.Sleep(time.Minute)
+			synctest.Wait()
 			m2, taken := b.elector("m2", nil), make(chan time.Duration, 1)
 			if mutant != "" {
 				lease.Mutants[mutant](m2)

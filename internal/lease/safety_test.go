@@ -155,8 +155,8 @@ func (w *world) deleteOnceSeen(ctx context.Context, after time.Duration, parties
 }
 
 // restoreOnceKnown restores the lock from a backup. If that changes the store's ID, it may
-// happen at any time. Otherwise each party must know the latest lease, and with short leases
-// its latest renewal: see internal/lease/FENCING.md.
+// happen at any time. Otherwise each party must know the latest renewal, and no short renewal
+// that was sent before arrives afterwards: see internal/lease/FENCING.md.
 func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []*party) {
 	age, after := time.Duration(rng.Int64N(int64(chaos/3))), time.Duration(rng.Int64N(int64(chaos/3)))
 	raise, another := rng.Int64N(2)*1000, rng.IntN(2) == 0
@@ -165,8 +165,7 @@ func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []
 	time.Sleep(age)
 	if w.await(ctx, parties, func(knows lease.Record) bool {
 		now, _ := w.mem.Read(context.Background())
-		current := now.Token != 0 && knows.Token == now.Token && (w.cfg.QuickTTL == 0 || knows.Beat == now.Beat)
-		return knows.Rev != 0 && (another || current)
+		return knows.Rev != 0 && (another || now.Token != 0 && knows.Token == now.Token && knows.Beat == now.Beat)
 	}) {
 		backup, arrive := fmt.Sprint(age, " old"), func() {}
 		if take, sent := w.anyTake(rng); sent && rng.IntN(2) == 0 {
@@ -176,6 +175,7 @@ func (w *world) restoreOnceKnown(ctx context.Context, rng *rand.Rand, parties []
 		if raise == 0 {
 			w.judge.tokensWentBack()
 		}
+		w.restoredAlike.Store(!another)
 		restore(raise, another)
 		arrive()
 	}
