@@ -141,7 +141,8 @@ func summary(all samples) string {
 			tally[stack][v]++
 		}
 	})
-	t += "\n" + tableHead("in these medians and those of the benchmark's README, hactl against", "wins", "ties", "losses")
+	t += "\nThis table counts the verdicts on the pauses above, and on the other medians in the benchmark's README.\n\n"
+	t += tableHead("hactl against", "wins", "ties", "losses")
 	for _, stack := range []string{guide, tuned} {
 		n := tally[stack]
 		t += tableLine(stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))
