@@ -76,6 +76,7 @@ masters:
 #-   dns:                         # CoreDNS
 #-     enabled: true
 #-     replicas: 2
+#-     everyNode: true            # each node runs one, too; default: unless nodeFailover is off
 #-     forward: [10.245.1.1]      # name servers for outside names, or [none]; default: the node's
 #-     plugins: log               # lines for the Corefile's server block
 #-     servers: ""                # further server blocks
@@ -147,6 +148,7 @@ kubernetes:
   clusterCIDR: 10.244.0.0/16      # pods; with dual stack, both have two ranges: 10.244.0.0/16,fd00:10:244::/56
   #- clusterDomain: cluster.local
   #- schedulerStandby: auto       # warm: every master keeps a scheduler's caches full; cold saves that memory
+  #- shutdownGracePeriod: 30s     # a shutdown ends a node's pods for good; default: they restart in place
 
 apiServer:
   port: 6444                      # behind the balancers

@@ -10,7 +10,8 @@ import (
 // DNS configures CoreDNS.
 type DNS struct {
 	Addon
-	Replicas int `yaml:"replicas,omitdefault"` // 0: two
+	Replicas  int   `yaml:"replicas,omitdefault"` // 0: two
+	EveryNode *bool `yaml:"everyNode,omitempty"`  // each node runs a CoreDNS, too; nil: unless nodeFailover is off
 	// Forward has the name servers for names outside the cluster, each IP or IP:PORT, or only
 	// ForwardNone; empty: those of the node.
 	Forward []string `yaml:"forward,omitdefault"`

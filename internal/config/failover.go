@@ -3,6 +3,7 @@ package config
 import (
 	"path/filepath"
 	"slices"
+	"strconv"
 )
 
 // FailoverLevel is how far the masters go when a node falls silent. Each level includes the one before.
@@ -41,6 +42,14 @@ func (c *Cluster) Failover() FailoverLevel {
 		return FailoverTraffic
 	}
 	return ParseFailoverLevel(c.NodeFailover)
+}
+
+// DefaultToleration returns for how many seconds the API server lets a pod stay on an unreachable node, unless the pod says.
+func (c *Cluster) DefaultToleration() int64 {
+	if seconds, err := strconv.ParseInt(c.APIServer.ExtraArgs["default-unreachable-toleration-seconds"], 0, 64); err == nil {
+		return seconds
+	}
+	return 300
 }
 
 // WitnessAddress is host:port where m's agent vouches for nodes.

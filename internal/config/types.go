@@ -105,6 +105,8 @@ type Kubernetes struct {
 	ClusterDomain string `yaml:"clusterDomain,omitdefault"` // default cluster.local
 	// SchedulerStandby is what the masters do that wait for the scheduler's lease; default StandbyAuto.
 	SchedulerStandby string `yaml:"schedulerStandby,omitdefault"`
+	// ShutdownGracePeriod is how long a node's shutdown waits for its pods, which then end for good; 0: they restart in place.
+	ShutdownGracePeriod time.Duration `yaml:"shutdownGracePeriod,omitempty"`
 
 	Emulation Emulation `yaml:"-"` // the machine's; no file sets it
 }

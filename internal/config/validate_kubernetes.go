@@ -34,6 +34,9 @@ func (k *checker) kubernetes(c *Cluster) {
 	}
 	k.file("kubernetes.binDir", kube.BinDir, false)
 	k.schedulerStandby(kube.SchedulerStandby)
+	if d := kube.ShutdownGracePeriod; d != 0 && d.Seconds() < 6 { // the kubelet wants a second for the critical pods' sixth
+		k.bad("kubernetes.shutdownGracePeriod", formatDuration(d), "must be at least 6s, or 0 for pods that restart in place")
+	}
 	if len(validation.IsDNS1123Subdomain(kube.ClusterDomain)) > 0 || !isHost(kube.ClusterDomain) || strings.Trim(kube.ClusterDomain, "0123456789.") == "" {
 		k.bad("kubernetes.clusterDomain", kube.ClusterDomain, "must be a DNS name in lower case, without a dot at its beginning or end, as in %s", DefaultClusterDomain)
 	}

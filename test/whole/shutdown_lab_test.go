@@ -34,7 +34,8 @@ spec:
 // The only master is also a node. Its pod gets its grace period, the API outlives it, and it runs again. Then the
 // status notices that the worker is off.
 func TestAShutdownWaitsForPods(t *testing.T) {
-	s := own(t, Options{Masters: 1, Workers: 1, Config: "nodeFailover: traffic\naddons: {metrics: {enabled: false}, dns: {replicas: 1}}\n"})
+	s := own(t, Options{Masters: 1, Workers: 1, Kubernetes: []string{"shutdownGracePeriod: 30s"},
+		Config: "nodeFailover: traffic\naddons: {metrics: {enabled: false}, dns: {replicas: 1}}\n"})
 	s.apply(fmt.Sprintf(slowToStop, images.BusyboxName))
 	started := func() error {
 		_, err := s.Exec(t.Context(), "m1", "sh", "-c", "systemd-inhibit --list | grep -q kubelet && rm /var/lib/slow/started")

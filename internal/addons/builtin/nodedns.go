@@ -20,7 +20,11 @@ var (
 // wantsNodeDNS reports whether every node runs CoreDNS. Before 1.34, and without the feature gate, the API server
 // refuses the trafficDistribution that keeps lookups on their node.
 func wantsNodeDNS(c *config.Cluster) bool {
-	return c.Failover() != config.FailoverOff && c.Kubernetes.Minor() >= 34 &&
+	wanted := c.Failover() != config.FailoverOff
+	if set := c.Addons.DNS.EveryNode; set != nil {
+		wanted = *set
+	}
+	return wanted && c.Kubernetes.Minor() >= 34 &&
 		!strings.Contains(c.APIServer.ExtraArgs["feature-gates"], "PreferSameTrafficDistribution=false")
 }
 

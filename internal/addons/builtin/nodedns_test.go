@@ -22,9 +22,11 @@ func podPatch(id, spec string) config.Patch {
 func TestWhenEveryNodeRunsDNS(t *testing.T) {
 	for settings, want := range map[string]bool{
 		traffic: true,
-		traffic + "kubernetes: {version: v1.34.0}":  true,
-		traffic + "kubernetes: {version: v1.33.13}": false,
-		"nodeFailover: off":                         false,
+		traffic + "addons: {dns: {everyNode: false}}":         false,
+		"nodeFailover: off\naddons: {dns: {everyNode: true}}": true,
+		traffic + "kubernetes: {version: v1.34.0}":            true,
+		traffic + "kubernetes: {version: v1.33.13}":           false,
+		"nodeFailover: off":                                   false,
 		traffic + "kubernetes: {version: v1.34.0}\napiServer: {extraArgs: {feature-gates: PreferSameTrafficDistribution=false}}": false,
 	} {
 		text, err := toJSON(rendered(t, config.AddonDNS, cluster(t, settings)))

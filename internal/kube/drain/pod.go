@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -26,7 +27,10 @@ type Pod struct {
 		Labels, Annotations  map[string]string
 		OwnerReferences      []Owner
 	}
-	Spec   struct{ Tolerations []Toleration }
+	Spec struct {
+		Tolerations []Toleration
+		Volumes     []struct{ HostPath struct{ Path string } }
+	}
 	Status struct {
 		Phase      string
 		Conditions []Condition
@@ -91,8 +95,13 @@ func (p Pod) DaemonSet() string {
 }
 
 // Moves reports whether a pod has to move to another node. Pods that have ended, static pods and
-// pods of DaemonSets do not.
+// pods of DaemonSets do not. Nor do hactl's own stores of logs and metrics, which would start empty.
 func (p Pod) Moves() bool {
+	for _, v := range p.Spec.Volumes {
+		if strings.HasPrefix(v.HostPath.Path, "/var/lib/private/hactl-") {
+			return false
+		}
+	}
 	_, static := p.Metadata.Annotations[corev1.MirrorPodAnnotationKey]
 	return !static && p.Status.Phase != "Succeeded" && p.Status.Phase != "Failed" && p.DaemonSet() == ""
 }

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config"
@@ -34,8 +35,9 @@ type Settings struct {
 	Pods    []netip.Prefix `json:"pods,omitempty"`
 	// Volumes is addons.storage.path.
 	Volumes string `json:"volumes,omitempty"`
-	// Graceful says that nodeFailover is not off, so that a shutdown waits for the pods.
-	Graceful bool `json:"graceful,omitempty"`
+	// ShutdownGrace is kubernetes.shutdownGracePeriod. Graceful says that it is set, which is all that 0.4.0 reads and records.
+	ShutdownGrace time.Duration `json:"shutdownGrace,omitempty"`
+	Graceful      bool          `json:"graceful,omitempty"`
 	// Fence says that nodeFailover is fence, so that nodes run a fencer.
 	Fence bool `json:"fence,omitempty"`
 	// These are as in images. Only the paths of files are published, never their content.
@@ -72,7 +74,7 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 // of the fields for nodes: its administrator prepares them.
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
-	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" &&
+	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" && k.ShutdownGracePeriod == 0 &&
 		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer && c.Failover() != config.FailoverFence {
 		return nil
 	}
@@ -83,7 +85,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
 	s.Volumes = c.Addons.Storage.Path
-	s.Graceful = c.Failover() != config.FailoverOff
+	s.ShutdownGrace, s.Graceful = k.ShutdownGracePeriod, k.ShutdownGracePeriod > 0
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })

@@ -117,6 +117,15 @@ func ParseTicket(text string) (Ticket, error) {
 // node's certificate. server is HOST:PORT. If caFile is set, the kubeconfig refers to it instead
 // of containing the CA.
 func (t Ticket) Kubeconfig(server, caFile string) []byte {
+	return t.kubeconfig(server, caFile, "token: "+t.Token)
+}
+
+// NodeKubeconfig returns the one that a kubelet writes once it has its certificate and key in pairFile.
+func (t Ticket) NodeKubeconfig(server, caFile, pairFile string) []byte {
+	return t.kubeconfig(server, caFile, fmt.Sprintf("client-certificate: %[1]q\n    client-key: %[1]q", pairFile))
+}
+
+func (t Ticket) kubeconfig(server, caFile, user string) []byte {
 	ca := fmt.Sprintf("certificate-authority: %q", caFile)
 	if caFile == "" {
 		ca = "certificate-authority-data: " + base64.StdEncoding.EncodeToString(t.CA)
@@ -131,12 +140,12 @@ clusters:
 users:
 - name: node
   user:
-    token: %[4]s
+    %[4]s
 contexts:
 - name: node@%[1]s
   context:
     cluster: %[1]q
     user: node
 current-context: node@%[1]s
-`, t.Cluster, server, ca, t.Token)
+`, t.Cluster, server, ca, user)
 }

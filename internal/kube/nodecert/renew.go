@@ -6,6 +6,7 @@ import (
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -58,6 +59,15 @@ func Renew(ctx context.Context, api *apiclient.Client, dir string, ca *x509.Cert
 	return nil
 }
 
+// Bootstrap requests a node's client certificate, as its kubelet would with the token that api has.
+func Bootstrap(ctx context.Context, api *apiclient.Client, dir, node string) error {
+	subject := pkix.Name{CommonName: "system:node:" + node, Organization: []string{"system:nodes"}}
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	return kinds[0].renew(ctx, api, dir, &x509.Certificate{Subject: subject}, nil)
+}
+
 // Renewed lists the files in use that Renew created.
 func Renewed(dir string) (files []string) {
 	for _, k := range kinds {
@@ -89,6 +99,7 @@ func parse(text []byte) (*x509.Certificate, error) {
 	}
 }
 
+// renew gets a certificate like have. If a ca is given, that must have signed it.
 func (k kind) renew(ctx context.Context, api *apiclient.Client, dir string, have, ca *x509.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -105,7 +116,7 @@ func (k kind) renew(ctx context.Context, api *apiclient.Client, dir string, have
 		return err
 	}
 	cert, err := parse(text)
-	if err == nil {
+	if err == nil && ca != nil {
 		err = cert.CheckSignatureFrom(ca)
 	}
 	if err != nil {

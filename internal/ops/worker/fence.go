@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/failover/fencer"
+	"github.com/hactl/hactl/internal/kube/nodecert"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -33,6 +34,25 @@ func (r *run) keepFencer(ctx context.Context) error {
 		}
 		return r.cfg.Host.Signal(ctx, fencer.Unit, fencer.Retire) // a restart would stop pods if the API is away
 	})
+}
+
+// certifyFencer gets the node's certificate in the kubelet's place, if that waits at the gate: the fencer needs the
+// same certificate to open it.
+func (r *run) certifyFencer(ctx context.Context) error {
+	l := r.cfg.Layout
+	if !fencer.Promised(l) {
+		return nil
+	}
+	api, _, err := withToken(r.cfg.Ticket).ask(ctx)
+	if err == nil {
+		defer api.Close()
+		err = nodecert.Bootstrap(ctx, api, filepath.Dir(clientFile(l)), r.record.Node)
+	}
+	if err != nil {
+		return exitcode.Errorf(exitcode.Failed, "request the certificate of node %s: %w", r.record.Node, err).
+			WithHint("hactl status, on a master; then run the same command again")
+	}
+	return atomicfile.Write(l.Kubeconfig("kubelet"), r.cfg.Ticket.NodeKubeconfig(r.endpoint(), caFile(l), clientFile(l)), 0o600)
 }
 
 // removeFencer stops the fencer, which withdraws its promise, and only then opens the kubelet's gate for good.

@@ -222,6 +222,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 				return "", err
 			}
 		}
+		if err := r.certifyFencer(ctx); err != nil {
+			return "", err
+		}
 	}
 	if err := r.repointKubelet(ctx); err != nil {
 		return "", err
@@ -333,7 +336,9 @@ func (r *run) kubeletText() ([]byte, error) {
 		m.reserved = reservation()
 	}
 	// The kubelet would stop a control plane of static pods before hactl has handed over its work.
-	m.graceful = r.settings != nil && r.settings.Graceful && (r.cfg.master == nil || !r.cfg.master.cluster.StaticPods())
+	if r.settings != nil && (r.cfg.master == nil || !r.cfg.master.cluster.StaticPods()) {
+		m.grace = r.settings.ShutdownGrace
+	}
 	warn := func(where string, all []string) {
 		for _, what := range all {
 			r.Say("warning: %s: %s", where, plain.Text(what))

@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"sigs.k8s.io/yaml"
 
@@ -62,9 +63,9 @@ type machine struct {
 	driver   string // the cgroup driver; empty: use the cluster's setting
 	resolv   string // file with the name servers for pods; empty: the default
 	taints   []taint
-	domain   string // the cluster's; empty: as in the cluster's kubelet settings
-	reserved object // what pods must leave to the control plane; nil: there is none
-	graceful bool   // a shutdown waits for the pods, unless the user's settings say otherwise
+	domain   string        // the cluster's; empty: as in the cluster's kubelet settings
+	reserved object        // what pods must leave to the control plane; nil: there is none
+	grace    time.Duration // how long a shutdown waits for the pods, unless the user's settings say otherwise
 }
 
 func (m machine) settings() object {
@@ -103,8 +104,8 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "the cluster's kubelet settings: %w", err).WithHint("kubectl -n kube-system edit configmap kubelet-config")
 	}
 	c := merge(merge(cluster, m.settings()), own)
-	if m.graceful {
-		c = withShutdown(c)
+	if m.grace > 0 {
+		c = withShutdown(c, m.grace)
 	}
 	text, err := yaml.Marshal(c)
 	if err != nil {

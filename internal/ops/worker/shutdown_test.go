@@ -3,6 +3,10 @@ package worker
 import (
 	"fmt"
 	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube/joining"
 )
 
 func TestUsersShutdownSettingsReplaceOursAsAWhole(t *testing.T) {
@@ -21,10 +25,37 @@ func TestUsersShutdownSettingsReplaceOursAsAWhole(t *testing.T) {
 		{true, "", "featureGates: {AllBeta: false}", none},
 	} {
 		own, _ := decodeSettings([]byte(c.own))
-		text, err := kubeletConfiguration([]byte(c.cluster), machine{graceful: c.graceful}, own)
+		text, err := kubeletConfiguration([]byte(c.cluster), machine{grace: map[bool]time.Duration{true: 30 * time.Second}[c.graceful]}, own)
 		all, _ := decodeSettings(text)
 		if got := fmt.Sprintf("%v %v", all["shutdownGracePeriod"], all["shutdownGracePeriodCriticalPods"]); err != nil || got != c.want {
 			t.Errorf("%+v: %s, %v", c, got, err)
 		}
+	}
+}
+
+func TestOnlyItsOwnFieldMakesAShutdownEndPods(t *testing.T) {
+	for fields, want := range map[string]time.Duration{
+		"": 0, "nodeFailover: evict": 0, "nodeFailover: fence": 0, "nodeFailover: off, kubernetes: {shutdownGracePeriod: 20s}": 20 * time.Second,
+	} {
+		c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], "+fields+"}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if s := joining.SettingsOf(c); s.ShutdownGrace != want || s.Graceful != (want > 0) {
+			t.Errorf("%s: %+v", fields, s)
+		}
+	}
+}
+
+// 0.4.0 has turned it on without being asked.
+func TestAnUpgradedWorkerDropsTheGracePeriod(t *testing.T) {
+	w := newWhole(t)
+	w.settings.Graceful = true
+	w.publish()
+	w.ok(w.join())
+	w.settings.Graceful = false
+	w.publish()
+	if !w.rejoins() {
+		t.Error("the worker keeps its kubelet's settings")
 	}
 }
