@@ -12,5 +12,7 @@
 //
 //   - A node that was never heard is never silent.
 //   - A pod that must not run twice is only deleted after it has provably stopped.
+//   - A network volume only moves after the kernel that had it mounted has ended.
+//   - Any other pod is only deleted after its replacement is ready.
 //   - A node that reaches enough other nodes stops nothing, whatever happens to the masters.
 package failover

@@ -18,8 +18,9 @@ type Guard struct {
 	// Promises are those that its Node may have, and whose lease has not lapsed. There are several while a write's
 	// outcome is unknown.
 	Promises []Promise     `json:"promises,omitempty"`
-	Until    time.Duration `json:"until"`  // the end of the lease, if there are Promises
-	Fenced   bool          `json:"fenced"` // the pods must not run
+	Until    time.Duration `json:"until"`            // the end of the lease, if there are Promises
+	Fenced   bool          `json:"fenced"`           // the pods must not run
+	Resets   bool          `json:"resets,omitempty"` // nor must this kernel
 
 	sent map[Witness]time.Duration // the last heartbeat for which each has vouched
 }
@@ -27,6 +28,7 @@ type Guard struct {
 // Advance fences the node if its lease has lapsed. No later answer undoes that, only a write to its Node.
 func (g *Guard) Advance(now time.Duration) {
 	if len(g.Promises) > 0 && now >= g.Until {
+		g.Resets = g.Resets || slices.ContainsFunc(g.Promises, func(p Promise) bool { return p.Reset })
 		g.Promises, g.Fenced = nil, true
 	}
 }
@@ -96,15 +98,15 @@ func (g *Guard) Propose(p Promise, now time.Duration) bool {
 // lapsed since the proposal, they may have done so meanwhile, and the node stays fenced.
 func (g *Guard) Confirm(now time.Duration) {
 	if g.Advance(now); len(g.Promises) > 0 {
-		g.Promises, g.Fenced = g.Promises[len(g.Promises)-1:], false
+		g.Promises, g.Fenced, g.Resets = g.Promises[len(g.Promises)-1:], false, false
 	}
 }
 
 // Withdrawn records that the promise was removed from a Node that the masters had not given up.
-func (g *Guard) Withdrawn() { g.Promises, g.Fenced = nil, false }
+func (g *Guard) Withdrawn() { g.Promises, g.Fenced, g.Resets = nil, false, false }
 
 // Feeds reports whether the watchdog may be fed. stopped says that no exclusive pod has a process.
 func (g *Guard) Feeds(stopped bool, now time.Duration) bool {
 	g.Advance(now)
-	return !g.Fenced || stopped
+	return !g.Fenced || stopped && !g.Resets
 }

@@ -66,3 +66,20 @@ func Mark(taints []corev1.Taint, stage config.FailoverLevel, outOfService bool, 
 	}
 	return out
 }
+
+// WasOff reports whether the machine of a node that is given up was reset or turned off. Without a promise, only the
+// hook can have been the proof.
+func WasOff(n *corev1.Node) bool {
+	p, promised := ParsePromise(n.Annotations[PromiseAnnotation])
+	return !promised || p.Reset || slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeOutOfService })
+}
+
+// PoolOf returns the Pool of a node with these taints.
+func PoolOf(taints []corev1.Taint) Pool {
+	if slices.ContainsFunc(taints, func(t corev1.Taint) bool {
+		return t.Key == "node-role.kubernetes.io/control-plane" && t.Effect != corev1.TaintEffectPreferNoSchedule
+	}) {
+		return TaintedMasters
+	}
+	return Workers
+}

@@ -64,6 +64,7 @@ type world struct {
 	giveUps  int
 	comeBack int
 
+	volumes       bool // most of its promises include a reset
 	guard         Guard
 	boot          int
 	slow          float64 // the speed of the node's clock and watchdog
@@ -71,6 +72,7 @@ type world struct {
 	frozen, stuck bool // the fencer does not run; the pod does not die
 	tending       bool
 	runs          bool
+	mounted       bool // this kernel has run the pod
 	stops         int
 	twice         error
 }
@@ -114,7 +116,7 @@ func (w *world) reply(from Witness, boot int, do func()) {
 
 func newWorld(r rules, seed uint64, nodes int) *world {
 	w := &world{
-		rules: r, rng: rand.New(rand.NewPCG(seed, 0)), slow: 1, runs: true, delay: 10 * time.Millisecond,
+		rules: r, rng: rand.New(rand.NewPCG(seed, 0)), slow: 1, runs: true, mounted: true, delay: 10 * time.Millisecond,
 		ledgers: map[Witness]Ledger{}, started: map[Witness]time.Duration{},
 		fromNode: map[Witness]bool{}, toNode: map[Witness]bool{}, ask: map[Witness]bool{},
 	}
@@ -145,11 +147,14 @@ func (w *world) run(d time.Duration) {
 		if e.do(); w.givenUp && w.runs && w.twice == nil {
 			w.twice = fmt.Errorf("at %v the pod runs on a node that is given up", w.now)
 		}
+		if w.givenUp && w.mounted && w.promise != nil && w.promise.Reset && w.twice == nil {
+			w.twice = fmt.Errorf("at %v the volume is mounted on a node that is given up", w.now)
+		}
 	}
 }
 
 func (w *world) reboot() {
-	w.guard = Guard{Fenced: !w.openAtBoot}
+	w.guard, w.mounted = Guard{Fenced: !w.openAtBoot}, false
 	w.boot, w.fed, w.runs, w.frozen, w.stuck, w.tending = w.boot+1, w.clock(), false, false, false, false
 }
 
@@ -170,7 +175,7 @@ func (w *world) tick() {
 		w.heartbeat(to)
 	}
 	if !w.guard.Fenced {
-		w.runs = true
+		w.runs, w.mounted = true, true
 	} else if w.runs && !w.stuck {
 		w.runs = false
 		w.stops++
@@ -201,6 +206,7 @@ func (w *world) tend() {
 	}
 	p := w.terms(NewRing(peers), subject, w.masters)
 	p.Seconds = int((Lease + Reset).Seconds())
+	p.Reset = w.volumes && w.version%3 != 2
 	if w.fromNode[api] || w.toNode[api] || w.givenUp {
 		finish()
 		return
@@ -314,6 +320,7 @@ func (w *world) disturb() {
 func neverTwice(r rules, seed uint64) (*world, error) {
 	w := newWorld(r, seed, 2+int(seed%6))
 	w.slow = 1 - 0.047*float64(seed%2)
+	w.volumes = seed%5 == 3
 	w.after(3*second, w.disturb)
 	w.run(2 * time.Minute)
 	return w, w.twice

@@ -55,6 +55,9 @@ func TestModelCatchesMutants(t *testing.T) {
 		{"the watchdog is fed while a pod survives", neverTwice, 0, func(r *rules) {
 			r.feeds = func(*Guard, bool, time.Duration) bool { return true }
 		}},
+		{"the watchdog is fed while a volume is mounted", neverTwice, 0, func(r *rules) {
+			r.feeds = func(g *Guard, stopped bool, now time.Duration) bool { return g.Feeds(stopped, now) || stopped }
+		}},
 		{"a restarted witness has never vouched", neverTwice, 0, func(r *rules) {
 			r.quiet = func(l Ledger, node string, now time.Duration) time.Duration {
 				if _, ok := l[node]; !ok {

@@ -2,14 +2,11 @@ package failover
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 )
 
 // Kind says whether a pod may run twice.
@@ -17,31 +14,47 @@ type Kind int
 
 // The kinds of pods.
 const (
-	Exclusive   Kind = iota // it must not: a StatefulSet's, an operator's, or one with a volume for one node
-	Replaceable             // it may: a Deployment's or a Job's
-	Resident                // nothing would start it elsewhere: a DaemonSet's, a static or a bare one
+	Exclusive   Kind = iota // it must not: a StatefulSet's, an operator's, or one that writes to a volume
+	Replaceable             // a ReplicaSet's, which may unless its Deployment says otherwise
+	Resident                // it is neither stopped nor deleted: a DaemonSet's, a Job's, a static or a bare one
 )
 
-// KindOf returns a pod's kind. shared reports whether several nodes may mount a claim.
-func KindOf(p *corev1.Pod, shared func(claim string) bool) Kind {
-	var controller string
-	if o := metav1.GetControllerOfNoCopy(p); o != nil {
-		controller = o.APIVersion + " " + o.Kind
-	}
-	_, orphan := p.Labels[appsv1.StatefulSetPodNameLabel]
-	switch {
-	case controller == "apps/v1 DaemonSet" || controller == "v1 Node":
-		return Resident
-	case orphan || slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool {
-		return v.PersistentVolumeClaim != nil && !shared(v.PersistentVolumeClaim.ClaimName) || v.ISCSI != nil || v.FC != nil
-	}):
-		return Exclusive
+// The controllers that the rules know, as controllerOf names them.
+const (
+	replicaSet  = "apps/v1 ReplicaSet"
+	statefulSet = "apps/v1 StatefulSet"
+	job         = "batch/v1 Job"
+)
+
+// Pod is a pod, and what masters and nodes agree on about it.
+type Pod struct {
+	*corev1.Pod
+	Kind    Kind
+	Storage Storage
+}
+
+// Classify judges a pod. volumes has the volume of each of its claims, by the claim's name.
+func Classify(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) Pod {
+	storage, persistent := storageOf(p, volumes)
+	_, stateful := p.Labels[appsv1.StatefulSetPodNameLabel] // also after it was orphaned
+	kind := Exclusive
+	switch controller := controllerOf(p); {
+	case controller == "apps/v1 DaemonSet" || controller == "v1 Node" || controller == job:
+		kind = Resident
+	case stateful || persistent:
 	case controller == "":
-		return Resident
-	case controller == "apps/v1 ReplicaSet" || controller == "v1 ReplicationController" || controller == "batch/v1 Job":
-		return Replaceable
+		kind = Resident
+	case controller == replicaSet || controller == "v1 ReplicationController":
+		kind = Replaceable
 	}
-	return Exclusive
+	return Pod{p, kind, storage}
+}
+
+func controllerOf(p *corev1.Pod) string {
+	if o := metav1.GetControllerOfNoCopy(p); o != nil {
+		return o.APIVersion + " " + o.Kind
+	}
+	return ""
 }
 
 // Finished reports whether a pod has ended for good.
@@ -49,66 +62,77 @@ func Finished(p *corev1.Pod) bool {
 	return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
 }
 
-// Pinned reports whether a pod writes to a directory of its node. Elsewhere it would begin without that data.
-func Pinned(p *corev1.Pod) bool {
-	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-		for _, m := range c.VolumeMounts {
-			if !m.ReadOnly && slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == m.Name && v.HostPath != nil }) {
-				return true
-			}
-		}
-	}
-	return false
+// NeedsReset reports whether the pod could move, but only after its machine was reset.
+func (p Pod) NeedsReset() bool {
+	return p.Kind == Exclusive && p.Storage == NetworkVolume && controllerOf(p.Pod) != "" && p.tolerates(0) != forever
 }
 
-// Forever is how long a pod stays that the masters never delete.
-const Forever = time.Duration(math.MaxInt64)
+// BlocksOutOfService reports whether the out-of-service taint would make Kubernetes move the pod away from its data.
+func (p Pod) BlocksOutOfService() bool {
+	return p.Storage == HostPath && controllerOf(p.Pod) == statefulSet
+}
 
-// defaultToleration is what the API server gives a pod that does not say how long it stays on an unreachable node.
-const defaultToleration = 300
+const forever = time.Duration(math.MaxInt64)
 
-// Stays returns for how long a pod stays on a silent node, as far as that does not depend on its Kind.
-func Stays(p *corev1.Pod) (d time.Duration) {
-	if metav1.GetControllerOfNoCopy(p) == nil || Pinned(p) {
-		return Forever
-	}
+// tolerates returns for how long the pod asks to stay on an unreachable node, apart from the API server's default.
+func (p Pod) tolerates(defaultSeconds int64) (d time.Duration) {
 	for _, t := range p.Spec.Tolerations {
 		switch s := t.TolerationSeconds; {
 		case t.Key != "" && t.Key != corev1.TaintNodeUnreachable, t.Effect != "" && t.Effect != corev1.TaintEffectNoExecute:
-		case s == nil || *s > int64(Forever/time.Second):
-			return Forever
-		case *s > 0 && *s != defaultToleration:
+		case s == nil || *s > int64(forever/time.Second):
+			return forever
+		case *s > 0 && *s != defaultSeconds:
 			d = max(d, time.Duration(*s)*time.Second)
 		}
 	}
 	return d
 }
 
-// Movable reports whether the masters delete an exclusive pod of a node that they give up. The answer must not depend
-// on the time, so that all masters agree. So a pod with a longer toleration of its own is left to Kubernetes.
-func Movable(p *corev1.Pod) bool { return Stays(p) <= EvictAfter }
+// Obstacle is the reason why the masters leave a pod to Kubernetes. The empty one lets them act.
+type Obstacle string
 
-// LastEndpoints returns the pods of those Services that have no ready endpoint except on silent nodes. all are the
-// EndpointSlices of one namespace.
-func LastEndpoints(all []discoveryv1.EndpointSlice, silent func(node string) bool) map[types.UID]bool {
-	served, doubtful := map[string]bool{}, map[string][]types.UID{}
-	for _, s := range all {
-		service := s.Labels[discoveryv1.LabelServiceName]
-		for _, e := range s.Endpoints {
-			switch {
-			case e.Conditions.Ready != nil && !*e.Conditions.Ready:
-			case e.NodeName == nil || !silent(*e.NodeName):
-				served[service] = true
-			case e.TargetRef != nil:
-				doubtful[service] = append(doubtful[service], e.TargetRef.UID)
-			}
-		}
+// The obstacles, as events name them.
+const (
+	Unmanaged     Obstacle = "nothing would start it elsewhere"
+	WouldFailJob  Obstacle = "its Job would count it as failed"
+	DataOnNode    Obstacle = "its data is on the node"
+	Tolerating    Obstacle = "it tolerates an unreachable node"
+	MayStillRun   Obstacle = "it must not run twice"
+	MayStillWrite Obstacle = "the node may still have its volume mounted"
+	NoRollout     Obstacle = "it has no Deployment with rolling updates"
+	TooMany       Obstacle = "more than a third of the nodes that could take them are silent"
+	NoRoom        Obstacle = "no other node has room for it"
+)
+
+// Absence is what the masters know about a silent node.
+type Absence struct {
+	Silence           time.Duration
+	Fenced            bool  // its exclusive pods have stopped
+	Off               bool  // so has the kernel that ran them
+	DefaultToleration int64 // the seconds that the API server gives a pod without a toleration of its own
+}
+
+// Obstacle returns why a pod stays. A Replaceable one also needs a Deployment that Surges, and Room.
+//
+// For an Exclusive one the answer does not depend on the time, so that all masters agree.
+func (a Absence) Obstacle(p Pod) Obstacle {
+	patience := EvictAfter
+	if p.Kind == Replaceable {
+		patience = max(patience, a.Silence)
 	}
-	last := map[types.UID]bool{}
-	for service, pods := range doubtful {
-		for _, uid := range pods {
-			last[uid] = last[uid] || !served[service]
-		}
+	switch controller := controllerOf(p.Pod); {
+	case p.Kind == Resident && controller == job:
+		return WouldFailJob
+	case p.Kind == Resident || controller == "":
+		return Unmanaged
+	case p.Storage >= HostPath:
+		return DataOnNode
+	case p.tolerates(a.DefaultToleration) > patience:
+		return Tolerating
+	case p.Kind == Exclusive && !a.Fenced:
+		return MayStillRun
+	case p.Storage == NetworkVolume && !a.Off:
+		return MayStillWrite
 	}
-	return last
+	return ""
 }

@@ -41,6 +41,8 @@ type Promise struct {
 	Seconds int    `json:"seconds"`
 	Masters Quorum `json:"masters"`
 	Peers   Quorum `json:"peers"`
+	// Reset adds that the machine has been reset by then. Until it is, its kernel can write to what it has mounted.
+	Reset bool `json:"reset,omitempty"`
 }
 
 // ParsePromise reads a PromiseAnnotation. It returns false unless that is a whole promise.
@@ -85,7 +87,7 @@ func (p Promise) Kept(quiet map[Witness]time.Duration) bool {
 	return impossible(p.Masters) && impossible(p.Peers)
 }
 
-// Ring has the nodes that run a fencer, in an order that has nothing to do with their racks.
+// Ring has the nodes of one Pool that run a fencer, in an order that has nothing to do with their racks.
 type Ring []Witness
 
 // NewRing sorts nodes.

@@ -40,12 +40,16 @@ func TestTally(t *testing.T) {
 		{"one master is no majority", []Hearing{silent(9, "a"), {}, {}}, nil, Verdict{}},
 		{"nor if the others do not answer", []Hearing{silent(9, "a")}, nil, Verdict{}},
 		{"the time is the majority's", []Hearing{silent(9, "a"), silent(2, "a"), {}}, nil, Verdict{Silent: true, For: 2}},
-		{"two of three nodes", []Hearing{silent(2, "a", "b"), silent(2, "a", "b")}, nil, Verdict{Silent: true, For: 2, Held: true}},
-		{"a marked node counts", []Hearing{silent(2, "a"), silent(2, "a")}, []string{"b"}, Verdict{Silent: true, For: 2, Held: true}},
+		{"two of three nodes", []Hearing{silent(2, "a", "b"), silent(2, "a", "b")}, nil, Verdict{Silent: true, For: 2, Held: true, Mass: true}},
+		{"a marked node counts", []Hearing{silent(2, "a"), silent(2, "a")}, []string{"b"}, Verdict{Silent: true, For: 2, Held: true, Mass: true}},
 		{"a tie changes nothing", []Hearing{hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true}},
 		{"it is back", []Hearing{hears, hears, silent(2, "a")}, []string{"a"}, Verdict{Marked: true, Heard: true}},
 	}
-	mistakes := func(masters, nodes int) (all []string) {
+	mistakes := func(masters, size int) (all []string) {
+		nodes := map[string]Pool{}
+		for _, name := range "abcdef"[:size] {
+			nodes[string(name)] = Workers
+		}
 		for _, tc := range cases {
 			if got := Tally(tc.hearings, masters, nodes, tc.marked)["a"]; got != tc.want {
 				all = append(all, fmt.Sprintf("%s: %+v, want %+v", tc.name, got, tc.want))
@@ -68,11 +72,11 @@ func TestTargetAndItsMutants(t *testing.T) {
 	// Each look has the age of the renewal, its own age, and for how long the node had been silent.
 	kubelet := func(looks ...[3]time.Duration) (w Watch) {
 		for _, l := range looks {
-			w.Saw(Verdict{Silent: true, For: l[2] * second, Held: l[2] < 0}, now.Add(-l[0]*second), now.Add(-l[1]*second))
+			w.Saw(Verdict{Silent: true, For: l[2] * second, Held: l[2] < 0}, 0, now.Add(-l[0]*second), now.Add(-l[1]*second))
 		}
 		return w
 	}
-	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([3]time.Duration{12, 7, 2})
+	short, long, dead := Verdict{Silent: true, For: 6 * second}, Verdict{Silent: true, For: 9 * second}, kubelet([3]time.Duration{14, 12, 2})
 	const off, traffic, fence = config.FailoverOff, config.FailoverTraffic, config.FailoverFence
 	cases := []struct {
 		name string
@@ -82,6 +86,7 @@ func TestTargetAndItsMutants(t *testing.T) {
 		{"a break of 5 s", Case{Verdict: short, Watch: dead}, traffic},
 		{"a lost machine", Case{Verdict: long, Watch: dead}, fence},
 		{"its kubelet is not late yet", Case{Verdict: long, Watch: kubelet([3]time.Duration{10, 7})}, traffic},
+		{"its clock is behind", Case{Verdict: long, Watch: kubelet([3]time.Duration{99, 7})}, traffic},
 		{"its clock is ahead", Case{Verdict: long, Watch: kubelet([3]time.Duration{-99, 12})}, fence},
 		{"its kubelet reaches the API", Case{Verdict: long, Stage: traffic, Watch: kubelet([3]time.Duration{19, 15}, [3]time.Duration{9, 9})}, off},
 		{"but no longer", Case{Verdict: long, Watch: kubelet([3]time.Duration{40, 35}, [3]time.Duration{30, 30})}, fence},
@@ -89,6 +94,7 @@ func TestTargetAndItsMutants(t *testing.T) {
 		{"but it is not", Case{Verdict: long, Watch: kubelet([3]time.Duration{70, 12, 60})}, fence},
 		{"the others are back", Case{Verdict: long, Watch: kubelet([3]time.Duration{70, 60, 2}, [3]time.Duration{70, 1, -1}, [3]time.Duration{70, 0, 62})}, traffic},
 		{"maintenance", Case{Verdict: long, Watch: dead, Cordoned: true}, traffic},
+		{"all workers", Case{Verdict: Verdict{Silent: true, For: time.Hour, Mass: true}, Watch: dead}, traffic},
 		{"too many", Case{Verdict: Verdict{Silent: true, For: time.Hour, Held: true}, Watch: dead}, off},
 		{"no verdict", Case{Stage: traffic, Watch: dead}, traffic},
 		{"back, among too many", Case{Verdict: Verdict{Heard: true, Held: true}, Stage: fence, Watch: dead}, off},
@@ -110,7 +116,9 @@ func TestTargetAndItsMutants(t *testing.T) {
 	for name, change := range map[string]func(*Case){
 		"a node that is held is acted on":       func(c *Case) { c.Held = false },
 		"a break of 5 s is long enough":         func(c *Case) { c.For = max(c.For, EvictAfter) },
-		"silence counts during an outage":       func(c *Case) { c.Watch.fresh = true },
+		"silence counts during an outage":       func(c *Case) { c.Watch.began = c.Watch.seen },
+		"the node's clock is believed":          func(c *Case) { c.Watch.began, c.Watch.seen = c.Watch.renewal, c.Watch.renewal },
+		"tainted masters could take the pods":   func(c *Case) { c.Mass = false },
 		"a kubelet's renewal does not matter":   func(c *Case) { c.Watch.changed = false },
 		"maintenance is a failure like another": func(c *Case) { c.Cordoned = false },
 	} {
@@ -120,42 +128,38 @@ func TestTargetAndItsMutants(t *testing.T) {
 	}
 }
 
-func TestKindsOfPods(t *testing.T) {
-	of := func(kind, spec string) string {
-		return fmt.Sprintf("{metadata: {ownerReferences: [{apiVersion: %s, controller: true}]}, spec: {%s}}", kind, spec)
-	}
-	const (
-		replicaSet, statefulSet = "apps/v1, kind: ReplicaSet", "apps/v1, kind: StatefulSet"
-		hostPath                = "volumes: [{name: v, hostPath: {path: /d}}], containers: [{volumeMounts: [{name: v, readOnly: %v}]}]"
-		stays                   = "tolerations: [{key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: %d}]"
-	)
-	for _, tc := range []struct {
-		pod     string
-		kind    Kind
-		movable bool
-	}{
-		{of(replicaSet, ""), Replaceable, true},
-		{of("batch/v1, kind: Job", ""), Replaceable, true},
-		{of(replicaSet, "volumes: [{persistentVolumeClaim: {claimName: many}}]"), Replaceable, true},
-		{of(replicaSet, "volumes: [{persistentVolumeClaim: {claimName: once}}]"), Exclusive, true},
-		{of(statefulSet, ""), Exclusive, true},
-		{of("example.com/v1, kind: ReplicaSet", ""), Exclusive, true},
-		{of("apps/v1, kind: DaemonSet", "tolerations: [{operator: Exists}]"), Resident, false},
-		{"{}", Resident, false},
-		{"{metadata: {labels: {statefulset.kubernetes.io/pod-name: db-0}}}", Exclusive, false},
-		{of(statefulSet, fmt.Sprintf(hostPath, false)), Exclusive, false},
-		{of(replicaSet, fmt.Sprintf(hostPath, true)), Replaceable, true},
-		{of(replicaSet, fmt.Sprintf(stays, 300)), Replaceable, true},
-		{of(replicaSet, fmt.Sprintf(stays, 5)), Replaceable, true},
-		{of(replicaSet, fmt.Sprintf(stays, 60)), Replaceable, false},
-		{of(statefulSet, fmt.Sprintf(stays, 3600)), Exclusive, false},
-	} {
-		var p corev1.Pod
-		if err := yaml.Unmarshal([]byte(tc.pod), &p); err != nil {
-			t.Fatal(err)
+// Its port is closed, but the kubelet renews its Lease, whatever its clock says and wherever in its period that begins.
+func TestALiveNodeIsNeverEvicted(t *testing.T) {
+	start := time.Unix(1e9, 0)
+	for _, lease := range []time.Duration{40 * second, 120 * second} {
+		period := lease / 4 * 104 / 100
+		for _, skew := range []time.Duration{-time.Hour, -3 * second, -second, 0, time.Hour} {
+			for phase := time.Duration(0); phase < period; phase += second / 2 {
+				var c Case
+				for d := second; d < 2*lease; d += second / 4 {
+					c.Verdict = Verdict{Silent: true, For: d}
+					c.Watch.Saw(c.Verdict, lease, start.Add((d+phase).Truncate(period)-phase+skew), start.Add(d))
+					c.Stage = c.Target(config.FailoverFence, start.Add(d))
+					if c.Stage > config.FailoverTraffic || c.Stage > config.FailoverOff && d > period+2*second {
+						t.Fatalf("a Lease of %v, a clock off by %v: %v after %v", lease, skew, c.Stage, d)
+					}
+				}
+			}
 		}
-		if kind := KindOf(&p, func(claim string) bool { return claim == "many" }); kind != tc.kind || Movable(&p) != tc.movable {
-			t.Errorf("%s: kind %d, movable %v", tc.pod, kind, Movable(&p))
+	}
+}
+
+func TestTaintedMastersTakeNoWorkersPods(t *testing.T) {
+	for workers, limit := range map[int]int{1: 0, 2: 1, 3: 1, 4: 2} {
+		nodes, h := map[string]Pool{"m1": TaintedMasters, "m2": TaintedMasters, "m3": TaintedMasters}, Hearing{Silent: map[string]time.Duration{}}
+		for i := range workers {
+			nodes[fmt.Sprint(i)] = Workers
+		}
+		for i := range workers {
+			h.Silent[fmt.Sprint(i)] = time.Minute
+			if v := Tally([]Hearing{h, h}, 3, nodes, nil)["0"]; v.Mass != (i >= limit) {
+				t.Errorf("%d of %d workers: %+v", i+1, workers, v)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -11,16 +12,22 @@ import (
 const (
 	// EvictAfter is the least silence after which pods are replaced. A break of 5 s stays well below it.
 	EvictAfter = 8 * time.Second
-	// freshWithin is the longest silence that has only just begun, even if etcd had to elect a leader first.
-	freshWithin = 6 * time.Second
-	// renewalDue is when a kubelet that reaches the API has renewed its Lease: it does so every 10 to 10.4 s.
-	renewalDue = 11 * time.Second
-	// trustFor is how long a renewal proves that a node is alive, although the masters do not hear it.
-	trustFor = 20 * time.Second
+	// defaultLease is the duration of a kubelet's Lease, unless that says otherwise.
+	defaultLease = 40 * time.Second
 )
 
 // Limit returns on how many nodes of a cluster the masters act at most: a third, rounded up, but never on the only one.
 func Limit(nodes int) int { return max(min((nodes+2)/3, nodes-1), 0) }
+
+// Pool is a group of nodes that can take each other's work. The Limit applies to each, and fencers are witnesses
+// within their own, so that a break between masters and workers stops and moves nothing.
+type Pool int
+
+// The pools.
+const (
+	Workers Pool = iota // with the masters that run any pod
+	TaintedMasters
+)
 
 // Hearing is what one master hears.
 type Hearing struct {
@@ -34,6 +41,7 @@ type Verdict struct {
 	For    time.Duration // and has not for so long
 	Heard  bool          // so many hear it that no majority is left
 	Held   bool          // more than Limit nodes are silent or marked
+	Mass   bool          // or more than Limit of its Pool
 	Marked bool
 }
 
@@ -41,8 +49,8 @@ type Verdict struct {
 func (v Verdict) Acts() bool { return v.Silent && !v.Held }
 
 // Tally returns the verdicts on the nodes that are silent or marked. hearings are those of the masters that have
-// answered, and nodes is the size of the cluster.
-func Tally(hearings []Hearing, masters, nodes int, marked []string) map[string]Verdict {
+// answered, and nodes are all of the cluster.
+func Tally(hearings []Hearing, masters int, nodes map[string]Pool, marked []string) map[string]Verdict {
 	most := majority.Of(masters)
 	silences, heard := map[string][]time.Duration{}, map[string]int{}
 	for _, h := range hearings {
@@ -62,13 +70,16 @@ func Tally(hearings []Hearing, masters, nodes int, marked []string) map[string]V
 			all[name] = Verdict{Marked: all[name].Marked, Silent: true, For: ds[len(ds)-most]}
 		}
 	}
-	for _, v := range all {
-		if !v.Heard {
+	size, absent := map[Pool]int{}, map[Pool]int{}
+	for name, pool := range nodes {
+		size[pool]++
+		if v, ok := all[name]; ok && !v.Heard {
 			affected++
+			absent[pool]++
 		}
 	}
 	for name, v := range all {
-		v.Held = affected > Limit(nodes)
+		v.Held, v.Mass = affected > Limit(len(nodes)), absent[nodes[name]] > Limit(size[nodes[name]])
 		all[name] = v
 	}
 	return all
@@ -79,17 +90,18 @@ func Tally(hearings []Hearing, masters, nodes int, marked []string) map[string]V
 // Silence only counts while a master could act on it. After an outage, all nodes have been silent for long, and all
 // Leases are old, but they return one after the other.
 type Watch struct {
-	began   time.Time // since then the API has answered, and the node was silent and not held
-	fresh   bool      // its silence had only just begun then
-	renewal time.Time // by the node's clock
-	seen    time.Time // when this master first saw that
-	changed bool      // it had seen another before
+	began   time.Time     // since then the API has answered, and the node was silent and not held
+	lease   time.Duration // its duration
+	renewal time.Time     // by the node's clock, so it is only compared with the next one
+	seen    time.Time     // when this master first saw that
+	changed bool          // it had seen another before
 }
 
-// Saw records a verdict, and the Lease's time of renewal.
-func (w *Watch) Saw(v Verdict, renewal, now time.Time) {
-	if w.began.IsZero() || !v.Acts() {
-		w.began, w.fresh = now, v.Acts() && v.For < freshWithin
+// Saw records a verdict, and the Lease's duration and time of renewal.
+func (w *Watch) Saw(v Verdict, lease time.Duration, renewal, now time.Time) {
+	w.lease = cmp.Or(lease, defaultLease)
+	if w.began.IsZero() || !v.Acts() || v.Mass {
+		w.began = now
 	}
 	if w.seen.IsZero() || !renewal.Equal(w.renewal) {
 		w.renewal, w.seen, w.changed = renewal, now, !w.seen.IsZero()
@@ -100,20 +112,16 @@ func (w *Watch) Saw(v Verdict, renewal, now time.Time) {
 func (w *Watch) Interrupted() { w.began = time.Time{} }
 
 // Alive reports whether the kubelet still reaches the API.
-func (w *Watch) Alive(now time.Time) bool { return w.changed && now.Sub(w.seen) < trustFor }
+func (w *Watch) Alive(now time.Time) bool { return w.changed && now.Sub(w.seen) < w.lease/2 }
 
 // Silence returns how much of a node's silence counts. Saw must have been called.
 func (w *Watch) Silence(v Verdict, now time.Time) time.Duration {
-	if w.fresh && !w.changed {
-		return v.For
-	}
 	return min(v.For, now.Sub(w.began), now.Sub(w.seen))
 }
 
-// overdue reports whether the kubelet has missed a renewal. The node's clock, which may be wrong, is only believed
-// if the node has just fallen silent, too.
+// overdue reports whether the kubelet has missed a renewal, which is due after a quarter of the Lease, and up to 4 % later.
 func (w *Watch) overdue(now time.Time) bool {
-	return min(now.Sub(w.began), now.Sub(w.seen)) > renewalDue || w.fresh && !w.changed && now.Sub(w.renewal) > renewalDue
+	return min(now.Sub(w.began), now.Sub(w.seen)) > w.lease/4*11/10
 }
 
 // Case is all that decides about one node.
@@ -132,7 +140,7 @@ func (c Case) Target(level config.FailoverLevel, now time.Time) config.FailoverL
 		return config.FailoverOff
 	case !c.Acts():
 		return c.Stage
-	case c.Cordoned || c.For < EvictAfter || !c.Watch.overdue(now):
+	case c.Cordoned || c.Mass || c.For < EvictAfter || !c.Watch.overdue(now):
 		level = min(level, config.FailoverTraffic)
 	}
 	return max(c.Stage, level)

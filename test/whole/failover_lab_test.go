@@ -43,7 +43,8 @@ spec:
     spec: {containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
 `
 
-// webAndDB is a shop. It has a web server and a client on every node, and a database whose volume is a directory that all hosts share.
+// webAndDB is a shop. It has a web server and a client on every node, and a database that writes to a directory which
+// all hosts share. It does so without a volume, as it would to a remote store, so its node is fenced without a reset.
 const webAndDB = `apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web}
@@ -60,11 +61,6 @@ spec:
 {apiVersion: v1, kind: Service, metadata: {name: web}, spec: {selector: {app: web}, ports: [{port: 80, targetPort: 8080}]}}
 ---
 ` + clients + `---
-apiVersion: v1
-kind: PersistentVolume
-metadata: {name: shared}
-spec: {capacity: {storage: 1Gi}, accessModes: [ReadWriteOnce], storageClassName: shared, hostPath: {path: /shared}}
----
 apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: db}
@@ -73,9 +69,8 @@ spec:
   template:
     metadata: {labels: {app: db}}
     spec:
-      containers: [{name: db, image: ` + images.PodworkName + `, args: [work, /data/writes, 0s], volumeMounts: [{name: data, mountPath: /data}]}]
-  volumeClaimTemplates:
-  - {metadata: {name: data}, spec: {accessModes: [ReadWriteOnce], storageClassName: shared, resources: {requests: {storage: 1Gi}}}}
+      hostPID: true
+      containers: [{name: db, image: ` + images.PodworkName + `, args: [work, /proc/1/root/shared/writes, 0s], securityContext: {capabilities: {add: [SYS_PTRACE]}}}]
 `
 
 // outage is a cluster of three masters that runs the shop.

@@ -17,6 +17,9 @@ const (
 	slowEvery  = 5 * time.Second
 )
 
+// sweepEvery is the pause between two searches for released pods that were left behind.
+const sweepEvery = time.Minute
+
 // leader is what only counts while this master's member leads.
 type leader struct {
 	*Controller
@@ -28,7 +31,7 @@ type leader struct {
 
 func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
 	l := &leader{Controller: c, colleagues: map[string]*colleague{}, incidents: map[string]*incident{}}
-	var quickUntil time.Time
+	var quickUntil, nextSweep time.Time
 	for ctx.Err() == nil {
 		pause := slowEvery
 		if time.Now().Before(quickUntil) {
@@ -40,7 +43,12 @@ func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
 			quickUntil = time.Now().Add(quickFor)
 		case <-time.After(pause):
 		}
-		l.pass(ctx, l.verdicts(ctx))
+		verdicts := l.verdicts(ctx)
+		l.pass(ctx, verdicts)
+		if verdicts != nil && l.now().After(nextSweep) {
+			nextSweep = l.now().Add(sweepEvery)
+			l.tasks.Go(func() { l.sweep(ctx, verdicts) })
+		}
 	}
 	l.tasks.Wait()
 	l.pass(ctx, nil)
@@ -49,18 +57,32 @@ func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
+// sweep readopts the pods that a node's return has missed: a webhook was down, or somebody has removed the mark.
+func (l *leader) sweep(ctx context.Context, verdicts map[string]failover.Verdict) {
+	api, err := l.connect()
+	if err != nil {
+		return // other parts report a missing kubeconfig
+	}
+	defer api.Close()
+	err = readopt(ctx, api, func(node string) bool { return !verdicts[node].Marked && !verdicts[node].Silent })
+	if err != nil && ctx.Err() == nil {
+		l.Logger.Warn("released pods cannot return to their ReplicaSets yet", "err", err)
+	}
+}
+
 // verdicts returns none unless this master leads.
 func (l *leader) verdicts(ctx context.Context) map[string]failover.Verdict {
 	var marked []string
 	l.mu.Lock()
-	nodes := len(l.nodes)
+	nodes := map[string]failover.Pool{}
 	for name, n := range l.nodes {
+		nodes[name] = n.pool
 		if n.marked {
 			marked = append(marked, name)
 		}
 	}
 	l.mu.Unlock()
-	if nodes == 0 || !l.Leads(ctx) {
+	if len(nodes) == 0 || !l.Leads(ctx) {
 		return nil
 	}
 	voters := l.Voters()

@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -42,17 +41,20 @@ func (c *Controller) Report() *status.Failover {
 func (c *Controller) report() status.Failover {
 	f := status.Failover{Level: c.Cluster.Failover().String(), Held: int(c.heldNodes.Load())}
 	_, f.Unwatched = c.prober.Hearing()
-	needsFence := c.Cluster.Failover() == config.FailoverFence
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	f.Nodes, f.Limit = len(c.nodes), failover.Limit(len(c.nodes))
+	size := map[failover.Pool]int{}
+	for _, n := range c.nodes {
+		size[n.pool]++
+	}
 	for _, name := range slices.Sorted(maps.Keys(c.nodes)) {
 		n := c.nodes[name]
 		if n.marked {
 			f.Silent = append(f.Silent, n.mark)
 		}
 		hooked := len(c.Cluster.FenceHook) > 0 && n.noFence != failover.Stopped
-		if needsFence && n.noFence != "" && !hooked && f.Limit > 0 { // the only node's pods have nowhere to go
+		if c.fences() && n.noFence != "" && !hooked && size[n.pool] > 1 { // else its pods have nowhere to go
 			f.Unfenced = append(f.Unfenced, status.UnfencedNode{Name: name, Why: n.noFence})
 		}
 	}

@@ -1,19 +1,16 @@
 package nodefailover
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
-	"slices"
 	"sync"
 	"time"
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -32,6 +29,8 @@ const (
 	// restoreWithin is for how long after the mark pods are assumed to be as they were. Later the node may have
 	// fenced itself or rebooted, and only its kubelet knows.
 	restoreWithin = 6 * time.Second
+	// kubeletWithin is how long that kubelet may take to say which pods run.
+	kubeletWithin = 2 * time.Second
 )
 
 type object = map[string]any
@@ -50,6 +49,7 @@ type incident struct {
 	next     time.Time                           // of the next step
 	nextHook time.Time
 	warned   bool
+	reported []failover.Obstacle
 	failure  string // the last one that was logged
 }
 
@@ -93,6 +93,7 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 	if stage == config.FailoverOff {
 		clear(in.done[:])
 		clear(in.again[:])
+		in.reported = nil
 	}
 	target := failover.Case{Verdict: v, Stage: stage, Cordoned: n.Spec.Unschedulable, Watch: in.watch}.Target(in.Cluster.Failover(), in.now())
 	if target == config.FailoverOff {
@@ -100,6 +101,9 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 	}
 	if !v.Acts() {
 		return nil
+	}
+	if v.Mass && in.Cluster.Failover() > config.FailoverTraffic {
+		in.report(leftPods{failover.TooMany: {"all pods"}})
 	}
 	if reach := min(target, config.FailoverEvict); stage < reach {
 		if n, err = in.mark(ctx, n, reach, false, fmt.Sprintf("silent for %v", v.For.Round(100*time.Millisecond))); err != nil {
@@ -117,7 +121,8 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 		}
 	}
 	work(config.FailoverTraffic, againEvery, func() (bool, error) { return in.unready(ctx, silent) })
-	work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, max(in.watch.Silence(v, in.now()), failover.EvictAfter)) })
+	absence := failover.Absence{Silence: in.watch.Silence(v, in.now()), DefaultToleration: in.Cluster.DefaultToleration()}
+	work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, absence, silent) })
 	work(config.FailoverFence, 0, func() (bool, error) { return in.fence(ctx, n, v) })
 	return errors.Join(errs...)
 }
@@ -137,7 +142,11 @@ func (in *incident) look(ctx context.Context, v failover.Verdict) (n *corev1.Nod
 	if lease.Spec.RenewTime != nil {
 		renewal = lease.Spec.RenewTime.Time
 	}
-	in.watch.Saw(v, renewal, in.now())
+	var duration time.Duration
+	if seconds := lease.Spec.LeaseDurationSeconds; seconds != nil {
+		duration = time.Duration(*seconds) * time.Second
+	}
+	in.watch.Saw(v, duration, renewal, in.now())
 	err = in.api.Get(ctx, apiclient.Nodes, in.name, &n)
 	return n, err
 }
@@ -169,11 +178,17 @@ func (in *incident) takeBack(ctx context.Context, n *corev1.Node) error {
 		return nil
 	case stage == config.FailoverFence && promised: // it waits for this, so no master's late deletion hits a running pod
 		err = in.move(ctx)
-	case stage < config.FailoverFence && in.now().Sub(failover.MarkedAt(n.Spec.Taints)) < restoreWithin:
-		_ = in.restore(ctx) // its kubelet does the same within 10 s
+	default:
+		_ = in.restore(ctx, n) // its kubelet does the same within 10 s
 	}
 	if err != nil {
 		return err
+	}
+	if stage >= config.FailoverEvict { // before the node takes pods again, or it would get their replacements
+		err := readopt(ctx, in.api, func(node string) bool { return node == in.name })
+		if apiclient.Is(err, http.StatusConflict) { // after any other error, the leader's sweep goes on
+			return err
+		}
 	}
 	why := ""
 	if in.watch.Alive(in.now()) {
@@ -181,59 +196,4 @@ func (in *incident) takeBack(ctx context.Context, n *corev1.Node) error {
 	}
 	_, err = in.mark(ctx, n, config.FailoverOff, false, why)
 	return err
-}
-
-// fence gives the node up if its exclusive pods have provably stopped, and then moves them. n must have been read
-// before: if the node has renewed its promise since, the mark conflicts.
-func (in *incident) fence(ctx context.Context, n *corev1.Node, v failover.Verdict) (moved bool, err error) {
-	if failover.StageOf(n.Spec.Taints) < config.FailoverFence {
-		p, promised := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation])
-		proof := "it has fenced itself"
-		kept := promised && in.kept(ctx, in.name, p)
-		if !kept && promised && in.watch.Silence(v, in.now()) < p.Wait()+proofWithin {
-			return false, nil
-		}
-		pods, err := in.pods(ctx, failover.Exclusive)
-		if err != nil {
-			return false, err
-		}
-		if !kept {
-			if n, err = in.powerOff(ctx, n, pods); n == nil {
-				return false, err
-			}
-			proof = "the hook has turned its power off"
-		}
-		// With that taint, Kubernetes would move a pinned pod after five minutes, and leave its data behind.
-		outOfService := !slices.ContainsFunc(pods, func(p corev1.Pod) bool { return failover.Pinned(&p) })
-		if _, err := in.mark(ctx, n, config.FailoverFence, outOfService, proof); err != nil {
-			return false, err
-		}
-	}
-	return true, in.move(ctx)
-}
-
-// powerOff runs the hook if that lets one of the pods move. It returns the Node afterwards, or nil if the machine
-// may still run.
-func (in *incident) powerOff(ctx context.Context, n *corev1.Node, pods []corev1.Pod) (*corev1.Node, error) {
-	if !slices.ContainsFunc(pods, func(p corev1.Pod) bool { return failover.Movable(&p) }) || in.now().Before(in.nextHook) {
-		return nil, nil
-	}
-	problem := n.Annotations[failover.ProblemAnnotation]
-	err := errors.New(cmp.Or(problem, "its witnesses do not prove that it has fenced itself"))
-	if hook := in.Cluster.FenceHook; len(hook) > 0 && problem != failover.Stopped { // a machine that reboots keeps its power
-		err = runHook(ctx, hook, in.name, addressOf(n))
-	}
-	if err != nil {
-		if in.nextHook = in.now().Add(hookEvery); !in.warned && ctx.Err() == nil {
-			in.warned = true
-			in.Record(event.Event{Source: "agent", Unit: "node/" + in.name, Action: "warn", Reason: "it cannot be fenced, so its exclusive pods stay", Detail: plain.Text(err.Error())})
-		}
-		return nil, nil
-	}
-	var after *corev1.Node
-	err = in.api.Get(ctx, apiclient.Nodes, in.name, &after)
-	if err != nil || failover.StageOf(after.Spec.Taints) == config.FailoverOff || after.Status.NodeInfo.BootID != n.Status.NodeInfo.BootID {
-		return nil, err // it is back already
-	}
-	return after, nil
 }

@@ -18,12 +18,14 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/internal/failover/probe"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -37,25 +39,30 @@ type cluster struct {
 	events []string
 
 	sync.Mutex
-	node    corev1.Node
-	pods    []corev1.Pod
-	renewal time.Time
-	before  func(r *http.Request) (fails bool)
+	node     corev1.Node
+	pods     []corev1.Pod
+	others   []corev1.Pod // on n2
+	alive    []corev1.Pod // as n1's kubelet says
+	strategy string
+	renewal  time.Time
+	before   func(r *http.Request) (fails bool)
 }
 
-const promise = `{"seconds":11,"masters":{"need":1,"witnesses":[{"address":"m"}]},"peers":{"need":1,"witnesses":[{"address":"n"}]}}`
+const promise = `{"reset":true,"seconds":11,"masters":{"need":1,"witnesses":[{"address":"m"}]},"peers":{"need":1,"witnesses":[{"address":"n"}]}}`
 
 func podOf(name, kind string) corev1.Pod {
 	return corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{
-			Name: name, Namespace: "shop", UID: types.UID(name), OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: kind, Controller: new(true)}},
+			Name: name, Namespace: "shop", UID: types.UID(name), ResourceVersion: "1", Labels: map[string]string{"pod-template-hash": "1"},
+			OwnerReferences: []metav1.OwnerReference{{Name: name, APIVersion: "apps/v1", Kind: kind, Controller: new(true)}},
 		},
+		Spec:   corev1.PodSpec{NodeName: "n1"},
 		Status: corev1.PodStatus{Conditions: []corev1.PodCondition{{Type: corev1.ContainersReady, Status: "True"}, {Type: corev1.PodReady, Status: "True"}}},
 	}
 }
 
 func newCluster(t *testing.T, level string) *cluster {
-	c := &cluster{t: t, time: time.Unix(1e9, 0), renewal: time.Unix(1e9-5, 0)}
+	c := &cluster{t: t, strategy: "RollingUpdate", time: time.Unix(1e9, 0), renewal: time.Unix(1e9-5, 0)}
 	c.node.ResourceVersion, c.node.Annotations = "1", map[string]string{failover.PromiseAnnotation: promise}
 	c.pods = []corev1.Pod{podOf("web", "ReplicaSet"), podOf("db", "StatefulSet"), podOf("only", "DaemonSet")}
 	server := httptest.NewServer(http.HandlerFunc(c.serve))
@@ -69,6 +76,8 @@ func newCluster(t *testing.T, level string) *cluster {
 		kept:    func(context.Context, string, failover.Promise) bool { return c.proven },
 		now:     func() time.Time { return c.time },
 	}
+	ctl.prober, ctl.nodes = &probe.Prober{}, map[string]node{}
+	ctl.changed("ADDED", []byte(`{"metadata": {"name": "n2"}, "status": {"allocatable": {"pods": "1"}}}`))
 	ctl.register(prometheus.NewRegistry())
 	c.leader = &leader{Controller: ctl, incidents: map[string]*incident{}}
 	return c
@@ -84,7 +93,6 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	var sent struct {
 		corev1.Node
-		Status             corev1.PodStatus `json:"status"`
 		Preconditions      metav1.Preconditions
 		GracePeriodSeconds *int
 	}
@@ -97,6 +105,16 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 		answer = object{"spec": object{"renewTime": metav1.NewMicroTime(c.renewal)}}
 	case name == "endpointslices":
 		answer = object{"items": []object{{"endpoints": []object{{"nodeName": "n1", "targetRef": object{"uid": "only"}}}}}}
+	case strings.Contains(r.URL.Path, "/replicasets/"):
+		answer = object{"metadata": podOf(name, "Deployment").ObjectMeta, "spec": object{"replicas": 1, "selector": object{"matchLabels": object{"app": name}}}}
+	case strings.Contains(r.URL.Path, "/deployments/"):
+		answer = object{"spec": object{"strategy": object{"type": c.strategy}}}
+	case name == "runningpods":
+		answer = object{"items": c.alive}
+	case r.FormValue("labelSelector") == failover.ReleasedLabel:
+		answer = object{"items": slices.DeleteFunc(slices.Clone(c.pods), func(p corev1.Pod) bool { return !failover.Released(&p) })}
+	case name == "pods" && r.FormValue("fieldSelector") != "spec.nodeName=n1":
+		answer = object{"items": c.others}
 	case name == "pods":
 		answer = object{"items": c.pods}
 	case name == "n1" && r.Method == http.MethodGet:
@@ -104,10 +122,16 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	case name == "n1" && (sent.ResourceVersion == "" || sent.ResourceVersion == c.node.ResourceVersion):
 		c.node.Spec.Taints, c.node.ResourceVersion = sent.Spec.Taints, c.node.ResourceVersion+"1"
 		answer = c.node
-	case pod < 0 || sent.Preconditions.UID != nil && *sent.Preconditions.UID != c.pods[pod].UID:
+	case pod < 0 || sent.Preconditions.UID != nil && *sent.Preconditions.UID != c.pods[pod].UID,
+		sent.Preconditions.ResourceVersion != nil && *sent.Preconditions.ResourceVersion != c.pods[pod].ResourceVersion:
 		w.WriteHeader(http.StatusConflict)
 	case r.Method == http.MethodPatch:
-		c.pods[pod].Status = sent.Status
+		old, _ := json.Marshal(c.pods[pod])
+		patched, _ := jsonpatch.MergePatch(old, body)
+		c.pods[pod] = corev1.Pod{}
+		if err := json.Unmarshal(patched, &c.pods[pod]); err != nil || sent.ResourceVersion == "" {
+			c.t.Errorf("the patch %s: %v", body, err)
+		}
 	case sent.GracePeriodSeconds == nil:
 		c.pods[pod].DeletionTimestamp = new(metav1.Now())
 	default:
@@ -137,8 +161,10 @@ func (c *cluster) after(d time.Duration, v failover.Verdict, want string) {
 	for _, p := range c.pods {
 		switch {
 		case p.DeletionTimestamp != nil:
-			got = append(got, p.Name+":evicted")
-		case conditionOf(&p, corev1.PodReady).Status != "True":
+			got = append(got, p.Name+":deleted")
+		case metav1.GetControllerOf(&p) == nil:
+			got = append(got, p.Name+":released")
+		case failover.Condition(&p, corev1.PodReady).Status != "True":
 			got = append(got, p.Name+":unready")
 		default:
 			got = append(got, p.Name)
@@ -158,8 +184,8 @@ var heard = failover.Verdict{Marked: true, Heard: true}
 const (
 	healthy = "web db only"
 	out     = "traffic web:unready db:unready only"
-	evicted = "evict web:evicted db:unready only"
-	moved   = "fence hactl web:evicted only"
+	evicted = "evict web:released db:unready only"
+	moved   = "fence hactl web:released only"
 )
 
 func TestEachLevelGoesOnlySoFar(t *testing.T) {
@@ -237,9 +263,9 @@ func TestPodsThatHadToStayGoLater(t *testing.T) {
 	c := newCluster(t, "evict")
 	c.pods[0].Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, TolerationSeconds: new(int64(15))}}
 	c.after(0, silent(2), out)
-	c.after(10*time.Second, silent(12), "evict web:unready db:unready only")
+	c.after(12*time.Second, silent(14), "evict web:unready db:unready only")
 	c.with(func() { c.pods[2].UID = "no last endpoint" })
-	c.after(3*time.Second, silent(15), "evict web:evicted db:unready only:unready")
+	c.after(3*time.Second, silent(17), "evict web:released db:unready only:unready")
 }
 
 func TestNoPodMovesWithoutAProof(t *testing.T) {
@@ -260,14 +286,14 @@ func TestNoPodMovesWithoutAProof(t *testing.T) {
 }
 
 func TestAnotherMasterFinishesBeforeTheNodeIsBack(t *testing.T) {
-	for promised, want := range map[bool]string{true: "web:evicted only", false: "web:evicted db:unready only"} {
+	for promised, want := range map[bool]string{true: "web:unready only", false: "web:unready db:unready only"} {
 		c := newCluster(t, "fence")
 		c.after(0, silent(2), out)
 		c.after(time.Minute, silent(60), evicted)
 		c.with(func() { c.proven, c.before = true, func(r *http.Request) bool { return r.Method == http.MethodDelete } })
-		c.after(time.Minute, silent(120), "fence hactl web:evicted db:unready only")
+		c.after(time.Minute, silent(120), "fence hactl web:released db:unready only")
 		clear(c.incidents)
-		c.after(time.Minute, failover.Verdict{Marked: true}, "fence hactl web:evicted db:unready only")
+		c.after(time.Minute, failover.Verdict{Marked: true}, "fence hactl web:released db:unready only")
 		c.with(func() {
 			if c.before = nil; !promised { // then its kubelet has already started the pod again
 				c.node.Annotations = nil
@@ -295,26 +321,46 @@ func TestAStalledMasterDeletesNoPodOfAReturnedNode(t *testing.T) {
 	}
 }
 
-func TestAPodWithDataOnItsNodeStays(t *testing.T) {
-	c := newCluster(t, "fence")
-	c.proven, c.pods[1].Spec = true, corev1.PodSpec{
-		Volumes:    []corev1.Volume{{Name: "v", VolumeSource: corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}}},
-		Containers: []corev1.Container{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}},
+func TestWhatLeavesANodeThatIsGivenUp(t *testing.T) {
+	directory, block := corev1.VolumeSource{HostPath: &corev1.HostPathVolumeSource{}}, corev1.VolumeSource{ISCSI: &corev1.ISCSIVolumeSource{}}
+	const stays = "fence web:released db:unready only"
+	for _, tc := range []struct {
+		controller string
+		volume     corev1.VolumeSource
+		reset      bool
+		want       string
+	}{
+		{"StatefulSet", directory, true, stays},
+		{"InstanceManager", directory, true, "fence hactl web:released db:unready only"}, // a storage system's, on every node
+		{"StatefulSet", block, true, moved},
+		{"StatefulSet", block, false, stays}, // the pod is young, or the fencer is of an older release
+		{"StatefulSet", corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}, false, "fence web:released only"},
+	} {
+		c := newCluster(t, "fence")
+		c.proven, c.pods[1] = true, podOf("db", tc.controller)
+		c.pods[1].Spec.Volumes = []corev1.Volume{{Name: "v", VolumeSource: tc.volume}}
+		c.pods[1].Spec.Containers = []corev1.Container{{VolumeMounts: []corev1.VolumeMount{{Name: "v"}}}}
+		if !tc.reset {
+			c.node.Annotations[failover.PromiseAnnotation] = strings.Replace(promise, `"reset":true,`, "", 1)
+		}
+		c.after(0, silent(2), out)
+		c.after(time.Minute, silent(60), tc.want)
+		if slices.Contains(c.events, "keep") != strings.Contains(tc.want, "db") {
+			t.Errorf("%s: events %v", tc.want, c.events)
+		}
 	}
-	c.after(0, silent(2), out)
-	c.after(time.Minute, silent(60), "fence web:evicted db:unready only")
 }
 
 func TestTheHookMustConfirm(t *testing.T) {
 	c, ran := newCluster(t, "fence"), filepath.Join(t.TempDir(), "ran")
 	c.Cluster.FenceHook = []string{"/bin/sh", "-c", `echo "$HACTL_NODE" >>"$0"; test "$(wc -l <"$0")" -gt 1`, ran}
 	c.after(0, silent(2), out)
-	c.after(10*time.Second, silent(12), evicted)
+	c.after(12*time.Second, silent(14), evicted)
 	if _, err := os.Stat(ran); err == nil {
 		t.Fatal("a node that fences itself loses its power")
 	}
-	c.after(10*time.Second, silent(22), evicted) // the hook fails
-	c.after(time.Second, silent(23), evicted)
+	c.after(10*time.Second, silent(24), evicted) // the hook fails
+	c.after(time.Second, silent(25), evicted)
 	c.with(func() { c.node.Annotations = map[string]string{failover.ProblemAnnotation: failover.Stopped} })
 	c.after(hookEvery, silent(53), evicted) // it reboots
 	c.with(func() { c.node.Annotations = nil })

@@ -54,15 +54,17 @@ type Controller struct {
 
 	mu       sync.Mutex
 	nodes    map[string]node
-	complete bool          // they have been listed
-	ring     failover.Ring // nil: it must be made again
+	complete bool                            // they have been listed
+	rings    map[failover.Pool]failover.Ring // nil: they must be made again
 }
 
 // node is what is kept of a Node.
 type node struct {
-	address string // its IP address
-	marked  bool
-	fencer  bool // it runs one
+	address    string // its IP address
+	marked     bool
+	fencer     bool // it runs one
+	pool       failover.Pool
+	scheduling *corev1.Node // only what decides whether a pod fits
 	facts
 }
 
@@ -161,9 +163,11 @@ func (c *Controller) changed(kind string, object json.RawMessage) (name string) 
 		return n.Name
 	}
 	_, fencer := n.Annotations[failover.NonceAnnotation]
-	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, factsOf(&n)}
-	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer {
-		c.ring = nil
+	scheduling := &corev1.Node{Spec: n.Spec, Status: corev1.NodeStatus{Allocatable: n.Status.Allocatable}}
+	scheduling.Name, scheduling.Labels = n.Name, n.Labels
+	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, failover.PoolOf(n.Spec.Taints), scheduling, factsOf(&n)}
+	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer || old.pool != now.pool {
+		c.rings = nil
 	}
 	c.nodes[n.Name] = now
 	target := probe.Node{Marked: now.marked}
@@ -176,7 +180,7 @@ func (c *Controller) changed(kind string, object json.RawMessage) (name string) 
 
 func (c *Controller) forget(name string) {
 	delete(c.nodes, name)
-	c.ring = nil
+	c.rings = nil
 	c.prober.Set(name, probe.Node{})
 }
 
@@ -214,14 +218,16 @@ func (c *Controller) Terms(name string) (failover.Promise, bool) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.ring == nil {
-		var all []failover.Witness
+	if c.rings == nil {
+		c.rings = map[failover.Pool]failover.Ring{}
 		for name, n := range c.nodes {
 			if n.fencer && n.address != "" {
-				all = append(all, failover.Witness{Node: name, Address: net.JoinHostPort(n.address, strconv.Itoa(config.NodeWitnessPort))})
+				c.rings[n.pool] = append(c.rings[n.pool], failover.Witness{Node: name, Address: net.JoinHostPort(n.address, strconv.Itoa(config.NodeWitnessPort))})
 			}
 		}
-		c.ring = failover.NewRing(all)
+		for pool, all := range c.rings {
+			c.rings[pool] = failover.NewRing(all)
+		}
 	}
-	return c.ring.Terms(name, masters), c.complete
+	return c.rings[c.nodes[name].pool].Terms(name, masters), c.complete
 }

@@ -32,4 +32,6 @@ func TestADeletedNodeIsGoneAndNobodysWitness(t *testing.T) {
 	want("after it has registered again", false, 2)
 	c.listed("", []json.RawMessage{object(1), object(3)})
 	want("after a deletion that the watch has missed", true, 1)
+	c.changed("MODIFIED", append([]byte(`{"spec": {"taints": [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]},`), object(3)[1:]...))
+	want("beside a tainted master", true, 0)
 }

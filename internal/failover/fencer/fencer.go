@@ -60,8 +60,9 @@ type fencer struct {
 	connect   func() (*apiclient.Client, error)
 
 	// These belong to the goroutine that tends.
-	api       *apiclient.Client
-	adoptable bool // a pod has no controller, so its kind may change
+	api     *apiclient.Client
+	settled bool     // the pods have been classified, and none may change its kind
+	sharing []string // the UIDs of those that can only move after a reset
 
 	mu    sync.Mutex
 	state state
@@ -178,7 +179,7 @@ func (f *fencer) tick(ctx context.Context) bool {
 	}
 	if s.Fenced != f.fenced {
 		f.fenced = s.Fenced
-		f.log.Warn("the node's state has changed", "fenced", s.Fenced)
+		f.log.Warn("the node's state has changed", "fenced", s.Fenced, "resets", s.Resets)
 	}
 	stopped := false
 	if gate := gateFile(f.layout); s.Fenced {

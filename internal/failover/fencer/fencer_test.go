@@ -46,6 +46,7 @@ type machine struct {
 	lock       sync.Mutex
 	object     corev1.Node
 	version    int
+	dbSpec     string
 	afterRead  func()
 	beforeSave func()
 }
@@ -137,8 +138,8 @@ func (m *machine) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	var patch corev1.Node
 	switch m.object.ResourceVersion = fmt.Sprint(m.version); {
 	case strings.HasSuffix(r.URL.Path, "/pods"):
-		const pod = `{"metadata": {"uid": %q, "ownerReferences": [{"apiVersion": "apps/v1", "kind": %q, "controller": true}]}, "status": {"phase": "Running"}}`
-		fmt.Fprintf(w, `{"items": [`+pod+`, `+pod+`]}`, web, "ReplicaSet", db, "StatefulSet")
+		const pod = `{"metadata": {"uid": %q, "ownerReferences": [{"apiVersion": "apps/v1", "kind": %q, "controller": true}]}, "spec": {%s}, "status": {"phase": "Running"}}`
+		fmt.Fprintf(w, `{"items": [`+pod+`, `+pod+`]}`, web, "ReplicaSet", "", db, "StatefulSet", m.dbSpec)
 	case r.Method == http.MethodGet:
 		if _ = json.NewEncoder(w).Encode(m.object); m.afterRead != nil {
 			m.afterRead()
@@ -243,6 +244,37 @@ func TestAPodThatSurvivesResetsTheMachine(t *testing.T) {
 	m.start()
 	if ondisk.Exists(gateFile(m.layout)) {
 		t.Error("after the boot the kubelet may start")
+	}
+}
+
+func TestANetworkVolumeResetsTheMachine(t *testing.T) {
+	m := promised(t)
+	resets := func(spec string) bool {
+		m.with(func() { m.dbSpec = spec })
+		m.ok(m.tend(t.Context(), ""))
+		p, _ := failover.ParsePromise(m.annotation(failover.PromiseAnnotation))
+		return p.Reset
+	}
+	m.start() // it does not believe its predecessor, which may be of an older release
+	if !resets(`"volumes": [{"iscsi": {}}]`) {
+		t.Fatal("it promises no reset")
+	}
+	m.cut(true)
+	if m.pass(failover.Lease + time.Second) {
+		t.Fatal("the watchdog is fed once the pod has stopped")
+	}
+	m.start()
+	if m.dog != nil {
+		t.Fatal("a new process feeds it by opening it")
+	}
+	m.ok(errors.Join(os.Remove(stateFile(m.layout)), os.RemoveAll(m.layout.Under("/proc/23"))))
+	m.start()
+	if !m.pass(time.Minute) {
+		t.Fatal("after the boot, it resets the machine again")
+	}
+	m.cut(false)
+	if !resets(m.dbSpec) || resets("") {
+		t.Error("the promise does not follow the volume")
 	}
 }
 

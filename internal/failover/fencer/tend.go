@@ -6,16 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 	"os"
 	"regexp"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/ondisk"
@@ -114,6 +111,7 @@ func (f *fencer) tend(ctx context.Context, problem string) (err error) {
 	} else if err != nil {
 		return err
 	}
+	p.Reset = len(f.sharing) > 0
 	return f.promise(ctx, &n, p)
 }
 
@@ -191,7 +189,7 @@ func (f *fencer) promise(ctx context.Context, n *corev1.Node, p failover.Promise
 	if err := f.annotate(ctx, n, p.String(), nil); err != nil {
 		return err
 	}
-	f.log.Info("this node fences itself if it is cut off", "peers", len(p.Peers.Witnesses), "need", p.Peers.Need)
+	f.log.Info("this node fences itself if it is cut off", "peers", len(p.Peers.Witnesses), "need", p.Peers.Need, "resets", p.Reset)
 	return f.change(func(s *state, now time.Duration) { s.Confirm(now) })
 }
 
@@ -217,45 +215,4 @@ func (f *fencer) annotate(ctx context.Context, n *corev1.Node, promise, problem 
 		"resourceVersion": n.ResourceVersion,
 		"annotations":     object{failover.PromiseAnnotation: promise, failover.ProblemAnnotation: problem, failover.NonceAnnotation: rand.Text()},
 	}}, nil)
-}
-
-// learnPods asks which pods may go on, if that may have changed. It also makes sure that it can find their processes.
-func (f *fencer) learnPods(ctx context.Context) error {
-	f.mu.Lock()
-	known, fenced := f.state.Spared, f.state.Fenced
-	f.mu.Unlock()
-	all, err := f.processes.scan()
-	all = slices.DeleteFunc(all, func(p process) bool { return p.pod == "" })
-	news := slices.ContainsFunc(all, func(p process) bool { _, ok := known[p.pod]; return !ok })
-	if err != nil || len(all) > 0 && !news && !f.adoptable {
-		return err
-	}
-	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + f.node}})
-	if err != nil {
-		return err
-	}
-	spared := map[string]bool{}
-	f.adoptable = false
-	for _, p := range pods {
-		if _, static := p.Annotations[corev1.MirrorPodAnnotationKey]; len(all) == 0 && !fenced && !static && p.Status.Phase == corev1.PodRunning {
-			return errNoProcesses
-		}
-		if kind, err := KindOf(ctx, f.api, &p); err == nil {
-			spared[string(p.UID)] = kind != failover.Exclusive
-		}
-		f.adoptable = f.adoptable || metav1.GetControllerOfNoCopy(&p) == nil && !failover.Finished(&p)
-	}
-	return f.change(func(s *state, _ time.Duration) { s.Spared = spared })
-}
-
-// KindOf is failover.KindOf, with the pod's claims from the API. Masters and nodes both use it, so that they agree.
-func KindOf(ctx context.Context, api *apiclient.Client, p *corev1.Pod) (failover.Kind, error) {
-	var errs []error
-	kind := failover.KindOf(p, func(name string) bool {
-		var claim corev1.PersistentVolumeClaim
-		err := api.Get(ctx, apiclient.VolumeClaims.In(p.Namespace), name, &claim)
-		errs = append(errs, apiclient.Ignore(err, http.StatusNotFound))
-		return slices.Contains(claim.Spec.AccessModes, corev1.ReadWriteMany) || slices.Equal(claim.Spec.AccessModes, []corev1.PersistentVolumeAccessMode{corev1.ReadOnlyMany})
-	})
-	return kind, errors.Join(errs...)
 }

@@ -30,6 +30,8 @@ const (
 	AdmissionPolicies    Resource = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicies"
 	PolicyBindings       Resource = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolicybindings"
 	APIServices          Resource = "/apis/apiregistration.k8s.io/v1/apiservices"
+	Deployments          Resource = "/apis/apps/v1/deployments"
+	ReplicaSets          Resource = "/apis/apps/v1/replicasets"
 	SubjectAccessReviews Resource = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 	SigningRequests      Resource = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 	Leases               Resource = "/apis/coordination.k8s.io/v1/leases"

@@ -1,0 +1,91 @@
+package nodefailover
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/failover"
+)
+
+func released(t *testing.T) *cluster {
+	c := newCluster(t, "evict")
+	c.alive = slices.Clone(c.pods)
+	c.after(0, silent(2), out)
+	c.after(time.Minute, silent(60), evicted)
+	return c
+}
+
+func (c *cluster) startOnN2() {
+	c.with(func() {
+		c.others = []corev1.Pod{podOf("new", "ReplicaSet")}
+		c.others[0].Spec.NodeName = "n2"
+	})
+}
+
+func TestAPodIsOnlyDeletedWhenItIsReplaced(t *testing.T) {
+	c := released(t)
+	c.after(time.Minute, silent(120), evicted)
+	c.startOnN2()
+	clear(c.incidents) // another master leads
+	c.after(time.Minute, silent(180), "evict web:deleted db:unready only")
+}
+
+func TestAStalledMasterDeletesNoReadoptedPod(t *testing.T) {
+	c := released(t)
+	c.startOnN2()
+	c.with(func() {
+		c.before = func(r *http.Request) bool {
+			if r.Method == http.MethodDelete {
+				c.pods[0] = *failover.Readopt(&c.pods[0])
+				c.pods[0].ResourceVersion = "2"
+			}
+			return false
+		}
+	})
+	c.after(time.Minute, silent(120), "evict web:unready db:unready only")
+}
+
+func TestAReleasedPodReturnsWithItsNode(t *testing.T) {
+	released(t).after(0, heard, healthy)
+
+	c := released(t)
+	c.sweep(t.Context(), map[string]failover.Verdict{"n1": {Marked: true}})
+	c.with(func() { c.before = func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/pods/web") } }) // a webhook is down
+	c.after(0, heard, "web:released db only")
+	c.with(func() { c.before = nil })
+	c.sweep(t.Context(), nil)
+	c.after(0, failover.Verdict{}, healthy)
+}
+
+func TestPodsThatAreLeftToKubernetes(t *testing.T) {
+	for why, change := range map[failover.Obstacle]func(*cluster){
+		failover.NoRollout: func(c *cluster) { c.strategy = "Recreate" },
+		failover.NoRoom:    (*cluster).startOnN2,
+		failover.WouldFailJob: func(c *cluster) {
+			c.pods[0].OwnerReferences[0].APIVersion, c.pods[0].OwnerReferences[0].Kind = "batch/v1", "Job"
+		},
+	} {
+		c := newCluster(t, "evict")
+		change(c)
+		c.after(0, silent(2), out)
+		c.after(time.Minute, silent(60), "evict web:unready db:unready only")
+		if got := c.incidents["n1"].reported; !slices.Contains(got, why) {
+			t.Errorf("it says %q, want %q", got, why)
+		}
+	}
+}
+
+func TestTheAPIServersDefaultTolerationIsNotThePodsOwn(t *testing.T) {
+	c := newCluster(t, "fence")
+	c.proven, c.Cluster.APIServer.ExtraArgs = true, map[string]string{"default-unreachable-toleration-seconds": "30"}
+	for i := range c.pods {
+		c.pods[i].Spec.Tolerations = []corev1.Toleration{{Key: corev1.TaintNodeUnreachable, TolerationSeconds: new(int64(30))}}
+	}
+	c.after(0, silent(2), out)
+	c.after(12*time.Second, silent(14), moved)
+}

@@ -1,0 +1,116 @@
+package failover
+
+import (
+	"maps"
+	"slices"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/component-helpers/resource"
+	scheduling "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
+	"k8s.io/klog/v2"
+)
+
+// A deletion cannot be taken back, and nobody knows whether a replacement will start. So a pod is first released from
+// its ReplicaSet, which makes another. It is deleted once that is ready, or readopted if its node returns first.
+
+// ReleasedLabel marks a released pod. It has the value of the pod's former label pod-template-hash.
+const ReleasedLabel = "hactl/released"
+
+// Surges reports whether a Deployment lets an old and a new pod run together.
+func Surges(d *appsv1.Deployment) bool {
+	return d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType
+}
+
+// Released reports whether a pod is released.
+func Released(p *corev1.Pod) bool { return p.Labels[ReleasedLabel] != "" }
+
+// ReplicaSetOf returns the reference in a Deployment's pod, released or not, to its ReplicaSet; nil for any other pod.
+func ReplicaSetOf(p *corev1.Pod) *metav1.OwnerReference {
+	i := slices.IndexFunc(p.OwnerReferences, func(o metav1.OwnerReference) bool { return o.APIVersion+" "+o.Kind == replicaSet })
+	if i < 0 || !Released(p) && p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] == "" {
+		return nil
+	}
+	return &p.OwnerReferences[i]
+}
+
+// Release returns a pod that its ReplicaSet does not count. It stays in its Services, and is deleted with its Deployment.
+func Release(p *corev1.Pod) *corev1.Pod {
+	return relabel(p, appsv1.DefaultDeploymentUniqueLabelKey, ReleasedLabel, false)
+}
+
+// Readopt undoes Release. The ReplicaSet then deletes its least ready pod; the deletion cost decides a tie.
+func Readopt(p *corev1.Pod) *corev1.Pod {
+	p = relabel(p, ReleasedLabel, appsv1.DefaultDeploymentUniqueLabelKey, true)
+	if !metav1.HasAnnotation(p.ObjectMeta, corev1.PodDeletionCost) {
+		metav1.SetMetaDataAnnotation(&p.ObjectMeta, corev1.PodDeletionCost, "1")
+	}
+	return p
+}
+
+func relabel(p *corev1.Pod, from, to string, controlled bool) *corev1.Pod {
+	p = p.DeepCopy()
+	if owner := ReplicaSetOf(p); owner != nil {
+		owner.Controller = &controlled
+	}
+	p.Labels[to] = p.Labels[from]
+	delete(p.Labels, from)
+	return p
+}
+
+// Replaced reports whether a ReplicaSet has all its replicas ready on nodes that are heard. pods match its selector.
+func Replaced(set *appsv1.ReplicaSet, pods []corev1.Pod, silent func(node string) bool) bool {
+	var ready int32
+	for _, p := range pods {
+		if p.DeletionTimestamp == nil && !silent(p.Spec.NodeName) && Condition(&p, corev1.PodReady).Status == corev1.ConditionTrue {
+			ready++
+		}
+	}
+	return set.Spec.Replicas != nil && ready >= *set.Spec.Replicas
+}
+
+// Condition returns one of a pod's conditions; zero if it has none of that type.
+func Condition(p *corev1.Pod, kind corev1.PodConditionType) corev1.PodCondition {
+	if i := slices.IndexFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == kind }); i >= 0 {
+		return p.Status.Conditions[i]
+	}
+	return corev1.PodCondition{}
+}
+
+// Admits reports whether a pod's selector, node affinity and tolerations allow a node.
+func Admits(n *corev1.Node, p *corev1.Pod) bool {
+	matches, _ := nodeaffinity.GetRequiredNodeAffinity(p).Match(n) // an invalid selector matches nothing
+	_, tainted := scheduling.FindMatchingUntoleratedTaint(klog.Logger{}, n.Spec.Taints, p.Spec.Tolerations,
+		func(t *corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule }, true)
+	return matches && !tainted && !n.Spec.Unschedulable
+}
+
+// Room is what a node has left for further pods. A replacement that finds none could preempt a pod that was unharmed.
+type Room corev1.ResourceList
+
+// RoomOn returns the Room of a node with these unfinished pods.
+func RoomOn(n *corev1.Node, pods []corev1.Pod) Room {
+	r := Room(n.Status.Allocatable)
+	for _, p := range pods {
+		r, _ = r.Without(&p)
+	}
+	return r
+}
+
+// Without returns what a pod leaves of the room, and whether it fits.
+func (r Room) Without(p *corev1.Pod) (rest Room, fits bool) {
+	requests := resource.PodRequests(p, resource.PodResourcesOptions{})
+	one := requests[corev1.ResourcePods]
+	one.Set(1)
+	requests[corev1.ResourcePods] = one
+	rest, fits = Room{}, true
+	maps.Copy(rest, r)
+	for name, wanted := range requests {
+		left := r[name].DeepCopy()
+		left.Sub(wanted)
+		rest[name], fits = left, fits && (left.Sign() >= 0 || wanted.IsZero())
+	}
+	return rest, fits
+}
