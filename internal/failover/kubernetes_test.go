@@ -190,7 +190,7 @@ func (s *simulation) masters() {
 		switch {
 		case s.stage < config.FailoverEvict || p.deleted:
 		case Released(p.Pod.Pod):
-			p.deleted = s.deletesFirst || Replaced(&appsv1.ReplicaSet{Spec: appsv1.ReplicaSetSpec{Replicas: &a.replicas}}, a.objects(), s.silent)
+			p.deleted = s.deletesFirst || Replaced(&appsv1.ReplicaSet{Spec: appsv1.ReplicaSetSpec{Replicas: &a.replicas}}, a.objects(), s.silent, now)
 		case absence.Obstacle(p.Pod) != "":
 		case p.Kind == Exclusive:
 			p.deleted, p.forced = true, true

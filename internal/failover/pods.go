@@ -99,7 +99,7 @@ const (
 	Tolerating    Obstacle = "it tolerates an unreachable node"
 	MayStillRun   Obstacle = "it must not run twice"
 	MayStillWrite Obstacle = "the node may still have its volume mounted"
-	NoRollout     Obstacle = "it has no Deployment with rolling updates"
+	NoRollout     Obstacle = "it has no Deployment that allows a second copy"
 	TooMany       Obstacle = "more than a third of the nodes that could take them are silent"
 	NoRoom        Obstacle = "no other node has room for it"
 )

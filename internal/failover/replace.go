@@ -3,6 +3,8 @@ package failover
 import (
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
@@ -19,8 +21,15 @@ import (
 // ReleasedLabel marks a released pod. It has the value of the pod's former label pod-template-hash.
 const ReleasedLabel = "hactl/released"
 
+// probation is for how long a replacement must be ready, since one without a probe is so until it crashes. It is also
+// for how long a ReplicaSet may fail to create one.
+const probation = 30 * time.Second
+
 // Surges reports whether a Deployment lets an old and a new pod run together.
 func Surges(d *appsv1.Deployment) bool {
+	if r := d.Spec.Strategy.RollingUpdate; r != nil && d.Spec.Replicas != nil && *d.Spec.Replicas == 1 {
+		return strings.TrimSuffix(r.MaxSurge.String(), "%") != "0"
+	}
 	return d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType
 }
 
@@ -61,14 +70,24 @@ func relabel(p *corev1.Pod, from, to string, controlled bool) *corev1.Pod {
 }
 
 // Replaced reports whether a ReplicaSet has all its replicas ready on nodes that are heard. pods match its selector.
-func Replaced(set *appsv1.ReplicaSet, pods []corev1.Pod, silent func(node string) bool) bool {
+func Replaced(set *appsv1.ReplicaSet, pods []corev1.Pod, silent func(node string) bool, now time.Time) bool {
 	var ready int32
+	since := now.Add(-max(probation, time.Duration(set.Spec.MinReadySeconds)*time.Second))
 	for _, p := range pods {
-		if p.DeletionTimestamp == nil && !silent(p.Spec.NodeName) && Condition(&p, corev1.PodReady).Status == corev1.ConditionTrue {
+		c := Condition(&p, corev1.PodReady)
+		if p.DeletionTimestamp == nil && !silent(p.Spec.NodeName) && c.Status == corev1.ConditionTrue && c.LastTransitionTime.Time.Before(since) {
 			ready++
 		}
 	}
 	return set.Spec.Replicas != nil && ready >= *set.Spec.Replicas
+}
+
+// Refused reports whether a quota or a webhook keeps refusing a ReplicaSet's pods. It then gets its released pod back
+// for a moment, which ends its back-off. That would grow to minutes before Kubernetes has even begun to act.
+func Refused(set *appsv1.ReplicaSet, now time.Time) bool {
+	return slices.ContainsFunc(set.Status.Conditions, func(c appsv1.ReplicaSetCondition) bool {
+		return c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue && now.Sub(c.LastTransitionTime.Time) > probation
+	})
 }
 
 // Condition returns one of a pod's conditions; zero if it has none of that type.

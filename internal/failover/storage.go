@@ -1,6 +1,7 @@
 package failover
 
 import (
+	"regexp"
 	"slices"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,6 +18,9 @@ const (
 	LocalVolume                  // on a volume that binds it to its node
 )
 
+// systemPath matches what every node has, such as its time zone and its CAs.
+var systemPath = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
+
 // storageOf also reports whether any of that storage is more than a hostPath in the pod itself.
 func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all Storage, persistent bool) {
 	for _, v := range p.Spec.Volumes {
@@ -25,7 +29,7 @@ func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all 
 		case v.EmptyDir != nil || v.Ephemeral != nil || v.ConfigMap != nil || v.Secret != nil || v.Projected != nil || v.DownwardAPI != nil || v.Image != nil,
 			v.NFS != nil && (!written || v.NFS.ReadOnly),
 			v.CSI != nil && (!written || v.CSI.ReadOnly != nil && *v.CSI.ReadOnly),
-			v.HostPath != nil && !written:
+			v.HostPath != nil && !written && systemPath.MatchString(v.HostPath.Path):
 			s = NoVolume
 		case v.HostPath != nil:
 			s = HostPath
@@ -53,7 +57,7 @@ func storageOn(v *corev1.PersistentVolume, node string, written bool) Storage {
 	switch {
 	case onlyOn(v.Spec.NodeAffinity, node):
 		return LocalVolume
-	case v.Spec.HostPath != nil && !shared: // nothing says that other nodes have the same directory
+	case v.Spec.HostPath != nil && v.Spec.NodeAffinity == nil: // nothing says that other nodes have the same directory
 		return HostPath
 	case shared && !written:
 		return NoVolume

@@ -100,7 +100,7 @@ func (o outage) loseAllWorkers() {
 		}
 		return nil
 	})
-	o.promises("w1", `"reset":true`)
+	o.promises("w1", `"seconds"`)
 	o.promises("w2", `"seconds"`)
 	goOn := o.goOn("^sleep 8639", o.Workers...)
 	o.ok(o.Partition(o.t.Context(), o.Masters, o.Workers))

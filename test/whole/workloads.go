@@ -32,7 +32,8 @@ func Workloads(node string) string {
 	)
 	return "---\n" + strings.Join([]string{
 		"{apiVersion: v1, kind: Namespace, metadata: {name: work}}\n",
-		object("v1", "PersistentVolume", "nas", share+"capacity: {storage: 1Gi}, hostPath: {path: /var/lib/nas, type: DirectoryOrCreate}"),
+		object("v1", "PersistentVolume", "nas", share+"capacity: {storage: 1Gi}, hostPath: {path: /var/lib/nas, type: DirectoryOrCreate}, "+
+			"nodeAffinity: {required: {nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/os, operator: Exists}]}]}}"),
 		object("v1", "PersistentVolumeClaim", "nas", share+"resources: {requests: {storage: 1Gi}}"),
 		app("Deployment", "pinned", "", "nodeSelector: {kubernetes.io/hostname: "+node+"},", ""),
 		app("Deployment", "stubborn", "", "", `env: [{name: NODE, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}],

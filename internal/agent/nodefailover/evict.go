@@ -26,6 +26,9 @@ const (
 	candidates = 10
 )
 
+// write changes one pod.
+type write func(context.Context) error
+
 // evict releases the replaceable pods from their ReplicaSets, and deletes those that are replaced. It is done when
 // no pod waits for either.
 func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(node string) bool) (done bool, err error) {
@@ -33,46 +36,35 @@ func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(n
 	if err != nil {
 		return false, err
 	}
-	var release, replaced []failover.Pod
+	var writes []write
 	rooms, left := map[string]failover.Room{}, leftPods{}
 	done = true
 	for _, p := range pods {
+		var next write
 		obstacle := a.Obstacle(p)
 		switch {
-		case p.DeletionTimestamp != nil:
+		case p.DeletionTimestamp != nil, p.Kind == failover.Exclusive && in.fences(): // the next stage decides
+			continue
 		case failover.Released(p.Pod):
-			ok, err := in.replaced(ctx, p.Pod, silent)
-			if err != nil {
-				return false, err
-			}
-			if ok {
-				replaced = append(replaced, p)
-			}
-			done = done && ok
-		case p.Kind == failover.Exclusive && in.fences(): // the next stage decides
-		case obstacle != "":
-			left.add(obstacle, p)
-			done = done && obstacle != failover.Tolerating
-		default:
-			if obstacle, err = in.reserve(ctx, p.Pod, rooms, silent); err != nil {
-				return false, err
-			}
-			if obstacle == "" {
-				release = append(release, p)
-			}
-			left.add(obstacle, p)
-			done = done && obstacle == failover.NoRollout
+			obstacle = ""
+			next, err = in.conclude(ctx, p.Pod, silent)
+		case obstacle == "":
+			obstacle, err = in.reserve(ctx, p.Pod, rooms, silent)
+			next = func(ctx context.Context) error { return update(ctx, in.api, p.Pod, failover.Release(p.Pod)) }
 		}
+		if err != nil {
+			return false, err
+		}
+		if obstacle == "" && next != nil {
+			writes = append(writes, next)
+		}
+		left.add(obstacle, p)
+		done = done && obstacle != "" && obstacle != failover.Tolerating && obstacle != failover.NoRoom
 	}
 	in.report(left)
 	ctx, cancel := context.WithTimeout(ctx, admitWithin)
 	defer cancel()
-	return done, each(append(release, replaced...), func(p *failover.Pod) error {
-		if failover.Released(p.Pod) { // by its version, so that a master that has stalled deletes no readopted pod
-			return in.delete(ctx, p.Pod, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &p.UID, ResourceVersion: &p.ResourceVersion}})
-		}
-		return update(ctx, in.api, p.Pod, failover.Release(p.Pod))
-	})
+	return done, each(writes, func(w *write) error { return (*w)(ctx) })
 }
 
 // reserve takes room for a pod's replacement out of rooms, or returns why it gets none.
@@ -86,7 +78,7 @@ func (in *incident) reserve(ctx context.Context, p *corev1.Pod, rooms map[string
 	if err := in.api.Get(ctx, apiclient.Deployments.In(p.Namespace), owner.Name, &d); err != nil || !failover.Surges(&d) {
 		return failover.NoRollout, apiclient.Ignore(err, http.StatusNotFound)
 	}
-	if set.Spec.Template.Spec.NodeName != "" {
+	if set.Spec.Template.Spec.NodeName != "" || failover.Refused(set, in.now()) {
 		return failover.NoRoom, nil
 	}
 	for _, n := range in.admitting(p, silent) {
@@ -126,13 +118,22 @@ func (in *incident) replicaSet(ctx context.Context, p *corev1.Pod) (*appsv1.Repl
 	return set, apiclient.Ignore(in.api.Get(ctx, apiclient.ReplicaSets.In(p.Namespace), owner.Name, set), http.StatusNotFound)
 }
 
-func (in *incident) replaced(ctx context.Context, p *corev1.Pod, silent func(node string) bool) (bool, error) {
+// conclude returns the write that ends a pod's release; nil if it is to wait.
+func (in *incident) conclude(ctx context.Context, p *corev1.Pod, silent func(node string) bool) (write, error) {
 	set, err := in.replicaSet(ctx, p)
 	if err != nil || set.Spec.Selector == nil {
-		return false, err
+		return nil, err
+	}
+	if failover.Refused(set, in.now()) {
+		return func(ctx context.Context) error { return update(ctx, in.api, p, failover.Readopt(p)) }, nil
 	}
 	pods, err := apiclient.List[corev1.Pod](ctx, in.api, apiclient.Pods.In(p.Namespace), url.Values{"labelSelector": {metav1.FormatLabelSelector(set.Spec.Selector)}})
-	return failover.Replaced(set, pods, silent), err
+	if err != nil || !failover.Replaced(set, pods, silent, in.now()) {
+		return nil, err
+	}
+	return func(ctx context.Context) error { // by its version, so that a master that has stalled deletes no readopted pod
+		return in.delete(ctx, p, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &p.UID, ResourceVersion: &p.ResourceVersion}})
+	}, nil
 }
 
 // readopt gives the released pods of the nodes that are back to their ReplicaSets.

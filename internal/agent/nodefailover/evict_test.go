@@ -24,6 +24,7 @@ func (c *cluster) startOnN2() {
 	c.with(func() {
 		c.others = []corev1.Pod{podOf("new", "ReplicaSet")}
 		c.others[0].Spec.NodeName = "n2"
+		c.others[0].Status.Conditions[1].LastTransitionTime.Time = c.time
 	})
 }
 
@@ -31,8 +32,23 @@ func TestAPodIsOnlyDeletedWhenItIsReplaced(t *testing.T) {
 	c := released(t)
 	c.after(time.Minute, silent(120), evicted)
 	c.startOnN2()
-	clear(c.incidents) // another master leads
+	c.after(10*time.Second, silent(130), evicted) // it may still crash
+	clear(c.incidents)                            // another master leads
 	c.after(time.Minute, silent(180), "evict web:deleted db:unready only")
+}
+
+func TestARefusedReplicaSetBeginsAgain(t *testing.T) {
+	c := released(t)
+	c.with(func() {
+		c.failures = []object{{"type": "ReplicaFailure", "status": "True", "lastTransitionTime": c.time}}
+	})
+	c.after(10*time.Second, silent(70), evicted)
+	for range 2 {
+		c.after(time.Minute, silent(130), "evict web:unready db:unready only")
+	}
+	c.with(func() { c.failures = nil })
+	c.after(time.Minute, failover.Verdict{Silent: true, For: time.Hour, Mass: true}, "evict web:unready db:unready only")
+	c.after(time.Minute, silent(3600), evicted)
 }
 
 func TestAStalledMasterDeletesNoReadoptedPod(t *testing.T) {
@@ -64,7 +80,7 @@ func TestAReleasedPodReturnsWithItsNode(t *testing.T) {
 
 func TestPodsThatAreLeftToKubernetes(t *testing.T) {
 	for why, change := range map[failover.Obstacle]func(*cluster){
-		failover.NoRollout: func(c *cluster) { c.strategy = "Recreate" },
+		failover.NoRollout: func(c *cluster) { c.strategy["rollingUpdate"] = object{"maxSurge": "0%"} },
 		failover.NoRoom:    (*cluster).startOnN2,
 		failover.WouldFailJob: func(c *cluster) {
 			c.pods[0].OwnerReferences[0].APIVersion, c.pods[0].OwnerReferences[0].Kind = "batch/v1", "Job"

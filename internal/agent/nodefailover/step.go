@@ -103,7 +103,7 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 		return nil
 	}
 	if v.Mass && in.Cluster.Failover() > config.FailoverTraffic {
-		in.report(leftPods{failover.TooMany: {"all pods"}})
+		in.report(leftPods{failover.TooMany: {"the pods that have not moved yet"}})
 	}
 	if reach := min(target, config.FailoverEvict); stage < reach {
 		if n, err = in.mark(ctx, n, reach, false, fmt.Sprintf("silent for %v", v.For.Round(100*time.Millisecond))); err != nil {
@@ -122,7 +122,9 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 	}
 	work(config.FailoverTraffic, againEvery, func() (bool, error) { return in.unready(ctx, silent) })
 	absence := failover.Absence{Silence: in.watch.Silence(v, in.now()), DefaultToleration: in.Cluster.DefaultToleration()}
-	work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, absence, silent) })
+	if !v.Mass {
+		work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, absence, silent) })
+	}
 	work(config.FailoverFence, 0, func() (bool, error) { return in.fence(ctx, n, v) })
 	return errors.Join(errs...)
 }

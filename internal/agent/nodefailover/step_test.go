@@ -43,7 +43,8 @@ type cluster struct {
 	pods     []corev1.Pod
 	others   []corev1.Pod // on n2
 	alive    []corev1.Pod // as n1's kubelet says
-	strategy string
+	strategy object
+	failures []object // the ReplicaSet's conditions
 	renewal  time.Time
 	before   func(r *http.Request) (fails bool)
 }
@@ -62,7 +63,7 @@ func podOf(name, kind string) corev1.Pod {
 }
 
 func newCluster(t *testing.T, level string) *cluster {
-	c := &cluster{t: t, strategy: "RollingUpdate", time: time.Unix(1e9, 0), renewal: time.Unix(1e9-5, 0)}
+	c := &cluster{t: t, strategy: object{"type": "RollingUpdate"}, time: time.Unix(1e9, 0), renewal: time.Unix(1e9-5, 0)}
 	c.node.ResourceVersion, c.node.Annotations = "1", map[string]string{failover.PromiseAnnotation: promise}
 	c.pods = []corev1.Pod{podOf("web", "ReplicaSet"), podOf("db", "StatefulSet"), podOf("only", "DaemonSet")}
 	server := httptest.NewServer(http.HandlerFunc(c.serve))
@@ -106,9 +107,10 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	case name == "endpointslices":
 		answer = object{"items": []object{{"endpoints": []object{{"nodeName": "n1", "targetRef": object{"uid": "only"}}}}}}
 	case strings.Contains(r.URL.Path, "/replicasets/"):
-		answer = object{"metadata": podOf(name, "Deployment").ObjectMeta, "spec": object{"replicas": 1, "selector": object{"matchLabels": object{"app": name}}}}
+		answer = object{"metadata": podOf(name, "Deployment").ObjectMeta, "status": object{"conditions": c.failures},
+			"spec": object{"replicas": 1, "selector": object{"matchLabels": object{"app": name}}}}
 	case strings.Contains(r.URL.Path, "/deployments/"):
-		answer = object{"spec": object{"strategy": object{"type": c.strategy}}}
+		answer = object{"spec": object{"replicas": 1, "strategy": c.strategy}}
 	case name == "runningpods":
 		answer = object{"items": c.alive}
 	case r.FormValue("labelSelector") == failover.ReleasedLabel:
