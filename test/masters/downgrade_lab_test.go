@@ -12,11 +12,10 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// The units of the last release are root without capabilities. They work on a master where this release's users have
+// The units of 0.3.0 are root without capabilities. They work on a master where this release's users have
 // written, after a rollback and after a downgrade by hand.
-func TestTheLastReleaseGetsItsFilesBack(t *testing.T) {
-	releases := programs.Releases()
-	old, err := releases[len(releases)-1].Programs(t.Context())
+func TestTheThirdReleaseGetsItsFilesBack(t *testing.T) {
+	old, err := programs.Releases()[2].Programs(t.Context())
 	succeeds(t, err)
 	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}})
 	m.shell(t, "m1", "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir)

@@ -50,11 +50,11 @@ func (a aged) serves() {
 	a.says("w1", "top", "nodes", "w1")
 }
 
-// A cluster of the last release gets this hactl, its new settings, and a newer Kubernetes, and is restored.
+// A cluster of 0.3.0 gets this hactl, its new settings, and a newer Kubernetes, and is restored.
 // No pod restarts meanwhile. The masters are schedulable, so that the machines which change most have users' pods.
-func TestTheLastReleaseIsUpgradedUnderItsPods(t *testing.T) {
+func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	ctx, releases, ok := t.Context(), programs.Releases(), site{t: t}.ok
-	old, err := releases[len(releases)-1].Programs(ctx)
+	old, err := releases[2].Programs(ctx)
 	ok(err)
 	next, version, err := programs.Find(ctx, programs.NextPatch(programs.Kube))
 	ok(err)
