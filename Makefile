@@ -31,8 +31,8 @@ build: ## bin/hactl and bin/podmaster
 	$(GO) build -tags grpcnotrace,urfave_cli_no_docs -ldflags "$(STAMP)" -o bin/ ./cmd/podmaster
 
 .PHONY: kube
-kube: ## bin/kube: the Kubernetes components (built from source once, then cached)
-	@$(KUBEBIN) --link bin/kube
+kube: ## bin/kube: the Kubernetes components (downloaded or else compiled, then cached); KUBE=release or KUBE=source allows only one way
+	@$(KUBEBIN) --download --link bin/kube
 
 .PHONY: up
 up: build kube ## start three masters on this machine
@@ -268,6 +268,7 @@ packages-lab: build kube ## go install, completion in zsh and fish, the packages
 	$(GO) run ./test/suite $(LAB) ./test/packages
 
 .PHONY: release
+release: export KUBE ?= source
 release: ## the packages of a tag, and dist/repository for apt and dnf, after a proof that go install takes it; SIGNING_KEY=FINGERPRINT BASE_URL=https://…
 	$(if $(and $(SIGNING_KEY),$(BASE_URL)),,$(error a release is signed: make release SIGNING_KEY=FINGERPRINT BASE_URL=URL, with a key from gpg --list-secret-keys and the address at which dist/repository will be served))
 	@deploy/vagrant/lxc/packages apt-utils createrepo-c gpg gpg-agent rpm

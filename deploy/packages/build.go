@@ -161,7 +161,7 @@ func (b *build) fill(ctx context.Context, arch string) error {
 		if !b.wants(set.pkg) {
 			continue
 		}
-		built, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--arch", arch, "--version", b.kubernetes, set.name)
+		built, err := b.output(ctx, nil, "go", "run", "./tools/kubebin", "--download", "--arch", arch, "--version", b.kubernetes, set.name)
 		if err != nil {
 			return err
 		}

@@ -6,9 +6,9 @@
 //	kubebin ────────┼──▶ a folder for each architecture ──nfpm──▶ dist/*.deb *.rpm *.tar.gz *.cdx.json SHA256SUMS
 //	programs' help ─┘
 //
-// Two runs for one commit, with the same Go release, produce identical files: all times are the
-// commit's, and nothing depends on the machine that builds them. It is a separate module, so that
-// hactl itself has few dependencies.
+// Two runs for one commit, with the same Go release and KUBE=source or KUBE=release, produce identical files:
+// all times are the commit's, and nothing depends on the machine that builds them.
+// It is a separate module, so that hactl itself has few dependencies.
 //
 // With -key and -url it also writes dist/repository: signed copies for apt and dnf, and install.sh.
 package main
@@ -63,7 +63,7 @@ func parse(args []string) (options, error) {
 	formats := list("formats", "deb,rpm,tar.gz", "kinds of packages")
 	only := list("only", "", "`NAMES` of packages (default: all)")
 	version := fl.String("version", "", "call them `VERSION`, to try an upgrade (default: the tag's, or the commit's)")
-	kubernetes := fl.String("kubernetes", "", "with KUBE=release: pack Kubernetes `VERSION` (default: the one in kube/go.mod)")
+	kubernetes := fl.String("kubernetes", "", "download and pack Kubernetes `VERSION` (default: the one in kube/go.mod)")
 	release := fl.Bool("release", false, "refuse everything but a tagged commit without changes; needs -key and -url")
 	key := fl.String("key", "", "write repositories, signed with this `KEY` of gpg's keyring")
 	url := fl.String("url", "", "the `URL` at which the folder repository will be served")

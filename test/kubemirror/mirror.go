@@ -120,7 +120,7 @@ func (m *Mirror) Put(version, arch, name string, program []byte) error {
 		os.WriteFile(path+".sha512", fmt.Appendf(nil, "%x", sha512.Sum512(program)), 0o644))
 }
 
-// MakePackages runs a command of the manual, such as "KUBE=release make packages", in this clone. It
+// MakePackages runs a command of the manual, such as "make packages", in this clone. It
 // downloads from the mirror, into a cache of its own, and writes the packages to out. flags are those of
 // make's variable PACKAGES.
 func (m *Mirror) MakePackages(ctx context.Context, command, out, flags string) error {
@@ -140,9 +140,12 @@ func (m *Mirror) MakePackages(ctx context.Context, command, out, flags string) e
 	cmd := exec.CommandContext(ctx, "sh", "-ec", command)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = root, &said, &said
 	cmd.Env = append(os.Environ(), "HACTL_KUBE_RELEASE_URL="+m.URL, "SSL_CERT_DIR="+own+":/etc/ssl/certs", "HACTL_CACHE="+own,
-		"HACTL_KUBE_BIN=", "HACTL_NODE_BIN=", "MAKEFLAGS=", "PACKAGES=-out "+out+" "+flags)
+		"KUBE=", "HACTL_KUBE_BIN=", "HACTL_NODE_BIN=", "MAKEFLAGS=", "PACKAGES=-out "+out+" "+flags)
 	if err := cmd.Run(); err != nil {
 		return fmt.Errorf("%s: %w\n%s", command, err, &said)
+	}
+	if !bytes.Contains(said.Bytes(), []byte("checksum verified")) {
+		return fmt.Errorf("%s downloaded nothing:\n%s", command, &said)
 	}
 	return nil
 }

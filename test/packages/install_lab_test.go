@@ -96,7 +96,7 @@ func (s site) units(host string) string {
 func packages(t *testing.T, root, only string) string {
 	t.Helper()
 	dir := t.TempDir()
-	output(t, filepath.Join(root, "deploy", "packages"), nil, "go", "run", ".", "-out", dir, "-formats", "deb", "-arch", runtime.GOARCH, "-only", only)
+	output(t, filepath.Join(root, "deploy", "packages"), []string{"KUBE=source"}, "go", "run", ".", "-out", dir, "-formats", "deb", "-arch", runtime.GOARCH, "-only", only)
 	return dir
 }
 

@@ -17,7 +17,7 @@ type manual struct {
 	save, verify, restore, afterRestore              string
 	file, apply, applyRestore, useKubeconfig         string
 	firstApply, open                                 string
-	makeUp, makeUpRelease, useDev, dashboard         string
+	makeUp, makeUpSource, useDev, dashboard          string
 	makePackages, makeBuild, copyFiles               string
 	dnf, tar, kubeGet, kubeGetArchive, kubeLs        string
 	remove, purge, leave, reset, resetLast, purgeAll string
@@ -43,7 +43,7 @@ func readManual(t *testing.T) manual {
 		afterRestore:  block(t, "docs/disaster.md", "hactl token rotate"),
 
 		makeUp:         command(t, "README.md", "^make up"),
-		makeUpRelease:  command(t, "README.md", "=release make up"),
+		makeUpSource:   command(t, "README.md", "=source make up"),
 		useDev:         block(t, "README.md", "hactl dev kill"),
 		dashboard:      command(t, "README.md", "^hactl dashboard"),
 		makePackages:   command(t, "README.md", "make packages"),

@@ -18,7 +18,7 @@ func TestTryIt(t *testing.T) {
 	s.publish(mirror, programs.Kube)
 	store, err := programs.New(programs.Config{})
 	s.ok(err)
-	for up, cache := range map[string]string{manual.makeUp: store.Cache(), manual.makeUpRelease: t.TempDir()} {
+	for up, cache := range map[string]string{manual.makeUpSource: store.Cache(), manual.makeUp: t.TempDir()} {
 		home, err := os.MkdirTemp("", "try") // sockets need a short path
 		s.ok(err)
 		t.Cleanup(func() { s.ok(os.RemoveAll(home)) })

@@ -9,8 +9,8 @@
 // are never rebuilt. A directory in the cache is always complete: binaries are built in a temporary
 // one, checked for their version, and then renamed. Only one build at a time runs for each cache.
 //
-// Two alternatives are used on request only: existing binaries (HACTL_KUBE_BIN=DIR), whose versions
-// are checked, and the official release (KUBE=release), whose checksums are verified.
+// There are two alternatives: existing binaries (HACTL_KUBE_BIN=DIR), whose versions are checked, and
+// Kubernetes' official release, whose checksums are verified. Store.Find says which is used.
 //
 // The package needs little besides the standard library, so that `go run` of its command starts
 // quickly in a fresh clone.

@@ -2,8 +2,15 @@ package programs
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"path/filepath"
 	"runtime"
+	"strings"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/binaries"
@@ -18,6 +25,46 @@ func (s *Store) release(set Set) (binaries.Request, error) {
 			WithHint("unset it for the official release")
 	}
 	return o, nil
+}
+
+// releaseDir returns the directory in the cache for the official release of set.
+func (s *Store) releaseDir(set Set) (string, error) {
+	o, err := s.release(set)
+	if err != nil {
+		return "", err
+	}
+	sum := sha256.Sum256([]byte(o.From))
+	return filepath.Join(s.cfg.Cache, set.Name, fmt.Sprintf("%s-release-%s-%s-%x", set.Version, runtime.GOOS, s.cfg.Arch, sum[:4])), nil
+}
+
+// reachTimeout allows for one lost DNS query, which the resolver repeats after five seconds.
+const reachTimeout = 8 * time.Second
+
+// reach returns an error unless the release's server begins to send set's first program.
+func (s *Store) reach(ctx context.Context, set Set) error {
+	o, err := s.release(set)
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeoutCause(ctx, reachTimeout, fmt.Errorf("no answer within %v", reachTimeout))
+	defer cancel()
+	address := strings.Join([]string{o.From, o.Version, "bin", runtime.GOOS, s.cfg.Arch, set.Programs[0].Name}, "/")
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+	var resp *http.Response
+	if err == nil {
+		resp, err = s.cfg.HTTP.Do(req)
+	}
+	if withAddress, ok := errors.AsType[*url.Error](err); ok {
+		err = withAddress.Err // the address may have a login
+	}
+	if err != nil {
+		return fmt.Errorf("get %s: %w", binaries.Redacted(address), err)
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return fmt.Errorf("get %s: %s", binaries.Redacted(address), resp.Status)
+	}
+	return nil
 }
 
 // download fills dir with the official release of set.

@@ -20,7 +20,7 @@ type Set struct {
 	Tags     string    // build tags, separated by commas
 	LDFlags  string    // in addition to -s -w
 	Flags    []string  // further arguments of go build
-	// Released says that KUBE=release may download the programs, which are Kubernetes', instead.
+	// Released says that the programs are in Kubernetes' official release, and so can be downloaded instead.
 	Released bool
 	// Patches change the source of dependencies.
 	Patches []Patch

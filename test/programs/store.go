@@ -2,8 +2,6 @@ package programs
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -36,6 +34,9 @@ type Config struct {
 	Getenv func(string) string
 	// HTTP downloads releases; default http.DefaultClient.
 	HTTP *http.Client
+	// Download makes Find try the official release before it builds Kubernetes. Without it, only
+	// KUBE=release downloads.
+	Download bool
 }
 
 // Store is a cache of sets of programs.
@@ -68,6 +69,9 @@ func New(cfg Config) (*Store, error) {
 	if cfg.Arch == "" {
 		cfg.Arch = runtime.GOARCH
 	}
+	if cfg.HTTP == nil {
+		cfg.HTTP = http.DefaultClient
+	}
 	return &Store{cfg: cfg}, nil
 }
 
@@ -79,7 +83,9 @@ func (s *Store) Cache() string { return s.cfg.Cache }
 //   - HACTL_<SET>_BIN=DIR (HACTL_KUBE_BIN, …): the ones in DIR, after checking
 //     that all are there and say set.Version;
 //   - KUBE=release: the official release, downloaded once and verified;
-//   - else built from source, once.
+//   - KUBE=source: built from source, once;
+//   - else the one of these two that is in the cache; else, with Config.Download, the release if it
+//     can be reached; else built from source.
 //
 // The path is absolute. An error names the program, what went wrong and, as an exitcode.Error,
 // what to do; the cache is then unchanged.
@@ -87,7 +93,7 @@ func (s *Store) Find(ctx context.Context, set Set) (string, error) {
 	if env := "HACTL_" + strings.ToUpper(set.Name) + "_BIN"; s.cfg.Getenv(env) != "" {
 		return s.ready(ctx, set, env)
 	}
-	dir, fill, err := s.plan(ctx, set)
+	dir, fill, err := s.plan(ctx, set, s.cfg.Download)
 	if err != nil {
 		return "", err
 	}
@@ -112,38 +118,50 @@ func (s *Store) Find(ctx context.Context, set Set) (string, error) {
 }
 
 // Where returns the directory in which Find stores set's programs, whether or not it exists. Its
-// last element can be used as the key of a CI cache.
+// last element can be used as the key of a CI cache. It does not ask whether the release can be reached.
 func (s *Store) Where(ctx context.Context, set Set) (string, error) {
-	dir, _, err := s.plan(ctx, set)
+	dir, _, err := s.plan(ctx, set, false)
 	return dir, err
 }
 
+// filler puts a set's programs into dir.
+type filler func(ctx context.Context, set Set, dir string) error
+
 // plan returns the directory of set's programs, and the func that fills it.
-func (s *Store) plan(ctx context.Context, set Set) (dir string, fill func(ctx context.Context, set Set, dir string) error, err error) {
-	switch how := s.cfg.Getenv("KUBE"); {
-	case how == "release" && set.Released:
-		o, err := s.release(set)
-		if err != nil {
-			return "", nil, err
-		}
-		sum := sha256.Sum256([]byte(o.From))
-		name := fmt.Sprintf("%s-release-%s-%s-%s", set.Version, runtime.GOOS, s.cfg.Arch, hex.EncodeToString(sum[:4]))
-		return filepath.Join(s.cfg.Cache, set.Name, name), s.download, nil
-	case how == "" || how == "source" || how == "release":
-		key, err := s.key(ctx, set)
-		if err != nil {
-			return "", nil, err
-		}
-		return filepath.Join(s.cfg.Cache, set.Name, set.Version+"-"+key), s.build, nil
-	default:
-		return "", nil, exitcode.Errorf(exitcode.Usage, "KUBE=%s: unknown", how).
-			WithHint("KUBE=source (the default) or KUBE=release")
+func (s *Store) plan(ctx context.Context, set Set, tryDownload bool) (string, filler, error) {
+	how := s.cfg.Getenv("KUBE")
+	if how != "" && how != "source" && how != "release" {
+		return "", nil, exitcode.Errorf(exitcode.Usage, "KUBE=%s: unknown", how).WithHint("KUBE=source or KUBE=release, or unset it")
 	}
+	if how == "release" && set.Released {
+		downloaded, err := s.releaseDir(set)
+		return downloaded, s.download, err
+	}
+	key, err := s.key(ctx, set)
+	if err != nil {
+		return "", nil, err
+	}
+	built := filepath.Join(s.cfg.Cache, set.Name, set.Version+"-"+key)
+	if how == "source" || !set.Released || intact(built, set) == nil {
+		return built, s.build, nil
+	}
+	downloaded, err := s.releaseDir(set)
+	if err != nil || intact(downloaded, set) == nil {
+		return downloaded, s.download, err
+	}
+	if tryDownload {
+		err := s.reach(ctx, set)
+		if err == nil || ctx.Err() != nil {
+			return downloaded, s.download, ctx.Err()
+		}
+		s.cfg.Progress.Say("Kubernetes %s cannot be downloaded, so it is compiled (KUBE=release insists on the download): %v", set.Version, err)
+	}
+	return built, s.build, nil
 }
 
 // install fills a temporary directory and renames it to dir, so that dir is always complete. The
 // caller holds the lock, so leftovers of a killed build can be removed.
-func (s *Store) install(ctx context.Context, set Set, dir string, fill func(context.Context, Set, string) error) error {
+func (s *Store) install(ctx context.Context, set Set, dir string, fill filler) error {
 	old, err := filepath.Glob(filepath.Join(s.cfg.Cache, "*", ".new-*"))
 	if err != nil {
 		return err

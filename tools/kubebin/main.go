@@ -1,7 +1,7 @@
 // Command kubebin makes sure that a set of programs exists, and prints the directory that contains
 // it.
 //
-//	go run ./tools/kubebin [--link PATH] [--where] [kube|node|cni|before|between|addons|optional|conformance|kubeadm|oldetcd|kwok|peers|containerd|s3]
+//	go run ./tools/kubebin [--link PATH] [--where] [--download] [kube|node|cni|before|between|addons|optional|conformance|kubeadm|oldetcd|kwok|peers|containerd|s3]
 package main
 
 import (
@@ -38,10 +38,12 @@ the oldest tested release), between and betweennode (the release before), addons
 optional, collector, victorialogs and cilium (those in the lab's images),
 conformance (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and
 oldetcd (stock etcd), containerd (version 2) or s3 (an S3 server). It is built
-from source once and kept in the cache.
+from source once and kept in the cache. A release of Kubernetes that has been
+downloaded before is used instead.
 
   HACTL_KUBE_BIN=DIR           use the programs in DIR (HACTL_NODE_BIN and so on alike)
-  KUBE=release                 download the official Kubernetes release instead
+  KUBE=source                  always use the build from source
+  KUBE=release                 download the official Kubernetes release, or fail
   HACTL_KUBE_RELEASE_URL=URL   from there (default https://dl.k8s.io/release)
   HACTL_CACHE=DIR              the cache (default: hactl in the user's cache folder)
 
@@ -53,8 +55,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	fl.SetOutput(io.Discard)
 	link := fl.String("link", "", "make `PATH` a symbolic link to the directory")
 	where := fl.Bool("where", false, "only print the directory, build nothing")
+	download := fl.Bool("download", false, "download Kubernetes, and build it only if its release cannot be reached")
 	arch := fl.String("arch", "", "programs for this kind of `MACHINE`, amd64 or arm64 (default: this one's)")
-	version := fl.String("version", "", "with KUBE=release: download Kubernetes `VERSION` instead of the pinned one")
+	version := fl.String("version", "", "with --download or KUBE=release: download Kubernetes `VERSION` instead of the pinned one")
 	root := fl.String("root", "", "hactl's repository (default: the one around the working directory)")
 	if err := fl.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {
@@ -79,14 +82,17 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	if err != nil {
 		return err
 	}
-	if *version != "" && set.Released {
+	if other := "v" + strings.TrimPrefix(*version, "v"); *version != "" && other != set.Version && set.Released {
+		if *download && getenv("KUBE") == "" {
+			getenv = releaseOnly(getenv)
+		}
 		if getenv("KUBE") != "release" {
 			return exitcode.Errorf(exitcode.Usage, "only Kubernetes %s can be built from source", set.Version).WithHint("KUBE=release downloads any version")
 		}
-		set.Version = "v" + strings.TrimPrefix(*version, "v")
+		set.Version = other
 	}
 	out := progress.Printer{W: stderr, Name: "kubebin", Terminal: progress.IsTerminal(stderr, getenv)}
-	store, err := programs.New(programs.Config{Arch: *arch, Progress: out, Getenv: getenv})
+	store, err := programs.New(programs.Config{Arch: *arch, Progress: out, Getenv: getenv, Download: *download})
 	if err != nil {
 		return err
 	}
@@ -105,6 +111,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer, getenv fu
 	}
 	_, err = fmt.Fprintln(stdout, dir)
 	return err
+}
+
+// releaseOnly is getenv with KUBE=release.
+func releaseOnly(getenv func(string) string) func(string) string {
+	return func(name string) string {
+		if name == "KUBE" {
+			return "release"
+		}
+		return getenv(name)
+	}
 }
 
 func setNamed(name, root string) (programs.Set, error) {

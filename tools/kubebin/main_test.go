@@ -4,10 +4,12 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/kubemirror"
 )
 
 func TestRun(t *testing.T) {
@@ -55,5 +57,40 @@ func TestRun(t *testing.T) {
 	}
 	if to, err := os.Readlink(link); err != nil || to != ready {
 		t.Errorf("link leads to %s, %v", to, err)
+	}
+}
+
+func TestDownload(t *testing.T) {
+	ok := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	mirror, err := kubemirror.Start(nil)
+	ok(err)
+	defer mirror.Close()
+	root := t.TempDir()
+	ok(os.Mkdir(filepath.Join(root, "kube"), 0o755))
+	ok(os.WriteFile(filepath.Join(root, "kube", "go.mod"), []byte("module kube\n\nrequire k8s.io/kubernetes v1.37.0\n"), 0o644))
+	ok(os.WriteFile(filepath.Join(root, "mirror.crt"), mirror.CA, 0o644))
+	t.Setenv("SSL_CERT_DIR", root)
+	t.Setenv("GOPROXY", "off")
+	for _, version := range []string{"v1.37.0", "v1.37.1"} {
+		ok(mirror.Put(version, runtime.GOARCH, "kubelet", []byte("#!/bin/sh\necho "+version+"\n")))
+	}
+	for _, c := range []struct{ kube, version, says string }{
+		{"", "", "v1.37.0-release-"},
+		{"", "1.37.1", "v1.37.1-release-"},
+		{"", "1.37.2", "404 Not Found"}, // the pinned source must not be packed under that name
+		{"source", "1.37.1", "only Kubernetes v1.37.0 can be built"},
+	} {
+		env := map[string]string{"KUBE": c.kube, "HACTL_KUBE_RELEASE_URL": mirror.URL, "HACTL_CACHE": t.TempDir()}
+		var out bytes.Buffer
+		err := run(t.Context(), []string{"--root", root, "--download", "--version", c.version, "node"}, &out, &out, func(key string) string { return env[key] })
+		exitcode.Print(&out, "kubebin", err)
+		if !strings.Contains(out.String(), c.says) || strings.Contains(out.String(), "building") {
+			t.Errorf("%+v:\n%s", c, &out)
+		}
 	}
 }
