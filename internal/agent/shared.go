@@ -88,7 +88,7 @@ func (s *shared) admin(endpoints []string) *etcdadmin.Admin {
 // deferral lets optional work wait while the machine is overloaded or its API server is not ready.
 func (s *shared) deferral(work string) pressure.Deferral {
 	return pressure.Deferral{Work: work, Logger: s.Logger, Busy: func(ctx context.Context) error {
-		if err := pressure.CPU(ctx); err != nil {
+		if err := pressure.Busy(); err != nil {
 			return err
 		}
 		return s.probes.APIServerReady(ctx)

@@ -18,10 +18,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/prometheus/procfs"
 
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -57,6 +59,9 @@ func (c *Cluster) Kubeconfig() string { return filepath.Join(c.Dir, "kubeconfig"
 func (c *Cluster) Command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, filepath.Join(c.Bin, "hactl"), args...)
 	cmd.Env = append(os.Environ(), "HACTL_DEV_DIR="+c.Dir)
+	if testing.Testing() { // the commands in bench/ measure what users get
+		cmd.Env = append(cmd.Env, inject.Variable+"=pressure=0")
+	}
 	return cmd
 }
 

@@ -100,7 +100,7 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	c.watchIsExpired(t, revision)
 	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "3")
 	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
-	testwait.For(t, "the add-on's Secret", 8*time.Minute, func() error { // an overloaded machine checks every five minutes
+	testwait.For(t, "the add-on's Secret", 8*time.Minute, func() error {
 		_, err := k.run(t.Context(), "", "get", "secret", "of-an-add-on")
 		return err
 	})

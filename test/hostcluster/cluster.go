@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/pki"
@@ -45,6 +46,11 @@ func Up(ctx context.Context, bin string, cfg hosts.Config) (*Cluster, error) {
 		return nil, fmt.Errorf("%w: run `make build kube` first", err)
 	}
 	cfg.Binds = append(slices.Clone(cfg.Binds), hosts.Bind{Source: bin, Target: binDir}, hosts.Bind{Source: kube, Target: kubeDir})
+	if testing.Testing() { // the commands in bench/ measure what users get
+		if err := Inject(&cfg); err != nil {
+			return nil, err
+		}
+	}
 	lab, err := hosts.Up(ctx, cfg)
 	if err != nil {
 		return nil, err

@@ -58,7 +58,7 @@ func succeeds(t *testing.T, err error) {
 }
 
 // awaitTimers is testwait.For for what takes the agents minutes. It asks seldom, because the questions
-// would keep the machine busy, and the agents put off optional work on a busy machine.
+// would keep the machine busy, and a test restore has the lowest priority.
 func awaitTimers(t *testing.T, what string, timeout time.Duration, f func() error) {
 	t.Helper()
 	testwait.For(t, what, timeout, func() error {

@@ -47,7 +47,7 @@ func TestApplyWithObstacles(t *testing.T) {
 			const state = "hactl addon ls network -o json"
 			s.says("m1", state, `"state": "ready"`)
 			s.must("m1", `systemd-run --unit no-rules sh -c 'while sleep 0.2; do nft delete table inet kube-network-policies; done 2>/dev/null'`)
-			// Two probes must fail, and an overloaded master checks an add-on only every five minutes.
+			// Two probes must fail.
 			testwait.For(s.t, "the add-on's new state", 3*patience, func() error {
 				_, err := s.sh("m1", "{ "+state+" || true; } | grep 'kube-network-policies: InProgress'")
 				return err

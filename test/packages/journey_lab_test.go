@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/bucket"
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
@@ -124,6 +125,9 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 }
 
 func boot(t *testing.T, cfg hosts.Config) site {
+	if t.Name() != "TestJourney" { // it keeps the real values
+		site{t: t}.ok(hostcluster.Inject(&cfg))
+	}
 	lab, err := hosts.Up(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -84,7 +84,8 @@ func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
 		return err
 	}
 	a := &applier.Applier{
-		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Overloaded: pressure.Overloaded, Logger: p.Logger,
+		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
+		Overloaded: func() bool { return pressure.Busy() != nil },
 	}
 	err = elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
 		err := a.Lead(ctx, term)

@@ -5,10 +5,13 @@ package pressure
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"sync"
 	"time"
 
 	"github.com/prometheus/procfs"
+
+	"github.com/hactl/hactl/internal/base/inject"
 )
 
 const (
@@ -27,11 +30,24 @@ const (
 // machine that is always busy, it could otherwise never happen.
 const quietWithin = time.Minute
 
-// CPU returns an error if the machine is overloaded.
-func CPU(ctx context.Context) error { return new(Meter).CPU(ctx) }
+// Busy returns an error if work that can wait should wait, because the machine is overloaded.
+//
+// Tests inject "pressure", in percent, so that no work waits for the end of their own load. That only
+// applies here: their load really slows down answers, so Overloaded and Meter still measure it.
+func Busy() error { return busy(procfs.DefaultMountPoint) }
+
+func busy(proc string) error {
+	switch injected, err := strconv.Atoi(inject.Value("pressure")); {
+	case err != nil:
+		return new(Meter).read(proc, time.Now())
+	case injected > overloaded:
+		return fmt.Errorf("%s sets the CPU pressure to %d %%", inject.Variable, injected)
+	}
+	return nil
+}
 
 // Overloaded reports whether the machine is overloaded.
-func Overloaded() bool { return CPU(context.Background()) != nil }
+func Overloaded() bool { return new(Meter).Overloaded() }
 
 // Meter also notices an overload that has just begun, and an overbooked host. The kernel's average needs
 // up to 16 s, longer than a watchdog's probes take. The zero value is ready to use.
@@ -101,8 +117,8 @@ func (m *Meter) lately(now reading) (waited, stolen, idle float64) {
 
 // Postpone returns an error if a restart that has been due since then should wait a little longer,
 // because the machine is overloaded. It waits for a minute at most.
-func Postpone(ctx context.Context, since time.Time) error {
-	return postpone(time.Since(since), CPU(ctx))
+func Postpone(since time.Time) error {
+	return postpone(time.Since(since), Busy())
 }
 
 func postpone(waited time.Duration, busy error) error {

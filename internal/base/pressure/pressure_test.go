@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/inject"
 )
 
 func TestOverloaded(t *testing.T) {
@@ -20,6 +22,30 @@ func TestOverloaded(t *testing.T) {
 	} {
 		if err := new(Meter).read(procWith(t, c.file), time.Now()); (err != nil) != c.busy {
 			t.Errorf("%s: %v", c.what, err)
+		}
+	}
+}
+
+func TestInjectedPressure(t *testing.T) {
+	for _, c := range []struct {
+		injected string
+		measured float64
+		waits    bool
+	}{
+		{"", 95, true},
+		{"", 40, false},
+		{"pressure=0", 95, false},
+		{"other=1,pressure=95", 40, true},
+		{"backpressure=0", 95, true},
+		{"pressure=none", 95, true},
+	} {
+		t.Setenv(inject.Variable, c.injected)
+		proc := procWith(t, pressureOf(c.measured))
+		if err := busy(proc); (err != nil) != c.waits {
+			t.Errorf("%+v: %v", c, err)
+		}
+		if err := new(Meter).read(proc, time.Now()); (err != nil) != (c.measured > overloaded) {
+			t.Errorf("%+v: the watchdog is told: %v", c, err)
 		}
 	}
 }

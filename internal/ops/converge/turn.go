@@ -57,7 +57,7 @@ func (p Processes) turn(ctx context.Context, unit string, due time.Time) (releas
 	if err != nil {
 		return nil, fmt.Errorf("%s has to be restarted: %w", unit, err)
 	}
-	if pressure.Postpone(ctx, due) != nil {
+	if pressure.Postpone(due) != nil {
 		lock.Release()
 		return nil, fmt.Errorf("%s has to be restarted, once this machine is less busy or a minute has passed", unit)
 	}

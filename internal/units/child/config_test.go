@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -95,5 +96,12 @@ func TestEnviron(t *testing.T) {
 	}
 	if got := environ(units.Unit{}, nil, func(string) string { return "" }); !strings.HasPrefix(got[0], "PATH=/usr/") {
 		t.Errorf("without PATH: %q", got)
+	}
+}
+
+func TestUnitsGetInjectedValues(t *testing.T) {
+	getenv := func(name string) string { return map[string]string{inject.Variable: "pressure=0"}[name] }
+	if got := environ(units.Unit{}, nil, getenv); !slices.Contains(got, inject.Variable+"=pressure=0") {
+		t.Errorf("got %q", got)
 	}
 }

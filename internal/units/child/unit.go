@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
@@ -305,6 +306,9 @@ func (u *unit) hear(pid int, m message) bool {
 func environ(spec units.Unit, own []string, getenv func(string) string) []string {
 	path := cmp.Or(getenv("PATH"), "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin")
 	env := append([]string{"PATH=" + path}, spec.Env...)
+	if values := getenv(inject.Variable); values != "" {
+		env = append(env, inject.Variable+"="+values)
+	}
 	if spec.Notify || spec.WatchdogSec > 0 {
 		env = append(env, own...)
 	}

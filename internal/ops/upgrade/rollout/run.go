@@ -106,7 +106,7 @@ func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.
 		if err := m.occupied(); err != nil {
 			obstacles = append(obstacles, err.Error())
 		}
-		busy := pressure.Postpone(ctx, began)
+		busy := pressure.Postpone(began)
 		if busy != nil && !said {
 			said = true
 			m.say("%s: waits until this machine is less busy, or a minute has passed: %v", m.self.Name, busy)

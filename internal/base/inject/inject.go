@@ -1,0 +1,25 @@
+// Package inject is the one way in which tests replace a value in hactl's running programs:
+//
+//	HACTL_TEST_INJECT=NAME=VALUE,NAME=VALUE
+//
+// It is no interface for users, and may change in any release. The supervisor of hactl dev passes the
+// variable on to its units; on the lab's hosts, systemd does.
+package inject
+
+import (
+	"os"
+	"strings"
+)
+
+// Variable is the environment variable with the values.
+const Variable = "HACTL_TEST_INJECT"
+
+// Value returns what a test has injected under that name, or "".
+func Value(name string) string {
+	for pair := range strings.SplitSeq(os.Getenv(Variable), ",") {
+		if value, ok := strings.CutPrefix(pair, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
