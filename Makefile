@@ -1,4 +1,4 @@
-# The two that matter: `make up` and `make test`. CI runs `make lint`, `make test RACE=1` and `make journey`.
+# The two that matter: `make up` and `make test`. CONTRIBUTING.md explains the three tiers of tests.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help
@@ -19,9 +19,21 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
 # The commit, also where go may not look for it (-buildvcs=false).
 STAMP = -s -w -X github.com/hactl/hactl/internal/base/version.commit=$(shell git rev-parse HEAD 2>/dev/null)
 
+TIERS := test lab nightly
+DAILY := up down build check unit lint journey due packages
+
+# describe prints the help of these targets.
+describe = for t in $(1); do awk -F ':.*\#\# ' -v t=$$t '$$1 == t {printf "  make %-16s %s\n", t, $$2}' Makefile; done
+
 .PHONY: help
-help: ## this list
-	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## /{printf "  make %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+help:
+	@echo "The three tiers of tests:"; $(call describe,$(TIERS))
+	@echo "Every day:"; $(call describe,$(DAILY))
+	@echo "make help-all lists the other targets, too."
+
+.PHONY: help-all
+help-all:
+	@$(call describe,$$(grep -oE '^[a-z0-9-]+:' Makefile | tr -d : | uniq))
 
 .PHONY: build
 build: ## bin/hactl and bin/podmaster
@@ -69,11 +81,23 @@ unit: ## only the unit tests; RACE=1 adds the race detector
 	$(GO) test -vet=off -count=1 ./test/macos # a type check: the race detector leaves it out, and Go's cache misses a new file
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
+E2E := $(GO) test -vet=off -tags e2e -count=1 -timeout 30m -parallel 3
+# What e2e-kube skips, e2e-tools runs.
+NEED_TOOLS := ^TestBadDays$$|^TestThreeMasters$$/^acceptance$$|^TestOneMaster$$/^(ABAC|etcd.s_own_tools)$$
+
 .PHONY: e2e
-e2e: build kube ## the end-to-end tests, on real Kubernetes components
+e2e: e2e-kube e2e-tools ## the end-to-end tests, on real Kubernetes components
+
+.PHONY: e2e-kube
+e2e-kube: build kube ## those that need no further program compiled
 	@deploy/vagrant/lxc/packages prometheus
+	$(E2E) -skip '$(NEED_TOOLS)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby
+
+.PHONY: e2e-tools
+e2e-tools: build kube ## those that need KWOK, kubeadm or etcd's tools
 	@for set in kwok peers kubeadm; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -vet=off -tags e2e -count=1 -timeout 30m -parallel 3 ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby ./internal/ops/adopt/plan
+	$(E2E) -run '$(NEED_TOOLS)' ./test/e2e
+	$(E2E) ./internal/ops/adopt/plan
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
@@ -153,27 +177,33 @@ fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
 	test -z "$$failed" || { echo "these fail on what is now in their testdata/fuzz:$$failed" >&2; exit 1; }
 
 .PHONY: nightly
-nightly: build kube ## what CI has no time for: packages, upgrades, rotations, fuzzing, each fault many times; goes on where it stopped (a night; root); PARTS='upgrade fuzz'
+nightly: build kube ## for a release: packages, virtual machines, conformance, long runs (a night or more; root); PARTS='upgrade fuzz'
 	@deploy/vagrant/lxc/packages nftables haproxy
 	@for set in peers node; do $(KUBEBIN) $$set >/dev/null; done
 	@test/nightly $(PARTS)
 
 .PHONY: journey
-journey: ## hactl apply on systemd hosts, the guestbook with its volume and address, a network policy, a webhook, kubectl top, a power cut, a backup, the loss of all masters, a restore (root, Debian packages, micromamba)
+journey: ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
 	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
 	@mkdir -p bin
 	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
 
+LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
+
 .PHONY: lab
-lab: build kube ## all tests on systemd hosts that have not yet passed for this source, and a table (several hours; root, Debian packages); LAB='-run Restore -again'
+lab: build kube ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
 	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite $(LAB) ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
+	$(GO) run ./test/suite $(LAB) $(LAB_TESTS)
+
+.PHONY: due
+due: kube ## list what make lab would run, with the time that each test took last
+	@$(GO) run ./test/suite -list $(LAB) $(LAB_TESTS)
 
 .PHONY: vm
-vm: ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
+vm: kube ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
 	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
-	@for set in kube node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
+	@for set in node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
 
 .PHONY: cilium
@@ -183,7 +213,7 @@ cilium: ## the manual's recipe for Cilium on systemd hosts, without and with kub
 
 .PHONY: conformance
 conformance: build kube ## Kubernetes' conformance suite on a cluster in the lab, then a part of it during power cuts; goes on where it stopped (root, Debian packages); CONFORMANCE='-round calm -run DNS'
-	$(GO) run ./test/conformance $(CONFORMANCE)
+	key=$$($(GO) run ./test/suite -key ./test/conformance); $(GO) run ./test/conformance -results bin/conformance/$$key $(CONFORMANCE)
 
 .PHONY: masters
 masters: build kube ## hactl bootstrap on three systemd hosts: the short part of the lab (root, Debian packages)
@@ -204,7 +234,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 	deploy/vagrant/validate
 
 .PHONY: test
-test: build kube unit vagrant-validate waiting e2e ## the tests that need no systemd hosts (make journey, lab and nightly have the rest); RACE=1 adds the race detector
+test: build kube unit vagrant-validate waiting e2e-kube ## for each change: unit, fault and end-to-end tests; RACE=1 adds the race detector
 
 .PHONY: figures
 figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (over two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=

@@ -16,7 +16,7 @@ var (
 	link     = regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	mention  = regexp.MustCompile(`docs/(?:reference/)?[a-z0-9-]+\.md|design/decisions/[0-9]{4}`)
 	heading  = regexp.MustCompile(`(?m)^#+ +(.+)$`)
-	made     = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z-]*)")
+	made     = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z0-9-]*)")
 	testName = regexp.MustCompile(`(-run '?)?\b(Test[A-Z]\w+)([*…]?)`)
 	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
 	fenced   = regexp.MustCompile("(?s)```\\w+\n(.*?)```")

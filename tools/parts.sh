@@ -2,11 +2,18 @@
 # For scripts that run for hours, in parts, and go on where they stopped: bench/figures and test/nightly.
 # The script defines parts, which prints a line for each: name, time limit in minutes, command.
 
+# key PART prints what a pass of that part belongs to, besides its command. A script may define its own.
+key() { :; }
+
+# source_key PACKAGE… prints a key that changes with the binaries and with the tests of these packages.
+source_key() { go run ./test/suite -key -tag "$(sed -n 's/^TAGS *:= //p' Makefile)" "$@"; }
+
 # run_parts DIR [PART…] runs these parts, or all, one after the other, also after one has failed.
-# A part's output is in DIR/PART.log. One that has DIR/PART.done is not repeated.
+# A part's output is in DIR/PART.log. One that has passed with its current key is not repeated.
 run_parts() {
 	local dir=$1 command out status result group='' failed=''
 	local -x part limit
+	local -A passed
 	shift
 	for part; do
 		if ! parts | cut -d' ' -f1 | grep -xF -- "$part" >/dev/null; then
@@ -16,13 +23,18 @@ run_parts() {
 	done
 	mkdir -p "$dir"
 	echo "the output is in $dir"
+	while read -r part limit command; do
+		[[ $# == 0 || " $* " == *" $part "* ]] || continue
+		passed[$part]=$dir/$part.$({ key "$part" && echo "$command"; } | sha256sum | cut -c-16).done
+		[[ -e ${passed[$part]} ]] || printf 'due      %-15s%s\n' "$part" "$(cat "$dir/$part.took" 2>/dev/null || echo no time yet)"
+	done < <(parts)
 
 	trap 'stop_group "$group"; exit 130' HUP INT TERM
 	while read -r part limit command; do
 		[[ $# == 0 || " $* " == *" $part "* ]] || continue
 		out=$dir/$part
 		printf '%(%T)T %-15s' -1 "$part"
-		if [[ -e $out.done ]]; then
+		if [[ -e ${passed[$part]} ]]; then
 			echo "already done"
 			continue
 		fi
@@ -32,10 +44,11 @@ run_parts() {
 		wait "$group" || status=$?
 		stop_group "$group"
 		case $status in
-		0) result="done" && touch "$out.done" ;;
+		0) result="done" && touch "${passed[$part]}" ;;
 		124) result="TIMED OUT" failed+=" $part" ;;
 		*) result=FAILED failed+=" $part" ;;
 		esac
+		echo "last took $SECONDS s" >"$out.took"
 		echo "$result after $SECONDS s" | tee -a "$out.log"
 	done < <(parts)
 

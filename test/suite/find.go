@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -12,6 +13,8 @@ import (
 
 // test is a top-level test.
 type test struct{ pkg, name string }
+
+func (t test) dir() string { return strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/") }
 
 // find returns the tests that exist only with the tag, package by package. It compiles nothing.
 func find(ctx context.Context, module, tag string, patterns []string) ([]test, error) {
@@ -29,17 +32,44 @@ func find(ctx context.Context, module, tag string, patterns []string) ([]test, e
 			continue
 		}
 		pkg, path, _ := strings.Cut(line, " ")
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+		functions, _, err := split(path)
 		if err != nil {
 			return nil, err
 		}
-		for _, d := range file.Decls {
-			if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") && f.Name.Name != "TestMain" {
-				tests = append(tests, test{pkg, f.Name.Name})
-			}
+		for _, f := range functions {
+			tests = append(tests, test{pkg, f.name})
 		}
 	}
 	return tests, nil
+}
+
+type function struct{ name, text string }
+
+// split returns the test functions of a file, and its text without them and their comments.
+func split(path string) (tests []function, rest string, err error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return nil, "", err
+	}
+	file, err := parser.ParseFile(token.NewFileSet(), path, text, parser.SkipObjectResolution|parser.ParseComments)
+	if err != nil {
+		return nil, "", err
+	}
+	between := func(from, to token.Pos) string {
+		return strings.TrimSpace(string(text[from-file.FileStart : to-file.FileStart]))
+	}
+	from := file.FileStart
+	for _, d := range file.Decls {
+		if f, ok := d.(*ast.FuncDecl); ok && f.Recv == nil && strings.HasPrefix(f.Name.Name, "Test") && f.Name.Name != "TestMain" {
+			tests = append(tests, function{f.Name.Name, between(f.Pos(), f.End())})
+			to := f.Pos()
+			if f.Doc != nil {
+				to = f.Doc.Pos()
+			}
+			rest, from = rest+between(from, to), f.End()
+		}
+	}
+	return tests, rest + between(from, file.FileEnd), nil
 }
 
 // testFiles returns a line "PACKAGE PATH" for each file with tests.

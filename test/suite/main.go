@@ -1,6 +1,6 @@
 // Command suite runs the long tests of a build tag, and remembers which of them have passed for the
-// source as it is. Started again, it runs only the others. It ends with a table, and with exit code 0
-// if all have passed.
+// binaries and their own code as these are. It lists the others, runs them, and ends with a table, and
+// with exit code 0 if all have passed.
 //
 //	go run ./test/suite -tag lab ./test/...
 package main
@@ -20,19 +20,21 @@ import (
 	"syscall"
 )
 
+type options struct {
+	tag, only        string
+	again, list, key bool
+}
+
 func main() {
-	tag := flag.String("tag", "lab", "run the tests that exist only with this build `TAG`")
-	only := flag.String("run", "", "only the tests whose names match `REGEXP`")
-	again := flag.Bool("again", false, "also run those that have passed")
-	onlySource := flag.Bool("source", false, "only print the name of the source as it is")
+	var o options
+	flag.StringVar(&o.tag, "tag", "lab", "run the tests that exist only with this build `TAG`")
+	flag.StringVar(&o.only, "run", "", "only the tests whose names match `REGEXP`")
+	flag.BoolVar(&o.again, "again", false, "also run those that have passed")
+	flag.BoolVar(&o.list, "list", false, "only list the tests that are due")
+	flag.BoolVar(&o.key, "key", false, "only print a key that changes with the binaries and with the packages' tests")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	source, err := sourceID(ctx, ".")
-	if err == nil && *onlySource {
-		fmt.Println(source)
-	} else if err == nil {
-		err = run(ctx, source, *tag, *only, *again, flag.Args())
-	}
+	err := run(ctx, o, flag.Args())
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "suite:", err)
@@ -40,43 +42,46 @@ func main() {
 	}
 }
 
-func run(ctx context.Context, source, tag, only string, again bool, patterns []string) error {
-	wanted, err := regexp.Compile(only)
+func run(ctx context.Context, o options, patterns []string) error {
+	tree, err := readTree(ctx, ".", o.tag)
+	if err != nil {
+		return err
+	}
+	if o.key {
+		key, err := tree.key(ctx, patterns)
+		fmt.Println(key)
+		return err
+	}
+	wanted, err := regexp.Compile(o.only)
 	if err != nil {
 		return fmt.Errorf("-run: %w", err)
 	}
-	tests, err := find(ctx, ".", tag, patterns)
+	tests, err := find(ctx, ".", o.tag, patterns)
 	if err != nil {
 		return err
 	}
 	tests = slices.DeleteFunc(tests, func(t test) bool { return !wanted.MatchString(t.name) })
 	if len(tests) == 0 {
-		return fmt.Errorf("no test with the tag %s in %s matches %q", tag, strings.Join(patterns, " "), only)
+		return fmt.Errorf("no test with the tag %s in %s matches %q", o.tag, strings.Join(patterns, " "), o.only)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
 		return err
 	}
-	s := &suite{module: ".", tag: tag, record: record(filepath.Join(cache, "hactl", "suite", tag, source)), out: os.Stdout}
-	if again {
+	keys, err := tree.keys(ctx, tests)
+	if err != nil {
+		return err
+	}
+	s := &suite{module: ".", tag: o.tag, record: record{filepath.Join(cache, "hactl", "suite", o.tag), keys}, out: os.Stdout}
+	if o.again && !o.list {
 		if err := s.record.forget(tests); err != nil {
 			return err
 		}
 	}
-	return s.run(ctx, tests)
-}
-
-// sourceID names the working tree's contents: those of a commit, with any changes to them.
-func sourceID(ctx context.Context, dir string) (string, error) {
-	scratch, err := os.MkdirTemp("", "hactl-suite-")
-	if err != nil {
-		return "", err
+	if err := s.listDue(tests); err != nil || o.list {
+		return err
 	}
-	defer os.RemoveAll(scratch)
-	cmd := exec.CommandContext(ctx, "sh", "-c", "git add --all && git write-tree")
-	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GIT_INDEX_FILE="+filepath.Join(scratch, "index"))
-	id, err := output(cmd)
-	return strings.TrimSpace(id), err
+	return s.run(ctx, tests)
 }
 
 // output returns a command's stdout, or an error with its stderr.

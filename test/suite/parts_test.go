@@ -15,6 +15,7 @@ func TestPartsGoOnWhereTheyStopped(t *testing.T) {
 			echo 'good  5 printf "$part " >>"$DIR/ran"'
 			echo 'hangs 0.001 sleep 600'
 		}
+		key() { cat "$DIR/$1.source" 2>/dev/null || true; }
 		run_parts "$DIR" "$@"`
 	dir := t.TempDir()
 	run := func(code int, says string, parts ...string) {
@@ -31,7 +32,9 @@ func TestPartsGoOnWhereTheyStopped(t *testing.T) {
 	run(1, "(?s)fails +FAILED.*good +done.*hangs +TIMED OUT.*these failed: fails hangs;")
 	write(t, filepath.Join(dir, "mended"), "")
 	run(0, "good +already done", "fails", "good")
-	if ran, _ := os.ReadFile(filepath.Join(dir, "ran")); string(ran) != "fails good fails " {
+	write(t, filepath.Join(dir, "good.source"), "changed")
+	run(0, `(?s)due +good +last took \d+ s.*fails +already done.*good +done`, "fails", "good")
+	if ran, _ := os.ReadFile(filepath.Join(dir, "ran")); string(ran) != "fails good fails good " {
 		t.Errorf("these ran: %s", ran)
 	}
 }

@@ -10,24 +10,37 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
-// record is the directory for one state of the source. It has a log for each test that was run, and
-// a file with the duration of each that passed.
-type record string
-
-func (r record) file(t test, suffix string) string {
-	return filepath.Join(string(r), t.pkg, t.name+suffix)
+// record has a directory for each test. For each key with which the test was run, that has a log and,
+// if it passed, a file with the duration. The file "took" has the last duration, whatever the key.
+type record struct {
+	dir  string
+	keys map[test]string
 }
 
+func (r record) file(t test, suffix string) string {
+	return filepath.Join(r.dir, t.pkg, t.name, r.keys[t]+suffix)
+}
+
+func (r record) lastFile(t test) string { return filepath.Join(r.dir, t.pkg, t.name, "took") }
+
 func (r record) passed(t test) (took time.Duration, ok bool) {
-	text, err := os.ReadFile(r.file(t, ".passed"))
+	return readDuration(r.file(t, ".passed"))
+}
+
+func readDuration(file string) (took time.Duration, ok bool) {
+	text, err := os.ReadFile(file)
 	if err == nil {
 		took, err = time.ParseDuration(string(text))
 	}
 	return took, err == nil
 }
 
+func (r record) ran(t test, took time.Duration) error {
+	return atomicfile.Write(r.lastFile(t), []byte(took.String()), 0o644)
+}
+
 func (r record) pass(t test, took time.Duration) error {
-	return atomicfile.Write(r.file(t, ".passed"), []byte(took.String()), 0o644)
+	return errors.Join(r.ran(t, took), atomicfile.Write(r.file(t, ".passed"), []byte(took.String()), 0o644))
 }
 
 func (r record) forget(tests []test) error {

@@ -136,11 +136,13 @@ func (s *suite) follow(ctx context.Context, events io.Reader) (unfinished []test
 			delete(running, t)
 			if e.Action == "pass" && !skipped[t] {
 				fmt.Fprintf(s.out, "passed  %s (%v)\n", t.name, took)
-				if err := s.record.pass(t, took); err != nil {
-					return nil, rest, err
-				}
+				err = s.record.pass(t, took)
 			} else if ctx.Err() == nil {
 				s.fail(t, took)
+				err = s.record.ran(t, took)
+			}
+			if err != nil {
+				return nil, rest, err
 			}
 		}
 	}
@@ -149,6 +151,23 @@ func (s *suite) follow(ctx context.Context, events io.Reader) (unfinished []test
 func (s *suite) fail(t test, took time.Duration) {
 	s.failed[t] = took
 	fmt.Fprintf(s.out, "FAILED  %s (%v)\n", t.name, took)
+}
+
+// listDue prints the tests that have not passed, each with the time that it took last.
+func (s *suite) listDue(tests []test) error {
+	due := slices.DeleteFunc(slices.Clone(tests), s.ended)
+	var timed int
+	var total time.Duration
+	w := tabwriter.NewWriter(s.out, 0, 0, 2, ' ', 0)
+	for _, t := range due {
+		last := "no time yet"
+		if took, ok := readDuration(s.record.lastFile(t)); ok {
+			last, timed, total = "last took "+took.String(), timed+1, total+took
+		}
+		fmt.Fprintf(w, "due\t%s\t%s\t%s\n", t.dir(), t.name, last)
+	}
+	fmt.Fprintf(w, "%d of %d tests are due; %d of them have run before, in %v together\n", len(due), len(tests), timed, total)
+	return w.Flush()
 }
 
 // table prints a row for each test, and returns an error unless all have passed.
@@ -166,7 +185,7 @@ func (s *suite) table(tests []test) error {
 			passed, result = passed+1, "passed"
 		}
 		sum += took
-		fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/"), t.name, took, result)
+		fmt.Fprintf(w, "%s\t%s\t%v\t%s\n", t.dir(), t.name, took, result)
 	}
 	if err := w.Flush(); err != nil {
 		return err

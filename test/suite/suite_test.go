@@ -3,11 +3,13 @@ package main
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each test notes in the file "ran" that it ran. Some fail while the file "broken" exists.
@@ -97,7 +99,7 @@ func (p *printed) has(t *testing.T, rows ...string) {
 func TestASecondRunRepeatsOnlyWhatHasNotPassed(t *testing.T) {
 	dir, tests := module(t)
 	out := &printed{}
-	s := &suite{module: dir, tag: "long", record: record(t.TempDir()), out: out}
+	s := &suite{module: dir, tag: "long", record: record{dir: t.TempDir()}, out: out}
 	if s.run(t.Context(), tests) == nil {
 		t.Error("no error although tests failed")
 	}
@@ -123,31 +125,26 @@ func TestAnInterruptedRunKeepsWhatPassed(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	out := &printed{stop: stop}
-	s := &suite{module: dir, tag: "long", record: record(t.TempDir()), out: out}
+	s := &suite{module: dir, tag: "long", record: record{dir: t.TempDir()}, out: out}
 	if s.run(ctx, tests) == nil {
 		t.Error("no error although it was interrupted")
 	}
 	out.has(t, `TestGood +\w+ +passed`, `TestLeaks +\w+ +not run`)
 }
 
-func TestAChangeToTheSourceIsAnotherSource(t *testing.T) {
-	dir := t.TempDir()
-	if out, err := exec.Command("git", "init", dir).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
-	idWith := func(name, text string) string {
-		write(t, filepath.Join(dir, name), text)
-		id, err := sourceID(t.Context(), dir)
-		if err != nil {
+func TestDueTestsAreListedWithTheirLastTimes(t *testing.T) {
+	tests := []test{{"a", "TestSame"}, {"a", "TestChanged"}, {"a", "TestNew"}}
+	out := &printed{}
+	s := &suite{record: record{dir: t.TempDir()}, out: out}
+	for _, test := range tests[:2] {
+		must.Get(s.record.log(test))(t).Close()
+		if err := s.record.pass(test, time.Minute); err != nil {
 			t.Fatal(err)
 		}
-		return id
 	}
-	first := idWith(".gitignore", "bin\n")
-	if idWith("bin/hactl", "built") != first {
-		t.Error("an ignored file counts")
+	s.record.keys = map[test]string{tests[1]: "other"}
+	if err := s.listDue(tests); err != nil {
+		t.Fatal(err)
 	}
-	if idWith("new.go", "package a") == first {
-		t.Error("a file that is not committed does not count")
-	}
+	out.has(t, `^due +a +TestChanged +last took 1m0s\ndue +a +TestNew +no time yet\n2 of 3 tests are due; 1 of them have run before, in 1m0s`)
 }
