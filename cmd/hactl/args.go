@@ -3,6 +3,7 @@ package main
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -77,9 +78,10 @@ func flagOf(flags []cli.Flag, arg string) cli.Flag {
 	return nil
 }
 
-// withoutDays converts days and weeks in the value of a duration flag, which urfave/cli does not know.
+// withoutDays converts days, weeks and words in the value of a duration flag, which urfave/cli does not know.
 func withoutDays(f cli.Flag, value string) string {
-	if _, is := f.(*cli.DurationFlag); is && strings.ContainsAny(value, "dw") {
+	_, unknown := time.ParseDuration(value)
+	if _, is := f.(*cli.DurationFlag); is && unknown != nil {
 		if d, err := lenient.Duration(value); err == nil {
 			return d.String()
 		}

@@ -45,7 +45,7 @@ func backupHistoryCommand(e *env) *cli.Command {
 		Description: "It leaves out changes of a status alone, and events and leases unless TYPE names them. Without a continuous\n" +
 			"backup, it compares the full backups, and has every change only for the last few minutes. See docs/undelete.md",
 		Flags: pastFlags("all", jsonFlag("table"), showSecretsFlag(),
-			&cli.StringFlag{Name: "since", Value: "1h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time (RFC 3339), or all"},
+			&cli.StringFlag{Name: "since", Value: "1h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time such as '2026-12-29 14:02', or all"},
 			&cli.BoolFlag{Name: "diff", Usage: "also print what has changed in each object"},
 		),
 		Before: oneOptionalArgument,
@@ -162,10 +162,7 @@ func pastFlagForMaster(c *cli.Context, name string) (string, error) {
 	value := c.String(name)
 	if name == "at" {
 		at, err := chain.ParseMoment(value, time.Now())
-		if !at.Time.IsZero() && !strings.Contains(strings.ToLower(value), "ago") { // the master may be in another time zone
-			value = at.Time.Format(time.RFC3339Nano)
-		}
-		return value, err
+		return timeForMaster(value, at.Time), err
 	}
 	if _, isName := backup.ParseName(value, 0); !isName && !strings.Contains(value, "://") && (c.String("via") == "" || !path.IsAbs(value)) {
 		return "", exitcode.Errorf(exitcode.Usage, "--from means a file on this machine, which is not copied to a master").

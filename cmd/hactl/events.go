@@ -29,7 +29,7 @@ func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOption
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{
 			where, jsonFlag("table"), unitFlag("only of this `UNIT` (backup, hactl-etcd, …); a trailing * matches any ending"),
-			&cli.StringFlag{Name: "since", Value: "24h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time (RFC 3339), or all"},
+			&cli.StringFlag{Name: "since", Value: "24h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time such as '2026-12-29 14:02', or all"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new events until Ctrl-C; with -o json, one on each line"},
 		},
 		Action: func(c *cli.Context) error { return runEvents(c, e, open) },
@@ -41,12 +41,9 @@ func sinceOf(s string, now time.Time) (time.Time, error) {
 	if s == "all" {
 		return time.Time{}, nil
 	}
-	if d, err := lenient.Duration(s); err == nil && d >= 0 {
-		return now.Add(-d), nil
-	}
-	t, err := time.Parse(time.RFC3339, s)
+	t, err := lenient.Past(s, now)
 	if err != nil {
-		return t, exitcode.Errorf(exitcode.Usage, "--since %q: want a duration as in 1h, a time as in 2026-11-22T12:00:00Z, or all", s)
+		return t, exitcode.Errorf(exitcode.Usage, "--since %q %w", s, err).WithHint("1h, '2026-12-29 14:02:11' in local time, the same followed by UTC, or all")
 	}
 	return t, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -108,6 +109,14 @@ func jobOf(c *cli.Context, e *env, path string, own []cli.Flag) (job relay.Job, 
 	return job, err
 }
 
+// timeForMaster returns text, which means at here, for a master that may be in another time zone.
+func timeForMaster(text string, at time.Time) string {
+	if _, relative := lenient.Ago(text); relative || at.IsZero() {
+		return text
+	}
+	return at.Format(time.RFC3339Nano)
+}
+
 // flagWords returns a flag for the master's command line, if it is set there or in the environment.
 func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []string, err error) {
 	name := f.Names()[0]
@@ -127,9 +136,13 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 		if err != nil {
 			return nil, exitcode.Errorf(exitcode.Usage, "--at: %w", err)
 		}
-		if _, err := time.ParseDuration(c.String(name)); err != nil && !at.IsZero() {
-			values[0] = at.Format(time.RFC3339)
+		values[0] = timeForMaster(values[0], at)
+	case name == "since":
+		since, err := sinceOf(values[0], time.Now())
+		if err != nil {
+			return nil, err
 		}
+		values[0] = timeForMaster(values[0], since)
 	case name == "hactl" && c.Bool(name) && c.String("via") == "", file != nil && file.TakesFile && (c.String("via") == "" || !path.IsAbs(values[0])):
 		hint := "--via MASTER, to use the files on that master, with absolute paths"
 		if strings.HasPrefix(command, "upgrade") {

@@ -17,6 +17,8 @@ func TestUndeleteFromTheDesk(t *testing.T) {
 	d.want(0, "undelete --namespace=shop --yes=true --at=10m ago -- deploy/web\n", "undelete", "deploy/web", "-n", "shop", "--at", "10m ago", "--yes")
 	local := time.Date(2020, 1, 2, 14, 2, 11, 0, time.Local).Format(time.RFC3339)
 	d.want(0, "backup get --at="+local+" -- cm/a\n", "backup", "get", "cm/a", "--at", "2020-01-02 14:02:11")
+	d.want(0, "backup history --since="+local+"\n", "backup", "history", "--since", "2020-01-02 14:02:11")
+	d.want(0, "backup history --since=10m ago\n", "backup", "history", "--since", "10m ago")
 	d.want(0, "backup history --from=s3://bucket/prod\n", "backup", "history", "--from", "s3://bucket/prod")
 	d.want(0, "undelete --from=/root/prod.age -- ns/shop\n", "undelete", "ns/shop", "--from", "/root/prod.age", "--via", "m2")
 	d.want(exitcode.Usage, "", "undelete", "ns/shop", "--from", "prod.age")

@@ -4,21 +4,23 @@ import (
 	"fmt"
 	"strings"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/lenient"
 )
 
 // farthest is how far in the future a drill may begin.
 const farthest = 7 * 24 * time.Hour
 
-// Moment returns the time that a user means: a time of day (the next one, in now's zone), a date and time as in
-// RFC 3339, or a duration from now. An empty text gives the zero time.
+// Moment returns the time that a user means: a time of day (the next one, in now's zone), a date and time (see
+// lenient.Time), or a duration from now. An empty text gives the zero time.
 func Moment(text string, now time.Time) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil
 	}
-	at, ok := moment(text, now.Round(0))
+	at, err := moment(text, now.Round(0))
 	switch {
-	case !ok:
-		return time.Time{}, fmt.Errorf("%q is not a time: want one like 02:30, 2027-01-31T02:30:00Z or 10m", text)
+	case err != nil:
+		return time.Time{}, fmt.Errorf("%q %w; want one like 02:30, 2027-01-31T02:30:00Z or 10m", text, err)
 	case at.Before(now):
 		return time.Time{}, fmt.Errorf("%s is in the past", text)
 	case at.Sub(now) > farthest:
@@ -27,25 +29,12 @@ func Moment(text string, now time.Time) (time.Time, error) {
 	return at, nil
 }
 
-func moment(text string, now time.Time) (time.Time, bool) {
-	if d, err := time.ParseDuration(text); err == nil {
-		return now.Add(d), true
+func moment(text string, now time.Time) (time.Time, error) {
+	if d, err := lenient.Duration(text); err == nil {
+		return now.Add(d), nil
 	}
-	if at, err := time.Parse(time.RFC3339, strings.ToUpper(text)); err == nil {
-		return at, true
+	if at, err := lenient.Time(text, now); !at.Before(now) {
+		return at, err
 	}
-	for _, layout := range []string{"15:04", time.TimeOnly} {
-		clock, err := time.Parse(layout, text)
-		if err != nil {
-			continue
-		}
-		on := func(day int) time.Time {
-			return time.Date(now.Year(), now.Month(), day, clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
-		}
-		if at := on(now.Day()); !at.Before(now) {
-			return at, true
-		}
-		return on(now.Day() + 1), true
-	}
-	return time.Time{}, false
+	return lenient.Time(text, now.AddDate(0, 0, 1))
 }

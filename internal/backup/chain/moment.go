@@ -39,53 +39,21 @@ func ParseMoment(text string, now time.Time) (Moment, error) {
 	if s == "latest" {
 		return Moment{}, nil
 	}
-	if n, err := strconv.ParseInt(strings.TrimPrefix(s, "r"), 10, 64); err == nil && n > 0 {
+	if n, err := strconv.ParseInt(strings.TrimPrefix(strings.TrimPrefix(s, "revision "), "r"), 10, 64); err == nil && n > 0 {
 		return Moment{Revision: n}, nil
 	}
-	if ago, ok := strings.CutSuffix(s, " ago"); ok {
-		d, err := lenient.Duration(strings.ReplaceAll(ago, " ", ""))
-		if err != nil || d < 0 {
-			return wrong("has no duration such as 90s, 10m or 1h30m")
-		}
-		return Moment{Time: now.Add(-d).Truncate(time.Second)}, nil
-	}
-	t, zoned, ok := parseTime(strings.ToUpper(s), now)
-	switch {
-	case !ok || t.IsZero():
+	t, err := lenient.Past(text, now)
+	switch _, relative := lenient.Ago(text); {
+	case errors.Is(err, lenient.ErrNoTime), err == nil && t.IsZero(), strings.Trim(s, "+-") == "0":
 		return wrong("is neither a time nor a revision")
-	case !zoned && repeated(t):
-		return wrong("occurs twice, because the clocks were set back: give it in UTC")
+	case err != nil:
+		return wrong(err.Error())
 	case t.After(now):
 		return wrong("is in the future: it is now " + When(now))
+	case relative:
+		t = t.Truncate(time.Second)
 	}
 	return Moment{Time: t}, nil
-}
-
-// parseTime returns whether s has a zone, and whether it is a time at all.
-func parseTime(s string, now time.Time) (t time.Time, zoned, ok bool) {
-	if rest, is := strings.CutSuffix(s, " UTC"); is {
-		s, now = rest, now.UTC()
-	}
-	if len(s) > 2 && s[2] == ':' {
-		s = now.Format(time.DateOnly) + " " + s
-	}
-	s = strings.Replace(s, "T", " ", 1)
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} {
-		for _, zone := range []string{"Z07:00", " Z07:00", " -0700"} {
-			if t, err := time.Parse(layout+zone, s); err == nil {
-				return t, true, true
-			}
-		}
-		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
-			return t, false, true
-		}
-	}
-	return time.Time{}, false, false
-}
-
-// repeated reports whether clocks in t's zone show its time twice.
-func repeated(t time.Time) bool {
-	return t.Add(time.Hour).Format(time.DateTime) == t.Format(time.DateTime) || t.Add(-time.Hour).Format(time.DateTime) == t.Format(time.DateTime)
 }
 
 // When prints a time in UTC and in local time.

@@ -20,19 +20,19 @@ func TestParseMoment(t *testing.T) {
 	for text, want := range map[string]string{
 		"2026-12-29 14:02:11": "13:02:11", " 2026-12-29  14:02:11 utc": "14:02:11", "2026-12-29T14:02:11Z": "14:02:11", "2026-12-29T14:02:11+02:00": "12:02:11",
 		"2026-12-29 14:02:11 +0200": "12:02:11", "2026-12-29 14:02": "13:02:00", "14:02": "13:02:00", "14:02:11.5 UTC": "14:02:11.5",
-		"10m ago": "14:50:00", "1h 30m ago": "13:30:00", "0.25d ago": "09:00:00",
+		"10m ago": "14:50:00", "10m": "14:50:00", When(now): "15:00:00", "1h 30m ago": "13:30:00", "0.25d ago": "09:00:00",
 	} {
 		if m, err := ParseMoment(text, now); err != nil || m.Revision != 0 || m.Time.UTC().Format("2006-01-02 15:04:05.9") != "2026-12-29 "+want {
 			t.Errorf("%q is %v, %v; want %s UTC", text, m, err, want)
 		}
 	}
-	for text, want := range map[string]Moment{"latest": {}, "4711": {Revision: 4711}, "r1798596131000000": {Revision: 1798596131000000}} {
+	for text, want := range map[string]Moment{"latest": {}, "4711": {Revision: 4711}, "revision 7": {Revision: 7}, "r1798596131000000": {Revision: 1798596131000000}} {
 		if m, err := ParseMoment(text, now); err != nil || m != want {
 			t.Errorf("%q is %v, %v", text, m, err)
 		}
 	}
 	for text, want := range map[string]string{
-		"": "neither", "0": "neither", "-5": "neither", "10m": "neither", "2026-12-29": "neither", "2026-13-01 10:00": "neither", "2026-12-29 14:02:11 CET": "neither",
+		"": "neither", "0": "neither", "-5": "neither", "2026-12-29": "whole day", "2026-13-01 10:00": "neither", "2026-12-29 14:02:11 CST": "offset",
 		"ten minutes ago": "no duration", "-1m ago": "no duration", "16:00:01": "future", "2026-10-25 02:30": "twice", "0001-01-01 00:00 UTC": "neither",
 	} {
 		if m, err := ParseMoment(text, now); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), want) || exitcode.HintOf(err) == "" {

@@ -7,9 +7,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf16"
 )
@@ -89,24 +87,4 @@ func Mistyped(secret string) string {
 		return fmt.Sprintf("character %d is not ASCII; a word processor or a chat may have replaced it", i+1)
 	}
 	return "it was cut short or mistyped"
-}
-
-var daysOrWeeks = regexp.MustCompile(`[0-9.]+[dw]`)
-
-// Duration is time.ParseDuration with the further units d, 24 hours, and w, seven days.
-func Duration(text string) (time.Duration, error) {
-	d, err := time.ParseDuration(daysOrWeeks.ReplaceAllStringFunc(text, func(part string) string {
-		n, err := strconv.ParseFloat(part[:len(part)-1], 64)
-		if err != nil {
-			return part
-		}
-		if strings.HasSuffix(part, "w") {
-			n *= 7
-		}
-		return strconv.FormatFloat(24*n, 'f', -1, 64) + "h"
-	}))
-	if err != nil {
-		return 0, fmt.Errorf("%q is not a duration, as in 30s, 1h or 7d", text)
-	}
-	return d, nil
 }

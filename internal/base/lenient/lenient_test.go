@@ -12,7 +12,7 @@ func TestDuration(t *testing.T) {
 			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}
-	for _, text := range []string{"", "1", "d", "1day", "1..2d", "1 d", "999999999w"} {
+	for _, text := range []string{"", "1", "d", "1month", "1..2d", "1 1d", "999999999w"} {
 		if got, err := Duration(text); err == nil {
 			t.Errorf("%q is %v", text, got)
 		}
