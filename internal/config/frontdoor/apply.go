@@ -10,6 +10,33 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
+// Compare tells the files that only move addresses what the others know: which address is the API's, and which
+// further ones move.
+func Compare(doors []*Door) {
+	var bound string
+	var virtual []string
+	for _, d := range doors {
+		if !d.anyVirtual && isAddress(d.Host) && !slices.ContainsFunc(d.Servers, func(s Server) bool { return s.Host == d.Host }) {
+			bound = cmp.Or(bound, d.Host)
+		}
+		for _, a := range d.Virtual {
+			if !slices.Contains(virtual, a) {
+				virtual = append(virtual, a)
+			}
+		}
+	}
+	for _, d := range doors {
+		if d.anyVirtual {
+			d.Host, d.Virtual, d.bound = virtual[0], virtual, bound
+		}
+	}
+}
+
+func isAddress(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil
+}
+
 // ApplyTo changes c according to d. The servers become c's masters; c keeps its other masters if they
 // have an address. It returns what it had to assume. A file with addresses that move should come last, since the
 // others may tell which of these is the API's.
@@ -19,7 +46,7 @@ func (d *Door) ApplyTo(c *config.Cluster) (doubts []string) {
 		c.Masters = nil
 		for _, s := range d.Servers {
 			address := s.Host
-			if _, err := netip.ParseAddr(address); err != nil {
+			if !isAddress(address) {
 				address = "" // it is a name, but a master needs an IP address
 			}
 			c.AddMaster(cmp.Or(s.Name, masterAt(known, address)), address)
@@ -57,11 +84,16 @@ func (d *Door) setHost(c *config.Cluster) (doubts []string) {
 	if d.Host == "" || masterAt(c.Masters, d.Host) != "" || f.Host != "" && !moves {
 		return nil
 	}
-	before := f.Host
-	if !slices.Contains(d.Virtual, before) {
-		if _, err := netip.ParseAddr(before); err == nil && d.anyVirtual && masterAt(c.Masters, before) == "" {
-			return []string{fmt.Sprintf("it does not move the API's address %s, so %s is left out", before, strings.Join(d.Virtual, ", "))}
-		}
+	before, api := f.Host, d.bound
+	if slices.Contains(d.Virtual, before) || isAddress(before) && masterAt(c.Masters, before) == "" {
+		api = before
+	}
+	switch {
+	case slices.Contains(d.Virtual, api):
+		f.Host = api
+	case api != "" && d.anyVirtual:
+		return []string{fmt.Sprintf("it does not move the API's address %s, so %s is left out", api, strings.Join(d.Virtual, ", "))}
+	default:
 		f.Host = d.Host
 		if d.anyVirtual && slices.ContainsFunc(d.Virtual[1:], func(a string) bool { return isIPv6(a) == isIPv6(d.Host) }) {
 			doubts = []string{fmt.Sprintf("it moves %s, and does not say which is the API's; correct frontDoor.host if that is not the first", strings.Join(d.Virtual, ", "))}

@@ -20,7 +20,8 @@ type Door struct {
 	Ignored  []string // lines that hactl's configuration has no field for: "line 12: …"
 	Doubts   []string // what the file leaves open, and what was assumed
 
-	anyVirtual bool // nothing in the file says that Host is the API's among Virtual
+	anyVirtual bool   // nothing in the file says that Host is the API's among Virtual
+	bound      string // the address at which another file's balancer serves the API; see Compare
 }
 
 // HostPort is a host and a port, each of which may be missing.

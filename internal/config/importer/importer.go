@@ -67,6 +67,11 @@ func (i *Importer) Print(stdout, stderr io.Writer) error {
 		i.cluster.Name = "kubernetes" // kubeadm's default
 	}
 	slices.SortStableFunc(i.doors, func(a, b door) int { return min(len(a.Virtual), 1) - min(len(b.Virtual), 1) })
+	var all []*frontdoor.Door
+	for _, d := range i.doors {
+		all = append(all, d.Door)
+	}
+	frontdoor.Compare(all)
 	for _, d := range i.doors {
 		for _, doubt := range d.ApplyTo(i.cluster) {
 			i.notes = append(i.notes, d.file+": "+doubt)

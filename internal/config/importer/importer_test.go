@@ -11,6 +11,7 @@ func TestOnlyTheAPIsFrontendIsFollowed(t *testing.T) {
 		api     = "backend api\nserver a 10.0.0.11:6443\nserver b 10.0.0.12:6443\n"
 		ingress = "backend ingress\nserver w 10.0.0.21:443\n"
 		masters = "masters: - name: a address: 10.0.0.11 - name: b address: 10.0.0.12"
+		byName  = "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\ncontrolPlaneEndpoint: api.test:6443\nnetworking: {serviceSubnet: 10.96.0.0/16}\n"
 		twoVIPs = "vrrp_instance web { virtual_ipaddress { 10.0.0.20 } }\nvrrp_instance api { virtual_ipaddress { 10.0.0.10 } }\n"
 	)
 	for name, c := range map[string]struct {
@@ -30,6 +31,11 @@ func TestOnlyTheAPIsFrontendIsFollowed(t *testing.T) {
 		"two addresses move":   {[]string{twoVIPs}, "frontDoor: host: 10.0.0.20 sans: - 10.0.0.10 virtual: true", "does not say which is the API's"},
 		"HAProxy says which": {[]string{twoVIPs, "frontend k\nbind 10.0.0.10:6443\ndefault_backend api\n" + api},
 			masters + " frontDoor: host: 10.0.0.10 sans: - 10.0.0.20 virtual: true", "keepalived still moves 10.0.0.10"},
+		"the endpoint is a name": {[]string{byName, "frontend k\nbind 10.0.0.10:6443\ndefault_backend api\n" + api, twoVIPs},
+			masters + " frontDoor: host: 10.0.0.10 sans: - api.test - 10.0.0.20 virtual: true", "keepalived still moves 10.0.0.10"},
+		"a name whose address does not move": {[]string{byName, "frontend k\nbind 10.0.0.9:6443\ndefault_backend api\n" + api, twoVIPs},
+			masters + " frontDoor: host: api.test", "does not move the API's address 10.0.0.9"},
+		"a file for each address": {strings.SplitN(twoVIPs, "\n", 2), "frontDoor: host: 10.0.0.20 sans: - 10.0.0.10 virtual: true", "does not say which is the API's"},
 		"only the ingress's address moves": {[]string{twoVIPs, "frontend k\nbind 10.0.0.9:6443\ndefault_backend api\n" + api},
 			masters + " frontDoor: host: 10.0.0.9", "does not move the API's address 10.0.0.9"},
 		"keepalived balances the ingress": {[]string{"include more.conf\nvrrp_instance a { virtual_ipaddress { 10.0.0.10 } }\nvirtual_server 10.0.0.10 443 {\nreal_server 10.0.0.21 30443 {}\n}\n"},
