@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"path/filepath"
 	"slices"
@@ -117,10 +118,10 @@ func configValidate(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if v.Cluster != nil && len(files) > 0 { // only a warning, because this machine need not be the one that applies them
-		if _, err := apply.ReadAddons(v.Cluster, filepath.Dir(v.File)); err != nil {
-			v.Warnings = append(v.Warnings, &config.FieldError{At: v.File, Err: err})
-		}
+	if v.Cluster != nil && len(files) > 0 { // a master's own file needs no manifests beside it
+		faults := apply.CheckAddons(v.Cluster, filepath.Dir(v.File))
+		config.Locate(faults, l, files...)
+		v.Faults = append(v.Faults, faults...)
 	}
 	if asJSON(c) {
 		if err := writeJSON(e.stdout, v.Report()); err != nil {
@@ -133,10 +134,10 @@ func configValidate(c *cli.Context, e *env) error {
 	case len(v.Faults) > 0:
 		lines := make([]string, len(v.Faults))
 		for i, f := range v.Faults {
-			lines[i] = "  " + f.Error()
+			lines[i] = "  " + strings.ReplaceAll(f.Error(), "\n", "\n    ")
 		}
 		return exitcode.Errorf(exitcode.Usage, "%s is not valid:\n%s", v.File, strings.Join(lines, "\n")).
-			WithHint("hactl config print-defaults shows every field")
+			WithHint("%s", cmp.Or(exitcode.HintOf(v.Faults[0]), "hactl config print-defaults shows every field"))
 	}
 	warnOfFields(e, v.Warnings)
 	if !asJSON(c) {

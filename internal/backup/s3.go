@@ -10,7 +10,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"path"
 	"strings"
@@ -21,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // S3 says how to reach the server for s3:// destinations. For empty fields, and files that do not
@@ -68,12 +68,11 @@ func newBucket(text, name, prefix string, c S3) (Target, error) {
 	}
 	c.Endpoint = cmp.Or(c.Endpoint, os.Getenv("AWS_ENDPOINT_URL_S3"), os.Getenv("AWS_ENDPOINT_URL"), amazon)
 	c.Region = cmp.Or(c.Region, os.Getenv("AWS_REGION"), os.Getenv("AWS_DEFAULT_REGION"))
-	if hasPassword(c.Endpoint) {
-		return nil, wrong("the endpoint must hold no user and password")
-	}
-	u, err := url.Parse(c.Endpoint)
-	if err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" {
-		return nil, wrong("endpoint %q: want https://HOST[:PORT]", c.Endpoint)
+	u, err := config.ParseEndpoint(c.Endpoint)
+	if errors.Is(err, config.ErrLogin) {
+		return nil, wrong("the endpoint %w", err)
+	} else if err != nil {
+		return nil, wrong("endpoint %q: %w", c.Endpoint, err)
 	}
 	access, err := readAccess(c.CredentialsFile)
 	if err != nil {

@@ -2,17 +2,15 @@ package backup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"os"
-	"path"
-	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 )
 
 // Target is a destination for backups: a directory, or a prefix in a bucket.
@@ -46,49 +44,23 @@ type Options struct {
 	Typed bool
 }
 
-// login matches a URL that begins with USER@ or USER:PASSWORD@. url.Parse misses a password with a
-// slash, and its errors quote the URL.
-var login = regexp.MustCompile(`^[^/]*//([^/]*|[^/]*:.*)@`)
-
-func hasPassword(url string) bool { return login.MatchString(url) }
-
 var errPassword = exitcode.Errorf(exitcode.Usage, "a destination's URL must hold no user and password").
 	WithHint("s3://bucket/prefix, with the keys in etcd.backup.s3.credentialsFile, or in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")
 
 // NewTarget returns the destination for a URL: dir:///directory or s3://bucket/prefix.
 func NewTarget(text string, o Options) (Target, error) {
-	wrong := func(format string, args ...any) error {
-		return exitcode.Errorf(exitcode.Usage, "destination %q: "+format, append([]any{text}, args...)...).
-			WithHint("dir:///var/backups/hactl or s3://bucket/prefix")
-	}
-	if hasPassword(text) {
+	d, err := config.ParseDestination(text)
+	switch {
+	case errors.Is(err, config.ErrLogin):
 		return nil, errPassword
+	case err != nil:
+		return nil, exitcode.Errorf(exitcode.Usage, "destination %q: %w", text, err).WithHint("dir:///var/backups/hactl or s3://bucket/prefix")
+	case d.Bucket != "":
+		return newBucket(text, d.Bucket, d.Path, o.S3)
+	case o.Under != nil:
+		d.Path = o.Under(d.Path)
 	}
-	u, err := url.Parse(text)
-	if err != nil {
-		return nil, wrong("%w", err)
-	}
-	if u.RawQuery != "" || u.ForceQuery || u.Fragment != "" {
-		return nil, wrong("write ? and # in a name as %%3F and %%23")
-	}
-	switch u.Scheme {
-	case "dir":
-		if u.Host != "" || !filepath.IsAbs(u.Path) {
-			return nil, wrong("not an absolute directory, which has three slashes")
-		}
-		path := filepath.Clean(u.Path)
-		if o.Under != nil {
-			path = o.Under(path)
-		}
-		return &dir{path: path, url: text, memory: o.Memory, keepFree: o.KeepFree, typed: o.Typed}, nil
-	case "s3":
-		if u.Host == "" {
-			return nil, wrong("no bucket")
-		}
-		return newBucket(text, u.Host, strings.Trim(path.Clean("/"+u.Path), "/"), o.S3)
-	default:
-		return nil, wrong("unknown kind of destination")
-	}
+	return &dir{path: d.Path, url: text, memory: o.Memory, keepFree: o.KeepFree, typed: o.Typed}, nil
 }
 
 // OpenAny opens one backup: a file, "-" (stdin), or one in a place, such as

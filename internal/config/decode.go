@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"encoding"
 	"errors"
 	"fmt"
@@ -82,6 +83,10 @@ func (d *decoder) decode(data []byte, c *Cluster) (parsed bool) {
 	root := doc.Content[0]
 	if v := valueOf(root, "apiVersion"); v != nil && strings.HasPrefix(v.Value, "kubeadm.k8s.io/") {
 		d.fault(root, "", "", fmt.Errorf("this is kubeadm's configuration; hactl config import kubeadm %s prints hactl's", d.file))
+		return true
+	}
+	if sops := valueOf(root, "sops"); sops != nil && valueOf(sops, "mac") != nil {
+		d.fault(sops, "", "", errors.New("SOPS has encrypted this file: save the output of sops --decrypt, and name that file"))
 		return true
 	}
 	switch err := dec.Decode(&second); {
@@ -231,6 +236,9 @@ func (d *decoder) pairs(n *yaml.Node, path string, f func(key, val *yaml.Node, s
 
 // list decodes a sequence, which replaces the previous value.
 func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
+	if n.Kind == yaml.ScalarNode && path == "proxy.noProxy" { // the value of NO_PROXY
+		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
+	}
 	if n.Kind != yaml.SequenceNode {
 		d.mismatch(n, path, "a list")
 		return
@@ -320,6 +328,13 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 			return
 		}
 		v.SetInt(int64(m))
+	case v.Kind() == reflect.Int && strings.HasSuffix(path, ".asn") && strings.ContainsAny(n.Value, ".Ss"):
+		asn, err := parseASN(n.Value)
+		if err != nil {
+			d.fault(n, path, n.Value, err)
+			return
+		}
+		v.SetInt(asn)
 	case v.Kind() == reflect.Int:
 		i, err := strconv.Atoi(n.Value) // also accepts quotes
 		if (n.ShortTag() != "!!str" || err != nil) && (n.ShortTag() != "!!int" || n.Decode(&i) != nil) {
@@ -372,10 +387,8 @@ func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	case yaml.SequenceNode:
 		is = "a list"
 	default:
-		is, value = "a single value", n.Value
-		if n.ShortTag() == "!!str" {
-			is = "a text"
-		}
+		kinds := map[string]string{"!!str": "a text", "!!int": "a number", "!!float": "a decimal number", "!!bool": "true or false", "!!timestamp": "a date"}
+		is, value = cmp.Or(kinds[n.ShortTag()], "a single value"), n.Value
 	}
 	d.fault(n, path, value, fmt.Errorf("must be %s, not %s", want, is))
 }

@@ -131,7 +131,7 @@ func TestFaultsOfNodesAndNetworks(t *testing.T) {
 		{"addons: {dns: {patches: [{target: {kind: A}, patch: 'a: b'}]}}", "addons.dns.patches[0].target.name", "missing"},
 		{"images: {mirror: 'ftp://a'}", "images.mirror", "HOST[:PORT]"},
 		{"images: {mirror: 'a:0'}", "images.mirror", "port"},
-		{"images: {mirror: a/v2/}", "images.mirror", "leave /v2 out"},
+		{"images: {mirror: a/v2/b}", "images.mirror", "leave /v2 out"},
 		{`images: {mirror: 'a/b"c'}`, "images.mirror", "prefix"},
 		{"images: {mirror: 'me:secret@a'}", "images.mirror", "login"},
 	} {

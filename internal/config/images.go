@@ -68,11 +68,24 @@ func mirrorURL(text string) (*url.URL, error) {
 	case err != nil || !isServer(u) || strings.ContainsAny(text, "?#%"):
 		return nil, errors.New("must be a registry: HOST[:PORT][/PREFIX], with http:// before it if it has no TLS")
 	case strings.HasPrefix(u.Path+"/", "/v2/"):
-		return nil, errors.New("leave /v2 out: write the registry as it is in the name of an image")
+		return nil, errAPIPath
 	case !repositoryPath.MatchString(u.Path):
 		return nil, errors.New("its prefix must be lower-case letters and digits, with . _ - or / between them")
 	}
 	return u, nil
+}
+
+var errAPIPath = errors.New("leave /v2 out: write the registry as it is in the name of an image")
+
+// hasAPIPath reports whether a mirror is the URL of a registry's API, to which the runtime would add a second /v2.
+func hasAPIPath(mirror *url.URL) bool { return strings.Contains(mirror.Path+"/", "/v2/") }
+
+// CheckMirror returns a *FieldError for a Mirror that Load accepts only because earlier releases did.
+func (i Images) CheckMirror() error {
+	if u, err := mirrorURL(i.Mirror); err == nil && hasAPIPath(u) {
+		return &FieldError{Path: "images.mirror", Value: i.Mirror, Err: errAPIPath}
+	}
+	return nil
 }
 
 // isServer reports whether u begins with http[s]://HOST[:PORT].
@@ -125,8 +138,8 @@ func (k *checker) images(i Images) {
 			case u == nil:
 			case seen[*u]:
 				k.bad(path, text, "is in the list twice")
-			case strings.Contains(u.Path+"/", "/v2/"): // a released images.mirror may have it
-				k.bad(path, text, "leave /v2 out: write the registry as it is in the name of an image")
+			case hasAPIPath(u):
+				k.bad(path, text, "%w", errAPIPath)
 			default:
 				seen[*u] = true
 			}

@@ -155,7 +155,7 @@ func decodeAll(files []source) (*decoder, *Cluster) {
 	if c.APIVersion == V1 {
 		d, c = decodeOver(c.defaults, files)
 	}
-	c.Kubernetes.TrimRanges()
+	c.normalize()
 	return d, c
 }
 

@@ -6,6 +6,7 @@ import (
 	"math"
 	"net/netip"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -37,6 +38,19 @@ type BGPPeer struct {
 	ASN     int    `yaml:"asn"`
 }
 
+// parseASN reads an AS number as routers show it: AS64512, or 64976.140, which is two halves of 16 bits (RFC 5396).
+func parseASN(text string) (asn int64, err error) {
+	parts := strings.SplitN(strings.TrimPrefix(strings.ToUpper(text), "AS"), ".", 2)
+	for _, part := range parts {
+		n, err := strconv.ParseUint(part, 10, 32/len(parts))
+		if err != nil {
+			return 0, errors.New("must be an AS number, such as 64512 or 64976.140")
+		}
+		asn = asn<<16 | int64(n)
+	}
+	return asn, nil
+}
+
 // Ingress configures the add-on that routes HTTP from outside to Services.
 type Ingress struct {
 	Addon
@@ -60,6 +74,9 @@ type AddressRange struct{ First, Last netip.Addr }
 // String returns FIRST-LAST.
 func (r AddressRange) String() string { return r.First.String() + "-" + r.Last.String() }
 
+// Contains reports whether a is in the range.
+func (r AddressRange) Contains(a netip.Addr) bool { return r.overlaps(AddressRange{a, a}) }
+
 func (r AddressRange) overlaps(o AddressRange) bool {
 	return r.First.Compare(o.Last) <= 0 && o.First.Compare(r.Last) <= 0
 }
@@ -75,7 +92,8 @@ func (b ServiceBalancer) Ranges() []AddressRange {
 	return all
 }
 
-func rangeOf(p netip.Prefix) AddressRange {
+// RangeOf returns all addresses of a network.
+func RangeOf(p netip.Prefix) AddressRange {
 	last := p.Addr().AsSlice()
 	for bit := p.Bits(); bit < 8*len(last); bit++ {
 		last[bit/8] |= 0x80 >> (bit % 8)
@@ -89,7 +107,7 @@ func parseRange(text string) (r AddressRange, err error) {
 		if p != p.Masked() {
 			return r, fmt.Errorf("is not the start of its network: write %s for all of that, or %s alone", p.Masked(), p.Addr())
 		}
-		r = rangeOf(p)
+		r = RangeOf(p)
 	} else {
 		first, last, two := strings.Cut(text, "-")
 		if !two {
@@ -137,10 +155,10 @@ func (c *Cluster) taken() (all []takenRange) {
 		address(fmt.Sprintf("addons.loadBalancer.bgp.peers[%d].address", i), p.Address)
 	}
 	for _, p := range c.Kubernetes.ServiceRanges() {
-		all = append(all, takenRange{rangeOf(p), "kubernetes.serviceCIDR " + p.String()})
+		all = append(all, takenRange{RangeOf(p), "kubernetes.serviceCIDR " + p.String()})
 	}
 	for _, p := range c.Kubernetes.PodRanges() {
-		all = append(all, takenRange{rangeOf(p), "kubernetes.clusterCIDR " + p.String()})
+		all = append(all, takenRange{RangeOf(p), "kubernetes.clusterCIDR " + p.String()})
 	}
 	return all
 }

@@ -85,7 +85,7 @@ func TestRangesAgreeWithPrefixes(t *testing.T) {
 	for range 2000 {
 		p, q := prefix(), prefix()
 		r, err := parseRange(p.String())
-		if again, _ := parseRange(r.String()); err != nil || again != r || r.overlaps(rangeOf(q)) != p.Overlaps(q) {
+		if again, _ := parseRange(r.String()); err != nil || again != r || r.overlaps(RangeOf(q)) != p.Overlaps(q) {
 			t.Fatalf("%s is read as %s (%v), and compared with %s", p, r, err, q)
 		}
 	}

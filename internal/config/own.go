@@ -14,7 +14,7 @@ import (
 type OwnAddon struct {
 	Name      string   `yaml:"-"`
 	Files     []string `yaml:"files"`     // manifests, or directories of them
-	Chart     string   `yaml:"chart"`     // a path; with Version, a chart that helm downloads
+	Chart     string   `yaml:"chart"`     // a path, or a chart that helm downloads
 	Version   string   `yaml:"version"`   // of that chart
 	Values    string   `yaml:"values"`    // a file for the chart
 	Namespace string   `yaml:"namespace"` // for objects that name none, and created if it is missing; empty: default
@@ -57,8 +57,6 @@ func (k *checker) ownAddons(all []OwnAddon) {
 			k.bad(path+".values", a.Values, "only a chart has values")
 		case a.Chart == "" && a.Version != "":
 			k.bad(path+".version", a.Version, "only a chart has a version")
-		case strings.Contains(a.Chart, "://") && a.Version == "":
-			k.bad(path+".version", "", "missing: a chart that is downloaded needs its version, so that every run gets the same one")
 		}
 		if slices.Contains(a.Files, "") {
 			k.bad(path+".files", "", "has an empty path")

@@ -51,7 +51,6 @@ func TestMistakesAmongAddons(t *testing.T) {
 		"shop: {files: [a], values: b}":          "only a chart has values",
 		"shop: {files: [a], version: 1}":         "only a chart has a version",
 		"shop: {files: [a], namespace: -n}":      "addons.shop.namespace",
-		"db: {chart: 'oci://example.com/db'}":    "addons.db.version: missing",
 		"db: {chart: a, values: {replicas: 2}}":  "addons.db.values: must be a text (the path of a file with the values)",
 		"db: {chart: a}\n  db: {files: [twice]}": "given twice",
 	} {

@@ -6,8 +6,10 @@ import (
 	"net/netip"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -70,20 +72,67 @@ func (k *checker) proxy(p Proxy) {
 	if p.APIServer && p.CredentialsFile != "" {
 		k.bad("proxy.apiServer", true, "does not go with proxy.credentialsFile: every user of a master could read the password in the API server's unit")
 	}
+	k.exceptions(p, func(entry string) bool { // Unusable is stricter
+		return IsProxyException(entry) || isHost(strings.TrimPrefix(exceptionHost(entry), "."))
+	})
+}
+
+func (k *checker) exceptions(p Proxy, valid func(entry string) bool) {
 	for i, entry := range p.NoProxy {
-		if !IsProxyException(entry) {
-			k.bad(fmt.Sprintf("proxy.noProxy[%d]", i), entry, "must be one domain, address or range, such as example.com, 10.0.0.5 or 10.0.0.0/8")
+		switch path := fmt.Sprintf("proxy.noProxy[%d]", i); {
+		case entry == "*":
+			k.bad(path, entry, "nothing would use the proxy: remove this entry, or all of proxy")
+		case !valid(entry):
+			k.bad(path, entry, "must be one domain, address or range, such as example.com, 10.0.0.5 or 10.0.0.0/8")
 		}
 	}
 }
 
-// IsProxyException reports whether Go understands an entry of NO_PROXY. It would take any other for a name.
+// IsProxyException reports whether an entry of NO_PROXY can match a server. Go takes all that it does not understand for a name.
 func IsProxyException(entry string) bool {
 	if _, err := netip.ParsePrefix(entry); err == nil {
 		return true
 	}
-	if host, port, err := net.SplitHostPort(entry); err == nil && isPort(port) {
-		entry = host
+	host := exceptionHost(entry)
+	if star, domain, _ := strings.Cut(host, "."); star == "" || star == "*" {
+		return isReachable(domain) && net.ParseIP(domain) == nil
 	}
-	return isHost(strings.TrimPrefix(entry, ".")) && !strings.Contains(entry, "%") && !strings.HasPrefix(entry, ".*")
+	return isReachable(host) && !strings.Contains(host, "%")
+}
+
+func exceptionHost(entry string) string {
+	if host, port, err := net.SplitHostPort(entry); err == nil && isPort(port) {
+		return host
+	}
+	return entry
+}
+
+var (
+	// addressPattern matches ways to write several addresses that pass for DNS names: 10.0.0.1-10.0.0.9 and 10.0.x.x.
+	addressPattern = regexp.MustCompile(`^\d+\.[\d.xX-]+$`)
+	// addressWildcard matches 10.* and 192.168.*.*, as browsers and Java take them.
+	addressWildcard = regexp.MustCompile(`^((?:\d+\.){1,3})\*(?:\.\*){0,2}$`)
+	// wrappedHost matches a URL without a path, and an IPv6 address in brackets.
+	wrappedHost = regexp.MustCompile(`^https?://([^/@]+)/?$|^\[([^\]]+)\]$`)
+)
+
+// isReachable reports whether a client could connect to host. Resolvers take more names than certificates do.
+func isReachable(host string) bool {
+	name := strings.ReplaceAll(strings.TrimSuffix(host, "."), "_", "a")
+	return net.ParseIP(host) != nil || isHost(name) && !strings.HasPrefix(name, "*") && !addressPattern.MatchString(name)
+}
+
+// splitExceptions returns one entry of NO_PROXY for each exception in texts, which may be copied from other programs.
+func splitExceptions(texts []string) (entries []string) {
+	for entry := range strings.FieldsFuncSeq(strings.Join(texts, ","), func(r rune) bool { return strings.ContainsRune(",;|", r) || unicode.IsSpace(r) }) {
+		if m := addressWildcard.FindStringSubmatch(entry); m != nil {
+			octets := strings.Count(m[1], ".")
+			entry = fmt.Sprintf("%s%s0/%d", m[1], strings.Repeat("0.", 3-octets), 8*octets)
+		}
+		if name, absolute := strings.CutSuffix(entry, "."); absolute && IsProxyException(name) { // with the dot, it would match no usual URL
+			entry = name
+		}
+		entries = append(entries, wrappedHost.ReplaceAllString(entry, "$1$2"))
+	}
+	return entries
 }

@@ -55,14 +55,14 @@ func TestTheSourcesOfImages(t *testing.T) {
 func TestWrongProxiesAndMirrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"proxy: {url: 'http://me:s3cret@proxy:3128'}":                     "proxy.credentialsFile",
-		"proxy: {url: 'proxy:3128'}":                                      "http://HOST:PORT",
+		"proxy: {url: 'socks5://proxy:1080'}":                             "http://HOST:PORT",
 		"proxy: {url: 'http://proxy'}":                                    "http://HOST:PORT",
 		"proxy: {url: 'http://wpad:80/proxy.pac'}":                        "http://HOST:PORT",
 		"proxy: {apiServer: true}":                                        "missing",
 		"proxy: {url: 'http://p:1', apiServer: true, credentialsFile: l}": "could read the password",
 		"proxy: {credentialsFile: login}":                                 "missing",
-		"proxy: {url: 'http://p:1', noProxy: ['a.test,b.test']}":          "one domain",
-		"proxy: {url: 'http://p:1', noProxy: ['10.*']}":                   "one domain",
+		"proxy: {url: 'http://p:1', noProxy: ['*']}":                      "nothing would use",
+		"proxy: {url: 'http://p:1', noProxy: ['10.*.0.1']}":               "one domain",
 		"images: {mirrors: {docker.io: [a.test/local/v2/]}}":              "leave /v2 out",
 		"images: {mirror: a.test, mirrors: {b.test: [c.test]}}":           "does not go with",
 		"images: {noFallback: true}":                                      "needs images.mirrors",

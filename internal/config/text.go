@@ -25,6 +25,8 @@ func blame(data []byte, parsed bool) (line int, err error) {
 		case oddSpace(text):
 			odd = append(odd, i+1)
 		case parsed:
+		case strings.HasPrefix(text, "```"):
+			return i + 1, errors.New("a Markdown fence: delete the lines with ```")
 		case tabbed.MatchString(text):
 			return i + 1, errors.New("a tab in the indentation; YAML wants spaces")
 		case address != nil:

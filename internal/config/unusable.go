@@ -38,7 +38,9 @@ func (c *Cluster) Unusable() []*FieldError {
 	if d := c.Discovery; d != nil && len(d.Seeds) > d.Expect {
 		k.bad("discovery.seeds", len(d.Seeds), "each seed becomes a master, but discovery.expect is %d", d.Expect)
 	}
-	return k.faults
+	k.unusableBackups(c.Etcd.Backup)
+	k.exceptions(c.Proxy, IsProxyException)
+	return append(k.faults, FieldErrors(c.Images.CheckMirror())...)
 }
 
 // removedFlags are common in old configurations, and unknown to the supported releases of

@@ -91,13 +91,7 @@ func (k *checker) backupMore(b Backup) {
 	} else if u, err := url.Parse(p); p != "" && (err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "") {
 		k.bad("etcd.backup.s3.proxy", p, "must be http://HOST:PORT")
 	}
-	if e := b.S3.Endpoint; strings.Contains(e, "@") {
-		k.bad("etcd.backup.s3.endpoint", "", "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
-	} else if e != "" {
-		if u, err := url.Parse(e); err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "" {
-			k.bad("etcd.backup.s3.endpoint", e, "must be https://HOST[:PORT]")
-		}
-	}
+	k.s3Endpoint(b.S3.Endpoint)
 	for _, f := range []struct{ field, file string }{{"caFile", b.S3.CAFile}, {"credentialsFile", b.S3.CredentialsFile}} {
 		if f.file != "" && !path.IsAbs(f.file) {
 			k.bad("etcd.backup.s3."+f.field, f.file, "must be an absolute path")
@@ -110,29 +104,6 @@ func (k *checker) backupMore(b Backup) {
 
 // recipient matches an X25519 public key of age (bech32).
 var recipient = regexp.MustCompile(`^age1[02-9ac-hj-np-z]{58}$`)
-
-// backupURL checks a backup destination.
-func (k *checker) backupURL(field, to string) {
-	u, err := url.Parse(to)
-	switch {
-	case err != nil && strings.Contains(to, "@"): // a password with a slash; do not print it
-		k.bad(field, "", "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
-	case err != nil || u.Scheme == "":
-		k.bad(field, to, "must be a URL: dir:///directory or s3://bucket/prefix")
-	case u.User != nil:
-		k.bad(field, u.Redacted(), "must hold no user and password; keys belong in etcd.backup.s3.credentialsFile")
-	case u.Scheme == "dir":
-		if u.Host != "" || !path.IsAbs(u.Path) || path.Clean(u.Path) == "/" {
-			k.bad(field, to, "must be dir:// and an absolute directory, three slashes in all: dir:///var/backups/hactl")
-		}
-	case u.Scheme == "s3":
-		if u.Host == "" {
-			k.bad(field, to, "must name the bucket: s3://bucket/prefix")
-		}
-	default:
-		k.bad(field, to, "unknown kind of backup destination %s:; supported are dir: and s3:", u.Scheme)
-	}
-}
 
 // ports checks that all ports are valid, and that no two parts of a master use the same one.
 // Masters on other machines do not matter; masters that share a machine have their own addresses.

@@ -136,7 +136,7 @@ func explain(text []byte, err error) (line int, message string) {
 }
 
 const (
-	unrendered = "a template that was not rendered: pass the output of helm template, or quote the value"
+	unrendered = "a template that was not rendered: save the output of helm template and name that file, or quote the value"
 	oddIndent  = "no-break spaces, as in text copied from a web page: write plain spaces"
 )
 

@@ -229,7 +229,7 @@ func TestDirectories(t *testing.T) {
 	}
 	os.Symlink("gone", "other/dangling")
 	_, err = Read([]string{"empty", "missing", "chart", "overlay", "other", "https://example.invalid/a.yaml", "plain.txt"}, nil)
-	wantFaults(t, err, "empty: has no objects", "missing: no such file", "helm template", "kubectl kustomize overlay", "other/dangling: no such", "URLs")
+	wantFaults(t, err, "empty: has no objects", "missing: no such file", "helm template", "kubectl kustomize overlay > rendered.yaml", "other/dangling: no such", "URLs")
 }
 
 func TestExportedObjectsLoseTheirIdentity(t *testing.T) {

@@ -21,6 +21,9 @@ func (r *reader) value(doc document, node *yaml.Node, value any) {
 		return
 	}
 	o := Object{Unstructured: &unstructured.Unstructured{Object: fields}, File: doc.file, Line: doc.lineOf(node, ""), doc: doc, node: node}
+	if !r.readable(o) {
+		return
+	}
 	if _, hasItems := fields["items"]; hasItems && strings.HasSuffix(o.GetKind(), "List") {
 		r.list(o)
 		return

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/hactl/hactl/internal/base/plain"
 )
 
 // Read reads files, directories and, for the path "-", stdin. Directories are read recursively in the order of
@@ -75,7 +77,7 @@ func (r *reader) directory(dir string) {
 	}
 	for _, e := range entries {
 		if command, ok := generators[e.Name()]; ok {
-			r.fault(filepath.Join(dir, e.Name()), 0, "this directory must be rendered first: pass the output of %s %s", command, dir)
+			r.fault(filepath.Join(dir, e.Name()), 0, "this directory must be rendered first: run %s %s > rendered.yaml, and name that file instead", command, plain.Word(dir))
 			return
 		}
 	}

@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -44,12 +43,7 @@ type ownAddon struct {
 // ReadAddons reads and checks the manifests of c's add-ons, and finds their charts. Relative paths begin at dir.
 func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
 	for _, entry := range c.Addons.Own {
-		o := &ownAddon{Request: addon.Request{Name: entry.Name, Namespace: entry.Namespace}}
-		if entry.Chart == "" {
-			err = o.readFiles(entry.Files, dir)
-		} else {
-			err = o.findChart(entry, dir)
-		}
+		o, err := readAddon(entry, dir)
 		if err != nil {
 			return all, fmt.Errorf("addons.%s: %w", entry.Name, err)
 		}
@@ -64,6 +58,35 @@ func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
 		}
 	}
 	return all, nil
+}
+
+// CheckAddons returns a fault for each add-on that ReadAddons would refuse.
+func CheckAddons(c *config.Cluster, dir string) (faults []*config.FieldError) {
+	for _, entry := range c.Addons.Own {
+		_, err := readAddon(entry, dir)
+		if err != nil {
+			faults = append(faults, &config.FieldError{Path: "addons." + entry.Name, Err: err})
+		}
+	}
+	return faults
+}
+
+func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
+	o := &ownAddon{Request: addon.Request{Name: entry.Name, Namespace: entry.Namespace}}
+	if entry.Chart == "" {
+		return o, o.readFiles(entry.Files, dir)
+	}
+	chart, err := findChart(entry.Chart, entry.Version, dir)
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("correct the entry; a relative path begins at %s", dir)
+	}
+	o.chart = &helmRelease{Name: entry.Name, Namespace: entry.Namespace, Chart: chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
+	err = checkValues(o.chart.Values)
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
+	}
+	o.Passwords = o.chart.Passwords()
+	return o, nil
 }
 
 // WrittenBy begins a cluster.yaml that hactl has written for a machine, or from a backup.
@@ -83,24 +106,6 @@ func (o *ownAddon) readFiles(files []string, dir string) error {
 	}
 	o.Renderings = [][]manifest.Source{set.Sources}
 	return o.check()
-}
-
-func (o *ownAddon) findChart(entry config.OwnAddon, dir string) error {
-	o.chart = &helmRelease{Name: entry.Name, Namespace: entry.Namespace, Chart: entry.Chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
-	if _, err := os.Stat(o.chart.Values); err != nil && entry.Values != "" {
-		return exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a file on this machine; a relative path begins at %s", dir)
-	}
-	path := atDesk(entry.Chart, dir)
-	switch _, err := os.Stat(path); {
-	case err == nil && entry.Version != "":
-		return exitcode.Errorf(exitcode.Usage, "version: %s is on this machine, and has its own", path).WithHint("leave version out")
-	case err == nil:
-		o.chart.Chart = path
-	case entry.Version == "":
-		return exitcode.Errorf(exitcode.Usage, "chart: %w; to download a chart, set version", err).WithHint("a relative path begins at %s", dir)
-	}
-	o.Passwords = o.chart.Passwords()
-	return nil
 }
 
 // render renders all charts for a cluster with that version and those APIs.

@@ -1,6 +1,7 @@
 package image
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"slices"
@@ -42,7 +43,7 @@ func List(c *config.Cluster, s Selection) ([]Image, error) {
 		}
 	}
 	names, err := builtin.Images(c, slices.Concat(c.Addons.Enabled(), s.Addons)...)
-	if err != nil {
+	if err := cmp.Or(err, c.Images.CheckMirror()); err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("hactl config validate")
 	}
 	var all []Image
