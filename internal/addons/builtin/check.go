@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -98,6 +99,7 @@ var resets = map[string]func(*config.Addons){
 	"logging.storage.retention":    func(a *config.Addons) { a.Logging.Storage.Retention = 0 },
 	"monitoring.alertmanagers":     func(a *config.Addons) { a.Monitoring.Alertmanagers = nil },
 	"monitoring.storage.retention": func(a *config.Addons) { a.Monitoring.Storage.Retention = 0 },
+	"storage.path":                 func(a *config.Addons) { a.Storage.Path = "" },
 }
 
 // overridden warns of each setting that changes the objects before the patches, but not after them.
@@ -128,6 +130,8 @@ func (f *findings) object(c *config.Cluster, addon string, before, o *unstructur
 		f.fault(path, "does not leave a valid %s: %s", o.GetKind(), why)
 	}
 	f.chosenAddresses(c, path, o)
+	f.flannelRanges(c, path, before, o)
+	f.proxyRanges(c, path, o)
 	files, _, _ := unstructured.NestedStringMap(o.Object, "data")
 	for _, key := range slices.Sorted(maps.Keys(files)) {
 		_, had, _ := unstructured.NestedString(before.Object, "data", key)
@@ -216,8 +220,16 @@ func choices(union any) (n int) {
 	return n
 }
 
-// replacesArgs reports whether a patch is a strategic merge patch with args, which are replaced and not merged.
+// replacesArgs reports whether a patch sets a whole list of args. Even a strategic merge patch does not merge those.
 func replacesArgs(patch string) bool {
+	type operation struct{ Op, Path string }
+	var operations []operation
+	_ = yaml.Unmarshal([]byte(patch), &operations) // a strategic merge patch is no list
+	if slices.ContainsFunc(operations, func(o operation) bool {
+		return (o.Op == "add" || o.Op == "replace") && strings.HasSuffix(o.Path, "/args")
+	}) {
+		return true
+	}
 	objects, _ := decode(strings.NewReader(patch)) // a JSON patch is no mapping
 	return slices.ContainsFunc(objects, func(o *unstructured.Unstructured) bool {
 		pod, _ := podOf(o)

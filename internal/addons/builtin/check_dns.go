@@ -59,9 +59,19 @@ func (f *findings) dns(c *config.Cluster, text string, ownImage bool) {
 			}
 		}
 	}
+	if !slices.ContainsFunc(parseCorefile(text), func(server directive) bool { return servesCluster(server, domain) }) {
+		f.warn("addons.dns.patches", "no Service would resolve: add the line kubernetes %s in-addr.arpa ip6.arpa to the Corefile", domain)
+	}
 	if len(d.Forward) > 0 && d.Forward[0] != config.ForwardNone {
 		f.forward(c)
 	}
+}
+
+// servesCluster reports whether a server block may answer for the cluster's domain.
+func servesCluster(server directive, domain string) bool {
+	return server.words[0] == "import" || server.has("import") || slices.ContainsFunc(server.block, func(d directive) bool {
+		return d.words[0] == "kubernetes" && (len(d.words) == 1 || slices.ContainsFunc(d.words[1:], func(zone string) bool { return inZone(domain, zone) }))
+	})
 }
 
 func (f *findings) serverBlock(path string, server directive, ownImage bool) {

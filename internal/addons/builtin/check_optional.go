@@ -29,7 +29,7 @@ func (f *findings) optional(a config.Addons) {
 func (f *findings) chosenAddresses(c *config.Cluster, path string, o *unstructured.Unstructured) {
 	for _, text := range strings.FieldsFunc(o.GetAnnotations()["metallb.io/loadBalancerIPs"], func(r rune) bool { return r == ',' || r == ' ' }) {
 		a, _ := netip.ParseAddr(text)
-		if !slices.ContainsFunc(c.Addons.LoadBalancer.Ranges(), func(r config.AddressRange) bool { return r.First.Compare(a) <= 0 && a.Compare(r.Last) <= 0 }) {
+		if !slices.ContainsFunc(c.Addons.LoadBalancer.Ranges(), func(r config.AddressRange) bool { return r.Contains(a) }) {
 			f.warn(path, "asks for %q, which is not in addons.loadBalancer.addresses: unless a pool of your own has it, the Service gets no address", text)
 		}
 	}

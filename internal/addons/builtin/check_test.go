@@ -107,12 +107,12 @@ func TestPatchedObjectsAreChecked(t *testing.T) {
 		patchOf("Deployment/coredns", "spec: {strategy: {type: Recreate}}"): fault + ".* rollingUpdate: null",
 		patchOf("Deployment/coredns", "spec: {replicas: 5}"):                "warning addons.dns.replicas: has no effect",
 
-		patchOf("Deployment/coredns", "[{op: remove, path: /spec/template/spec/containers/0/args}]"):             "",
-		patchOf("Deployment/coredns", "spec: {template: {metadata: {labels: {k8s-app: dns}}}}"):                  fault + ".* selector",
-		patchOf("Deployment/coredns", "spec: {template: {spec: {volumes: [{name: config, emptyDir: {}}]}}}"):     fault + ".* two sources",
-		patchOf("ConfigMap/coredns", "data: {corefile: x}"):                                                      warning + "adds the file corefile, which nothing names; the add-on reads Corefile",
-		patchOf("ConfigMap/coredns", `data: {db.lab: x, Corefile: ". {\n log\n file /etc/coredns/db.lab a\n}"}`): "warning addons.dns.plugins: has no effect",
-		patchOf("ConfigMap/coredns", `data: {Corefile: ". {\n lag\n}"}`):                                         "fault addons.dns.patches: .* no plugin.*\nwarning addons.dns.plugins",
+		patchOf("Deployment/coredns", "[{op: remove, path: /spec/template/spec/containers/0/args}]"):                    "",
+		patchOf("Deployment/coredns", "spec: {template: {metadata: {labels: {k8s-app: dns}}}}"):                         fault + ".* selector",
+		patchOf("Deployment/coredns", "spec: {template: {spec: {volumes: [{name: config, emptyDir: {}}]}}}"):            fault + ".* two sources",
+		patchOf("ConfigMap/coredns", "data: {corefile: x}"):                                                             warning + "adds the file corefile, which nothing names; the add-on reads Corefile",
+		patchOf("ConfigMap/coredns", `data: {db.lab: x, Corefile: ". {\n kubernetes\n file /etc/coredns/db.lab a\n}"}`): "warning addons.dns.plugins: has no effect",
+		patchOf("ConfigMap/coredns", `data: {Corefile: ". {\n kubernetes\n lag\n}"}`):                                   "fault addons.dns.patches: .* no plugin.*\nwarning addons.dns.plugins",
 	} {
 		c := cluster(t, "addons: {dns: {replicas: 3, plugins: log}}")
 		c.Addons.DNS.Patches = []config.Patch{p}
@@ -124,6 +124,38 @@ func TestPatchedObjectsAreChecked(t *testing.T) {
 	c = cluster(t, "")
 	c.Addons.Network.Patches = []config.Patch{patchOf("ConfigMap/flannel", "data: {net-conf.json: '{Network: x}'}")}
 	expectSaid(t, c, "flannel's file", "fault .* no longer valid JSON")
+}
+
+func TestAPatchKeepsWhatTheClusterNeeds(t *testing.T) {
+	const (
+		vxlan = `"Backend": {"Type": "vxlan"}`
+		stops = `fault .* flannel would not start: .* begin with .*"Network":"10.36.0.0/16"`
+	)
+	flannel := func(fields string) config.Patch {
+		return patchOf("ConfigMap/flannel", "data: {net-conf.json: '{"+fields+"}'}")
+	}
+	for p, want := range map[config.Patch]string{
+		flannel(`"Network": "10.36.0.0/16", "Backend": {"Type": "host-gw"}`): "",
+		flannel(`"network": "10.0.0.0/8", ` + vxlan):                         "",
+		flannel(vxlan): stops,
+		flannel(`"Network": "10.244.0.0/16", ` + vxlan):                    stops,
+		flannel(`"Network": "10.36.0.0", ` + vxlan):                        stops,
+		flannel(`"Network": "10.36.0.0/16", "EnableIPv6": true, ` + vxlan): stops,
+		patchOf("ConfigMap/flannel", "data: {net-conf.json: null}"):        stops,
+		flannel(`"Network": "10.36.0.0/20", ` + vxlan):                     "warning .* not serve all",
+		flannel(`"Network": "10.36.0.0/16"`):                               "warning .* no Backend",
+
+		patchOf("DaemonSet/flannel", "[{op: add, path: /spec/template/spec/containers/0/args, value: [--iface=eth1]}]"):                  "warning .* loses --ip-masq --kube-subnet-mgr",
+		patchOf("DaemonSet/kube-proxy", "[{op: add, path: /spec/template/spec/containers/0/args/-, value: --cluster-cidr=10.0.0.0/16}]"): "warning .* write --cluster-cidr=10.36.0.0/16",
+
+		patchOf("ConfigMap/coredns", `data: {Corefile: ". {\n kubernetes cluster.local\n}"}`): "warning .* add the line kubernetes prod.test",
+		patchOf("ConfigMap/local-path-config", "data: {config.json: '{}'}"):                   "warning addons.storage.path: has no effect",
+	} {
+		c := cluster(t, "kubernetes: {clusterCIDR: 10.36.0.0/16, clusterDomain: prod.test}\naddons: {storage: {enabled: true, path: /srv/volumes}}")
+		addon := map[string]string{"flannel": "network", "kube-proxy": "kube-proxy", "coredns": "dns", "local-path-config": "storage"}[p.Target.Name]
+		c.Addons.ByName(addon).Patches = []config.Patch{p}
+		expectSaid(t, c, p.Patch, want)
+	}
 }
 
 func TestThePluginsAreThoseOfTheImage(t *testing.T) {
