@@ -348,7 +348,7 @@ func (r *run) kubeletText() ([]byte, error) {
 	cluster, _ := decodeSettings(r.base)              // kubeletConfiguration returns the error
 	warn("the ConfigMap "+joining.KubeletConfig, ignoredSettings(r.base))
 	warn(OwnSettings(r.cfg.Layout), ignoredSettings(text))
-	warn("the kubelet's settings", overridden(cluster, m, own))
+	warn("the kubelet's settings", append(overridden(cluster, m, own), lostThresholds(merge(cluster, own))...))
 	return kubeletConfiguration(r.base, m, own)
 }
 

@@ -104,6 +104,10 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "the cluster's kubelet settings: %w", err).WithHint("kubectl -n kube-system edit configmap kubelet-config")
 	}
 	c := merge(merge(cluster, m.settings()), own)
+	if err := checkThresholds(c); err != nil {
+		return nil, exitcode.Errorf(exitcode.Usage, "the kubelet would not start: %w", err).
+			WithHint("correct /etc/hactl/kubelet.yaml, or kubectl -n kube-system edit configmap kubelet-config")
+	}
 	if m.grace > 0 {
 		c = withShutdown(c, m.grace)
 	}
