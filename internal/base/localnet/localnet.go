@@ -11,11 +11,21 @@ import (
 
 // Addresses returns the addresses on this machine's interfaces, without zones. Those of IPv4 have four bytes.
 func Addresses() ([]netip.Addr, error) {
-	prefixes, err := net.InterfaceAddrs()
+	networks, err := Networks()
 	var all []netip.Addr
+	for _, p := range networks {
+		all = append(all, p.Addr().Unmap())
+	}
+	return all, err
+}
+
+// Networks returns the same addresses with the lengths of their prefixes.
+func Networks() ([]netip.Prefix, error) {
+	prefixes, err := net.InterfaceAddrs()
+	var all []netip.Prefix
 	for _, text := range prefixes {
 		if p, err := netip.ParsePrefix(text.String()); err == nil {
-			all = append(all, p.Addr().Unmap())
+			all = append(all, p)
 		}
 	}
 	return all, err

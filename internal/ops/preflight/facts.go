@@ -38,6 +38,8 @@ type Facts struct {
 	Duplicates    []string
 	DuplicatesErr error
 	VIPs          []VIP
+	Networks      []netip.Prefix // of the interfaces
+	Gateways      []netip.Addr
 
 	Peers          []Peer
 	Closed         []BlockedPort // ports of Peers that cannot be reached from here

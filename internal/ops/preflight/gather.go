@@ -49,7 +49,8 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	f.Layout = cfg.Layout
 	f.Misnamed = config.Misnamed(cfg.Layout.ConfigDropIns())
 	f.Hostname, _ = os.Hostname() // if there is none, the address decides
-	f.Addresses = addresses()
+	f.Addresses, f.Gateways = addresses(), lookGateways("")
+	f.Networks, _ = localnet.Networks() // see addresses
 	if f.Cluster != nil {
 		if m, err := Self(f.Cluster, cfg.Name, f.Hostname, f.Addresses); err == nil {
 			f.Master = m

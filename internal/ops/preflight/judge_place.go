@@ -51,6 +51,7 @@ func judgeConfig(f *Facts, v *verdict) {
 		for _, w := range warnings {
 			v.Add(Warning, validate, "%v", w)
 		}
+		judgePool(f, v)
 		return
 	}
 	faults := config.FieldErrors(f.ConfigErr)

@@ -30,7 +30,7 @@ var server = tree{
 	"/etc/fstab":                 "UUID=1 / ext4 defaults 0 1\n#/dev/sda3 none swap sw 0 0\n",
 	"/proc/sys/kernel/osrelease": "6.12.0\n", "/proc/modules": "", "/sys/module/nf_tables/refcnt": "1",
 	modulesDir + "modules.builtin": "kernel/drivers/net/veth.ko\n",
-	modulesDir + "modules.dep":     "kernel/br_netfilter.ko.xz: kernel/bridge.ko.xz\nkernel/vxlan/vxlan.ko.zst:\nkernel/nft_compat.ko:\nkernel/nft_queue.ko:\n",
+	modulesDir + "modules.dep":     "kernel/br_netfilter.ko.xz: kernel/bridge.ko.xz\nkernel/vxlan/vxlan.ko.zst:\nkernel/overlay.ko:\nkernel/nft_compat.ko:\nkernel/nft_queue.ko:\n",
 	"/proc/self/cgroup":            "0::/user.slice\n", controller: "cpuset cpu io memory pids\n",
 }
 
@@ -59,7 +59,7 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 	const reserved = "kubeReserved: {memory: 1024Mi}\n"
 	noModules := tree{modulesDir + "modules.dep": "-", modulesDir + "modules.builtin": "-"}
 	inContainer := tree{"/run/systemd/container": "systemd-nspawn", "/proc/sys/net/bridge/bridge-nf-call-iptables": "0"}
-	lacksBridge := tree{modulesDir + "modules.dep": "kernel/vxlan.ko: kernel/br_netfilter.ko\nkernel/nft_compat.ko:\nkernel/nft_queue.ko:\n"}
+	lacksBridge := tree{modulesDir + "modules.dep": "kernel/vxlan.ko: kernel/br_netfilter.ko\nkernel/overlay.ko:\nkernel/nft_compat.ko:\nkernel/nft_queue.ko:\n"}
 	hybrid := tree{"/proc/self/cgroup": "3:pids:/\n2:memory:/\n1:cpu,cpuacct:/\n0::/\n", controller: ""}
 	fstab := tree{"/etc/fstab": "/dev/sda3\tnone\tswap\tsw\t0 0\r\n"}
 	generated := tree{fstabUnit: "[Unit]\nSourcePath=/etc/fstab\n", "/run/systemd/generator/swap.target.requires/dev-sda3.swap": "-> ../dev-sda3.swap"}
@@ -79,11 +79,12 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 	}{
 		"a server": {},
 
-		"Rocky 10":                {files: []tree{lacksBridge, {"/etc/os-release": "ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\n"}}, found: "error Modules", says: "load br_netfilter, which the pods' network needs; dnf install kernel-modules-extra-$(uname -r)"},
+		"Rocky 10":                {files: []tree{lacksBridge, {"/etc/os-release": "ID=\"rocky\"\nID_LIKE=\"rhel centos fedora\"\n"}}, found: "error Modules", says: "load br_netfilter, which pods need; dnf install kernel-modules-extra-$(uname -r)"},
 		"Ubuntu":                  {files: []tree{lacksBridge, {"/etc/os-release": "ID=ubuntu\nID_LIKE=debian\n"}}, found: "error Modules", says: "linux-modules-extra-"},
 		"an upgraded kernel":      {files: []tree{noModules, {"/lib/modules/6.13.0/modules.dep": "", "/proc/modules": "ext4 1 1 - Live 0x0\n"}}, found: "error Modules", says: "reboot: the running"},
 		"a provider's kernel":     {files: []tree{noModules, {"/lib/modules/6.13.0/modules.dep": "", "/proc/sys/net/bridge/bridge-nf-call-iptables": "1"}}},
 		"a forbidden module":      {files: []tree{{"/etc/modprobe.d/cis.conf": "install vxlan /bin/false\n"}}, found: "error Modules", says: "cis.conf"},
+		"CIS level 2":             {files: []tree{{"/etc/modprobe.d/cis.conf": "install overlay /bin/true\n"}}, found: "error Modules", says: "cannot load overlay"},
 		"a container":             {files: []tree{noModules, inContainer}},
 		"a host without the same": {files: []tree{noModules, {"/run/systemd/container": "lxc"}}, found: "error Modules", says: "on the host"},
 

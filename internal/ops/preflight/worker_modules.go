@@ -15,10 +15,10 @@ type modules struct {
 	replaced bool     // the running kernel has loaded modules, but only another kernel's are installed
 }
 
-// neededModules lists those of the built-in network, kube-proxy and bridge filtering.
+// neededModules lists those of containers' file systems, the built-in network, kube-proxy and bridge filtering.
 func (c WorkerConfig) neededModules() (names []string) {
 	if c.Prepares {
-		names = append(names, bridgeModule)
+		names = append(names, "overlay", bridgeModule)
 	}
 	if c.Network || c.NFTables {
 		names = append(names, "nf_tables")
@@ -89,5 +89,5 @@ func (w worker) judgeModules(f *Facts, v *verdict) {
 	case len(m.disabled) > 0:
 		fix = "remove their install lines from " + strings.Join(slices.Compact(m.disabled), ", ")
 	}
-	v.Add(w.unlessJoined(), fix, "Linux %s cannot load %s, which the pods' network needs", f.Kernel.Release, strings.Join(m.missing, ", "))
+	v.Add(w.unlessJoined(), fix, "Linux %s cannot load %s, which pods need", f.Kernel.Release, strings.Join(m.missing, ", "))
 }
