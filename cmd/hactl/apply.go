@@ -259,7 +259,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {
-		cfg.Images, err = apply.ReadImages(c.StringSlice("images"))
+		cfg.Images, err = apply.ReadImages(c.Context, c.StringSlice("images"))
 	}
 	return cfg, err
 }

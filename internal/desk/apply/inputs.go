@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/ops/backups"
+	"github.com/hactl/hactl/internal/ops/image"
 )
 
 // ReadPackages lists the packages in a directory; empty: there are none.
@@ -41,7 +42,7 @@ func ReadPackages(dir string) (c plan.Catalog, err error) {
 }
 
 // ReadImages returns archives of images with their checksums.
-func ReadImages(paths []string) (files []plan.File, err error) {
+func ReadImages(ctx context.Context, paths []string) (archives []plan.Archive, err error) {
 	names := map[string]bool{}
 	for _, path := range paths {
 		f, err := withChecksum(plan.File{Path: path})
@@ -51,9 +52,13 @@ func ReadImages(paths []string) (files []plan.File, err error) {
 		if names[uploaded(f)] {
 			return nil, exitcode.Errorf(exitcode.Usage, "--images: two files are called %s", filepath.Base(path)).WithHint("rename one")
 		}
-		names[uploaded(f)], files = true, append(files, f)
+		check, err := image.Check(ctx, path)
+		if err != nil {
+			return nil, err
+		}
+		names[uploaded(f)], archives = true, append(archives, plan.Archive{File: f, Check: check})
 	}
-	return files, nil
+	return archives, nil
 }
 
 // ReadBackup copies a backup from a file or a URL into dir, so that all masters get the same one, and
@@ -67,7 +72,7 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string, at
 	if err != nil {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--identity %s: %w", identity, err)
 	}
-	kept, err := os.Create(filepath.Join(dir, "backup.age"))
+	kept, err := os.OpenFile(filepath.Join(dir, "backup.age"), os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o600)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -39,7 +39,7 @@ func uncompressed(r io.Reader) (io.ReadCloser, error) {
 		}
 		return z.IOReadCloser(), nil
 	case has("\xfd7zXZ"):
-		return nil, errors.New("xz is not supported, but this works: xz -dc FILE | hactl image import -")
+		return nil, errors.New("xz is not supported, so unpack it first: xz -dc FILE > images.tar")
 	}
 	return io.NopCloser(b), nil
 }

@@ -63,11 +63,7 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 		fmt.Fprintf(o.Progress, "checking %s\n", plain.Line(name))
 		l, err := inspect(ctx, f, ids)
 		if err != nil {
-			hint := "copy it again, or make it with hactl image bundle or docker save"
-			if errors.Is(err, errJoined) {
-				hint = "name each archive by itself, as in hactl image import a.tar b.tar"
-			}
-			return result, exitcode.Errorf(exitcode.Usage, "%s: %w", name, err).WithHint("%s", hint)
+			return result, refusal(name, runtime.GOARCH, err)
 		}
 		for _, text := range l.warnings {
 			fmt.Fprintf(o.Progress, "warning: %s: %s\n", plain.Line(name), text)
@@ -177,15 +173,10 @@ func reread(f *os.File, use func(io.Reader) error) error {
 
 // inspect lists the archive in f, and adds its images to ids, which has those of earlier archives by their complete names.
 func inspect(ctx context.Context, f *os.File, ids map[string]digest.Digest) (l listing, err error) {
-	err = reread(f, func(archive io.Reader) error {
-		all, err := readArchive(ctx, archive)
-		if err == nil {
-			l, err = all.list(runtime.GOARCH)
-		} else if !errors.Is(err, errJoined) {
-			err = fmt.Errorf("not a tar archive, or a damaged one: %w", err)
-		}
-		return err
-	})
+	all, err := readFile(ctx, f)
+	if err == nil {
+		l, err = all.list(runtime.GOARCH)
+	}
 	if err != nil {
 		return l, err
 	}

@@ -124,7 +124,7 @@ func (c contents) checkOCI(d oci.Descriptor, arch string) (digest.Digest, error)
 	if len(doc.Manifests) > 0 {
 		i := slices.IndexFunc(doc.Manifests, func(d oci.Descriptor) bool { return fits(d.Platform, arch) && c.files[blobName(d)] != nil })
 		if i < 0 {
-			return "", fmt.Errorf("it has no variant for this machine, linux/%s", arch)
+			return "", fmt.Errorf("it has no variant that fits: %w linux/%s", errPlatform, arch)
 		}
 		if err := c.decode(blobName(doc.Manifests[i]), &doc); err != nil {
 			return "", err
@@ -189,5 +189,5 @@ func (c contents) check(config string, layers []string, arch string) (p oci.Plat
 }
 
 func otherPlatform(p oci.Platform, arch string) error {
-	return fmt.Errorf("it is for %q, but this machine takes only linux/%s", path.Join(p.OS, p.Architecture, p.Variant), arch)
+	return fmt.Errorf("it is for %q, but %w linux/%s", path.Join(p.OS, p.Architecture, p.Variant), errPlatform, arch)
 }

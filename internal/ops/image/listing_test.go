@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/opencontainers/go-digest"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // configOf is the configuration of an image for this machine, with further fields.
@@ -77,5 +79,21 @@ func TestNoImageIsLeftOutSilently(t *testing.T) {
 		if err == nil && !slices.Equal(slices.Compact(got.Names), []string{"docker.io/library/app:1"}) {
 			t.Errorf("%s: it would import %v", name, got.Names)
 		}
+	}
+}
+
+func TestAnArchiveIsCheckedForOtherMachines(t *testing.T) {
+	check := func(data []byte) func(string) error {
+		return must(Check(t.Context(), write(t, filepath.Join(t.TempDir(), "images.tar.gz"), zipped(data))))
+	}
+	forARM := check(saved("arm64", `["app:1"]`))
+	if err := forARM("arm64"); err != nil {
+		t.Error(err)
+	}
+	if err := forARM("amd64"); !strings.Contains(fmt.Sprint(err), `it is for "linux/arm64"`) || !strings.Contains(exitcode.HintOf(err), "--platform linux/amd64") {
+		t.Errorf("%v; %s", err, exitcode.HintOf(err))
+	}
+	if err := check(nil)("amd64"); !strings.Contains(fmt.Sprint(err), "not an archive of images") {
+		t.Errorf("an empty archive: %v", err)
 	}
 }

@@ -27,7 +27,7 @@ type Desired struct {
 	Cluster      *config.Cluster
 	NamesVersion bool // the file has kubernetes.version
 	Packages     Catalog
-	Images       []File
+	Images       []Archive
 	Backup       *Backup  // to restore; nil: none
 	Without      []string // masters that are left alone
 	Rejoin       []string // workers that get a token although the cluster has their nodes
@@ -47,6 +47,12 @@ type File struct {
 	Path   string
 	Size   int64
 	SHA256 string // of a package: empty until it is needed
+}
+
+// Archive is a file of images.
+type Archive struct {
+	File
+	Check func(arch string) error // why a machine with that architecture would not import it
 }
 
 // Backup is one to restore.

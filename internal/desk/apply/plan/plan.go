@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/revoke"
 )
@@ -282,13 +283,31 @@ func (p *planner) install() {
 		if t.About != "" {
 			installs.Tasks = append(installs.Tasks, t)
 		}
-		missing := slices.DeleteFunc(slices.Clone(p.Images), func(i File) bool { return slices.Contains(f.Imported, i.SHA256) })
-		if isNode && len(missing) > 0 {
+		if !isNode {
+			continue
+		}
+		missing := p.missingImages(m.Name)
+		if len(missing) > 0 {
 			imports.Tasks = append(imports.Tasks, Task{Machine: m.Name, Action: Import, Images: missing, About: "import the images"})
 		}
 	}
 	p.add(installs)
 	p.add(imports)
+}
+
+// missingImages returns the archives that a node has yet to import, and refuses those that it could not.
+func (p *planner) missingImages(node string) (missing []File) {
+	f := p.Machines[node]
+	for _, archive := range p.Images {
+		if slices.Contains(f.Imported, archive.SHA256) {
+			continue
+		}
+		if err := archive.Check(f.Arch); err != nil {
+			p.refuse(node, exitcode.HintOf(err), "--images %w", err)
+		}
+		missing = append(missing, archive.File)
+	}
+	return missing
 }
 
 // need returns the package that a new machine must install; has says that it has the programs.

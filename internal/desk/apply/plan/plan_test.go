@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -223,6 +224,10 @@ func TestARestoreGivesNoKubeletNewerThanTheAPI(t *testing.T) {
 func TestRefusals(t *testing.T) {
 	on := func(name string, do func(*Facts)) func(*Input) { return func(w *Input) { w.change(do, name) } }
 	for want, falsify := range map[string]func(*Input){
+		"w2: --images not for arm64": func(w *Input) {
+			w.change(func(f *Facts) { f.Arch = "arm64" }, "w2")
+			w.Images = []Archive{{Check: func(arch string) error { return map[string]error{"arm64": errors.New("not for arm64")}[arch] }}}
+		},
 		"w1: it is a worker of another cluster":         on("w1", func(f *Facts) { f.Cluster = "test" }),
 		"m1: it is a master of a kubeadm cluster":       byKubeadm(""),
 		"m1: its adoption is neither":                   adopting(""),
