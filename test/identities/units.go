@@ -56,7 +56,7 @@ for (map { glob "/etc/kubernetes/$_ /var/lib/hactl/checkpoints/$_" } "*", "*/*",
 	print "key $_\n" if -f && text($_) =~ /PRIVATE KEY-----|GOSSIP KEY-----|client-key-data: ./;
 }
 print "data $_\n" for grep { open(my $f, "<", $_) } glob "/var/lib/hactl/etcd*/member/snap/db";
-for (qw(/run/systemd/private /run/dbus/system_bus_socket /run/containerd/containerd.sock)) {
+for (qw(/run/systemd/private /run/dbus/system_bus_socket /run/containerd/containerd.sock /run/nri/nri.sock)) {
 	print "power $_\n" if IO::Socket::UNIX->new(Peer => $_);
 }
 $SIG{PIPE} = "IGNORE";

@@ -166,6 +166,7 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 	// A sandbox can only hide what exists, and the runtime may start later. Under SELinux, /run is empty anyway.
 	if !opt.SELinux && slices.Contains(box.Hidden, Hidden{Path: containerdRun}) {
 		r.words("ExecStartPre", true, "-+/bin/mkdir", "-p", "-m", "0711", containerdRun, crioRun) // containerd's own mode
+		r.words("ExecStartPre", true, "-+/bin/mkdir", "-p", "-m", "0700", nriRun)
 	}
 	if len(box.Prepare) > 0 {
 		r.words("ExecStartPre", true, append([]string{"-+" + box.Prepare[0]}, box.Prepare[1:]...)...)

@@ -244,12 +244,12 @@ func TestWhichUnitsReachSystemdAndContainers(t *testing.T) {
 		"podmaster@own": false, "hactl-agent": true, "podmaster@trusted": true,
 	} {
 		text := render(t, units.Unit{Name: unit, Exec: []string{"/x"}})
-		if made := bytes.Contains(text, []byte("\nExecStartPre=-+/bin/mkdir -p -m 0711 /run/containerd /run/crio\n")); made == want {
+		if made := bytes.Contains(text, []byte("\nExecStartPre=-+/bin/mkdir -p -m 0711 /run/containerd /run/crio\nExecStartPre=-+/bin/mkdir -p -m 0700 /run/nri\n")); made == want {
 			t.Errorf("%s hides a runtime that starts later: %v, want %v", unit, made, !want)
 		}
 		hidden := hiddenBy(text)
 		for _, path := range []string{
-			"/run/dbus/system_bus_socket", "/run/systemd/private", "/run/containerd/containerd.sock", "/run/crio/crio.sock",
+			"/run/dbus/system_bus_socket", "/run/systemd/private", "/run/containerd/containerd.sock", "/run/crio/crio.sock", "/run/nri/nri.sock",
 			"/run/docker.sock", "/run/docker/containerd/containerd.sock", "/run/cri-dockerd.sock", "/run/podman/podman.sock", "/var/lib/kubelet/pods",
 		} {
 			if got := !under(hidden...)(path); got != want {

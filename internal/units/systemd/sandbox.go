@@ -254,7 +254,7 @@ func (h hiding) data(l layout.Layout) hiding {
 func Powers() []string {
 	return []string{
 		"/run/dbus", privateSocket,
-		containerdRun, crioRun, "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
+		containerdRun, crioRun, nriRun, "/run/docker", "/run/docker.sock", "/run/cri-dockerd.sock", "/run/podman",
 		kubeletDir, // this also contains the pods' Secrets
 	}
 }
@@ -262,6 +262,9 @@ func Powers() []string {
 func (h hiding) powers() hiding { return append(h, hide(Powers()...)...) }
 
 const kubeletDir, containerdRun, crioRun = "/var/lib/kubelet", "/run/containerd", "/run/crio"
+
+// nriRun has the socket for the runtime's plugins, which can give any new container mounts and hooks.
+const nriRun = "/run/nri"
 
 // MakeKubeletDir creates the kubelet's directory. It must precede the start of a future node's units, whose
 // sandboxes can only hide what exists.

@@ -61,7 +61,7 @@ func TestUnitsUnderSELinux(t *testing.T) {
 		}
 		sees := func(path string) bool { return exists(text, path) && !under(hiddenBy(text)...)(path) }
 		for _, path := range []string{
-			privateSocket, "/run/dbus/system_bus_socket", "/run/containerd/containerd.sock", "/run/crio/crio.sock", "/run/docker.sock",
+			privateSocket, "/run/dbus/system_bus_socket", "/run/containerd/containerd.sock", "/run/crio/crio.sock", "/run/nri/nri.sock", "/run/docker.sock",
 			"/run/docker/containerd/containerd.sock", "/run/cri-dockerd.sock", "/run/podman/podman.sock",
 		} {
 			if sees(path) != powerful {
