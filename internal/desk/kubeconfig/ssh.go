@@ -24,7 +24,7 @@ type tunnel struct {
 // dialSSH logs in to m, and connects from there to its balancer. A failure shows at the first Read.
 func dialSSH(m master) (net.Conn, error) {
 	// Without a terminal nothing can prompt. ControlMaster=no uses a shared connection, but never owns one.
-	options := []string{"-o", "BatchMode=yes", "-o", "ControlMaster=no", "-o", "ConnectTimeout=10", "-W", m.Address}
+	options := []string{"-o", "BatchMode=yes", "-o", "ControlMaster=no", "-o", "ConnectTimeout=10", "-o", "LogLevel=INFO", "-W", m.Address}
 	cmd := exec.Command("ssh", slices.Concat(options, m.SSH)...)
 	ours, theirs := net.Pipe()
 	var stderr bytes.Buffer

@@ -100,6 +100,25 @@ func TestTheRouteIncludesTheUsersConfiguration(t *testing.T) {
 	}
 }
 
+// This runs OpenSSH itself, whose connection is a command that ends at once.
+func TestTheUsersLogLevelHidesNoCause(t *testing.T) {
+	ssh, err := exec.LookPath("ssh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	host := session(t, Config{Batch: true})
+	t.Chdir(t.TempDir())
+	replace(t, "ssh", "exec "+ssh+` -F config "$@"`)
+	for _, level := range []string{"QUIET", "DEBUG3"} {
+		if err := os.WriteFile("config", []byte("ProxyCommand sh -c 'read banner'\nIdentityAgent none\nIdentityFile none\nLogLevel "+level+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if said := fmt.Sprint(host("m1").Login(t.Context())); !strings.Contains(said, "Connection closed") || strings.Contains(said, "debug") {
+			t.Errorf("%s: %s", level, said)
+		}
+	}
+}
+
 func TestAJumpHostOfTheUsersConfigurationIsNotFlooded(t *testing.T) {
 	host := session(t, Config{Batch: true})
 	t.Chdir(t.TempDir())

@@ -203,6 +203,7 @@ func (h *Host) ssh(ctx context.Context, mayAsk bool, options []string, line ...s
 	common := []string{
 		"-T", "-o", "ControlPath=" + h.socket, "-o", "RemoteCommand=none", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=6",
 		"-o", fmt.Sprint("ConnectTimeout=", math.Ceil(h.session.cfg.Connect.Seconds())),
+		"-o", "LogLevel=INFO", // explain needs what a lower level hides, and a higher one buries
 	}
 	if !mayAsk {
 		common = append(common, "-o", "BatchMode=yes")

@@ -33,6 +33,18 @@ func session(t *testing.T, cfg Config) func(name string) *Host {
 
 var odd = []string{"", "a b", "'", `"`, `\`, `\'`, "$(false)", "`false`", "a\nb", "*", "-n", "; exit 1", "é", mark + "\n"}
 
+func TestCommandsIgnoreTheLoginsUmask(t *testing.T) {
+	host := session(t, Config{})("m1")
+	fake, err := exec.LookPath("ssh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	replace(t, "ssh", "umask 077; exec "+fake+` "$@"`)
+	if out, err := host.Output(t.Context(), "sh", "-c", "umask"); err != nil || string(out) != "0022\n" {
+		t.Errorf("%q, %v", out, err)
+	}
+}
+
 func TestArgumentsStayText(t *testing.T) {
 	out, err := session(t, Config{})("m1").Output(t.Context(), append([]string{"printf", `%s\0`}, odd...)...)
 	if got := strings.Split(strings.TrimSuffix(string(out), "\x00"), "\x00"); err != nil || !slices.Equal(got, odd) {

@@ -20,7 +20,7 @@ const (
 		`elif said=$(LC_ALL=C sudo -k -n sh -c : </dev/null 2>&1); then echo free; else set -f; echo password $said; fi; exec cat >/dev/null`
 
 	prologue = `while IFS= read -r l || exit 1; [ "$l" != ` + mark + ` ]; do :; done; echo ` + mark + `; ` +
-		`export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
+		`umask 022; export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
 	// direct gives the command the rest of the input.
 	direct = prologue + `exec "$@"`
 )
