@@ -75,6 +75,7 @@ func newApp(e *env) *cli.App {
 		ErrWriter:             e.stderr,
 		ExitErrHandler:        func(*cli.Context, error) {}, // main exits, so that deferred clean-up runs
 		OnUsageError:          usageError,
+		Before:                setUmask,
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return unknownCommand(c.App.Commands, c.Args().First(), "hactl", "hactl --help")

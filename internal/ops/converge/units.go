@@ -46,12 +46,16 @@ func (m *Master) unitFiles(ctx context.Context) (map[string][]byte, []string, er
 // otherwise its next boot would start units that refuse to run. Units whose files change are
 // recorded, to be restarted in their turn.
 func (m *Master) units(ctx context.Context) (string, error) {
-	want, order, err := m.unitFiles(ctx)
+	_, order, err := m.unitFiles(ctx)
 	if err != nil {
 		return "", err
 	}
 	m.order = order
 	if err := m.pinKubernetes(ctx); err != nil {
+		return "", err
+	}
+	want, _, err := m.unitFiles(ctx) // a unit depends on who may run its program, which is now another file
+	if err != nil {
 		return "", err
 	}
 	changed, err := m.Host.Outdated(want)
