@@ -117,7 +117,7 @@ func (o outage) moveBlockVolume() {
 	lost := strings.Fields(o.says("Running", where...))[1]
 	other := map[string]string{"w1": "w2", "w2": "w1"}[lost]
 	mounted := func(host string) error {
-		if mounts := o.sh(host, "grep /dev/disk- /proc/1/mounts || true"); mounts != "" {
+		if mounts := o.sh(host, "grep kubernetes.io/local-volume /proc/1/mounts || true"); mounts != "" {
 			return fmt.Errorf("%s has mounted %s", host, mounts)
 		}
 		return nil
