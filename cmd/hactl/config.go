@@ -114,14 +114,19 @@ func configValidate(c *cli.Context, e *env) error {
 	if file != "" || c.IsSet("config") {
 		files = slices.Concat([]string{file}, contexts.Context{File: file}.DropIns(), files)
 	}
-	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: etcddata.MayHaveIntent(l.State())})
+	member := etcddata.MayHaveIntent(l.State())
+	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: member})
 	if err != nil {
 		return err
 	}
-	if v.Cluster != nil && len(files) > 0 { // a master's own file needs no manifests beside it
+	if v.Cluster != nil && len(files) > 0 {
 		faults := apply.CheckAddons(v.Cluster, filepath.Dir(v.File))
 		config.Locate(faults, l, files...)
-		v.Faults = append(v.Faults, faults...)
+		if member { // its copy of the file needs no manifests beside it
+			v.Warnings = append(v.Warnings, faults...)
+		} else {
+			v.Faults = append(v.Faults, faults...)
+		}
 	}
 	if asJSON(c) {
 		if err := writeJSON(e.stdout, v.Report()); err != nil {

@@ -82,7 +82,7 @@ func hasAPIPath(mirror *url.URL) bool { return strings.Contains(mirror.Path+"/",
 
 // CheckMirror returns a *FieldError for a Mirror that Load accepts only because earlier releases did.
 func (i Images) CheckMirror() error {
-	if u, err := mirrorURL(i.Mirror); err == nil && hasAPIPath(u) {
+	if u, err := mirrorURL(i.Mirror); err == nil && strings.HasSuffix(strings.TrimSuffix(u.Path, "/"), "/v2") {
 		return &FieldError{Path: "images.mirror", Value: i.Mirror, Err: errAPIPath}
 	}
 	return nil

@@ -38,6 +38,12 @@ func (c *Cluster) Unusable() []*FieldError {
 	if d := c.Discovery; d != nil && len(d.Seeds) > d.Expect {
 		k.bad("discovery.seeds", len(d.Seeds), "each seed becomes a master, but discovery.expect is %d", d.Expect)
 	}
+	return append(k.faults, c.UnusableAddresses()...)
+}
+
+// UnusableAddresses is the part of Unusable with which a cluster may be running, and which must not hold up its upgrade.
+func (c *Cluster) UnusableAddresses() []*FieldError {
+	k := &checker{}
 	k.unusableBackups(c.Etcd.Backup)
 	k.exceptions(c.Proxy, IsProxyException)
 	return append(k.faults, FieldErrors(c.Images.CheckMirror())...)

@@ -48,6 +48,8 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 		"{chart: 'https://r.test/db-1.0.0.tgz', version: 1.0.0}": "<nil>",
 		"{chart: 'https://r.test/db-1.0.0.tgz', version: 2.0.0}": "chart names 1.0.0",
 		"{chart: 'https://r.test/charts', version: 1.0.0}":       "helm repo add",
+		"{chart: 'https://r.test/db-1.0.0.tgz', version: ^1}":    "<nil>",
+		"{chart: 'https://r.test/assets/123', version: 1.0.0}":   "<nil>",
 		"{chart: 'plugin://charts/db', version: 1.0.0}":          "<nil>",
 
 		"{chart: 'oci://r.test/db@sha256:" + strings.Repeat("0", 64) + "'}": "<nil>",

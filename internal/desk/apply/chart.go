@@ -18,7 +18,9 @@ var (
 	chartPath       = regexp.MustCompile(`^[./~]|^[^:]*\.tgz$`)
 	chartInRepo     = regexp.MustCompile(`^[^/:]+/[^/:@\s]+$`)
 	chartInRegistry = regexp.MustCompile(`^oci://[^/@\s]+(?:/[a-z0-9][a-z0-9._-]*)+(?::([\w.+-]+))?(@sha256:[0-9a-f]{64})?$`)
+	downloadURL     = regexp.MustCompile(`\?|/\d+(/|$)|/download`)
 	chartArchive    = regexp.MustCompile(`(?:-v?(\d+\.\d+\.\d+)[^/]*)?\.(?:tgz|tar\.gz)\b`)
+	exactVersion    = regexp.MustCompile(`^v?\d+\.\d+\.\d+\S*$`)
 	versionOrRange  = regexp.MustCompile(`^[v=<>~^! ]*[\dxX*]`)
 )
 
@@ -68,10 +70,10 @@ func checkRemoteChart(chart, version string) error {
 		return errors.New("chart: helm would not find it: " + forms)
 	case oci != nil && oci[1] != "" && version != "" && oci[1] != version:
 		return fmt.Errorf(other, version, oci[1])
-	case web && archive != nil && version != "" && !strings.HasPrefix(strings.TrimPrefix(version, "v"), archive[1]): // helm would ignore it
+	case web && archive != nil && exactVersion.MatchString(version) && !strings.HasPrefix(strings.TrimPrefix(version, "v"), archive[1]): // helm would ignore it
 		return fmt.Errorf(other, version, archive[1])
 	case oci != nil && (oci[2] != "" || versionOrRange.MatchString(oci[1])), isURL && archive != nil:
-	case web && !strings.Contains(chart, "?") && (version == "" || !strings.Contains(chart, version)):
+	case web && !downloadURL.MatchString(chart) && (version == "" || !strings.Contains(chart, version)):
 		return errors.New("chart: this URL is that of a repository or a web page: " + forms)
 	case !versionOrRange.MatchString(version):
 		return errors.New("version: a chart that is downloaded needs its version, such as 1.2.3, so that every run gets the same one")

@@ -31,7 +31,7 @@ const (
 const (
 	lookScript = `cat "$1" && shift && for f; do [ ! -e "$f" ] || base64 <"$f" | tr -d '\n'; echo; done`
 	// When the desk goes away, the second cat takes over: SIGPIPE must not interrupt a package manager.
-	runScript = `exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
+	runScript = `umask "${LOGIN_UMASK:-$(umask)}"; exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
 	// In another boot, its maintenance may be over, and that of the next master have begun.
 	rebootScript = `[ "$(cat "$1")" = "$2" ] || exit 0; printf '%s\n' "$4" >"$3" && sync "$3" && systemctl reboot`
 )

@@ -40,7 +40,7 @@ func TestCommandsIgnoreTheLoginsUmask(t *testing.T) {
 		t.Fatal(err)
 	}
 	replace(t, "ssh", "umask 077; exec "+fake+` "$@"`)
-	if out, err := host.Output(t.Context(), "sh", "-c", "umask"); err != nil || string(out) != "0022\n" {
+	if out, err := host.Output(t.Context(), "sh", "-c", "umask; echo $LOGIN_UMASK"); err != nil || string(out) != "0022\n0077\n" {
 		t.Errorf("%q, %v", out, err)
 	}
 }

@@ -19,8 +19,9 @@ const (
 	greeting = `echo ` + mark + `; if [ "$(id -u)" = 0 ]; then echo root; elif ! command -v sudo >/dev/null; then echo none; ` +
 		`elif said=$(LC_ALL=C sudo -k -n sh -c : </dev/null 2>&1); then echo free; else set -f; echo password $said; fi; exec cat >/dev/null`
 
+	// LOGIN_UMASK is for the user's own commands.
 	prologue = `while IFS= read -r l || exit 1; [ "$l" != ` + mark + ` ]; do :; done; echo ` + mark + `; ` +
-		`umask 022; export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
+		`export LOGIN_UMASK="$(umask)"; umask 022; export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
 	// direct gives the command the rest of the input.
 	direct = prologue + `exec "$@"`
 )

@@ -41,7 +41,11 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 		return v, err
 	case err != nil:
 	case o.Member:
-		v.Faults, v.Warnings = unusable(v.Cluster), append(v.Cluster.Warnings(), v.Cluster.Misplaced()...)
+		tolerated := v.Cluster.UnusableAddresses()
+		v.Warnings = slices.Concat(v.Cluster.Warnings(), v.Cluster.Misplaced(), tolerated)
+		v.Faults = slices.DeleteFunc(unusable(v.Cluster), func(f *config.FieldError) bool {
+			return slices.ContainsFunc(tolerated, func(t *config.FieldError) bool { return t.Path == f.Path })
+		})
 		if len(o.Files) == 0 { // other files may be those of another cluster
 			faults, warnings := networks.Check(o.Layout, v.Cluster)
 			v.Faults, v.Warnings = append(v.Faults, faults...), append(v.Warnings, warnings...)
