@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"slices"
 	"sync"
@@ -43,8 +44,22 @@ type Point struct {
 
 // Open lists the pieces that follow base, whose files are given. There may be none.
 func Open(ctx context.Context, t backup.Target, base backup.Manifest, files map[string][]byte, ids []age.Identity) (*Chain, error) {
+	return OpenUntil(ctx, t, base, files, ids, math.MaxInt64)
+}
+
+// OpenUntil is Open for a reader that stops at the revision end. The listing stops at the first piece that begins after it.
+func OpenUntil(ctx context.Context, t backup.Target, base backup.Manifest, files map[string][]byte, ids []age.Identity, end int64) (*Chain, error) {
 	c := &Chain{folder: FolderOf(t, base.ID), base: base, files: files, ids: ids}
-	all, err := bounded.Call(ctx, func(ctx context.Context) ([]Name, error) { return List(ctx, c.folder, base.Revision+1) })
+	all, err := bounded.Call(ctx, func(ctx context.Context) (all []Name, err error) {
+		err = c.folder.Names(ctx, fmt.Sprintf("%019d", base.Revision+1), func(text string) bool {
+			n, ok := parseName(text)
+			if ok {
+				all = append(all, n)
+			}
+			return !ok || n.First <= end
+		})
+		return all, err
+	})
 	if err != nil {
 		return nil, err
 	}

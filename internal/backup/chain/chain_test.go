@@ -106,6 +106,18 @@ func (s *store) restore(to Moment) (last int64, err error) {
 	return last, err
 }
 
+func TestAListingStopsAfterItsEnd(t *testing.T) {
+	s := newStore(t)
+	for first := int64(11); first < 90; first += 10 {
+		s.add(first, first+9)
+	}
+	c, err := OpenUntil(t.Context(), s.target, backup.Manifest{ID: id, Revision: 10}, nil, nil, 25)
+	s.ok(err)
+	if c.End() != 40 {
+		t.Errorf("it has listed up to revision %d", c.End())
+	}
+}
+
 func TestWrongPiecesAreNoticed(t *testing.T) {
 	for name, c := range map[string]struct {
 		middle func(s *store) // stores revisions 21 to 30
