@@ -2,12 +2,8 @@ package stored
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
-	"sync"
-
-	"k8s.io/client-go/kubernetes/scheme"
 )
 
 // Key says which object a key of etcd holds.
@@ -24,13 +20,18 @@ const (
 	aggregatorGroup = "apiregistration.k8s.io"
 )
 
+const definitions = "customresourcedefinitions"
+
+// IsDefinition reports whether k is that of a CustomResourceDefinition.
+func (k Key) IsDefinition() bool { return k.Group == extensionsGroup && k.Resource == definitions }
+
 // Namespace returns the key of a namespace.
 func Namespace(name string) Key { return Key{Resource: "namespaces", Name: name} }
 
 // Definition returns the key of the CustomResourceDefinition of k's resource; false: it has none.
 func (k Key) Definition() (Key, bool) {
 	custom := k.Group != "" && k.Group != extensionsGroup && k.Group != aggregatorGroup
-	return Key{Group: extensionsGroup, Resource: "customresourcedefinitions", Name: k.Resource + "." + k.Group}, custom
+	return Key{Group: extensionsGroup, Resource: definitions, Name: k.Resource + "." + k.Group}, custom
 }
 
 // Type returns the resource with its group, if the key has one: "secrets", or "widgets.example.com".
@@ -66,68 +67,6 @@ func ParseKey(text string) (k Key, ok bool) {
 		k.Namespace, k.Name = parts[0], parts[1]
 	}
 	return k, k.Resource != "" && k.Name != ""
-}
-
-// Selector selects objects as kubectl's arguments do. An empty field selects all.
-type Selector struct {
-	Type      string // singular, plural or short, and optionally a dot and the group
-	Name      string
-	Namespace string // objects that are in no namespace match any
-}
-
-// ParseSelector parses TYPE or TYPE/NAME.
-func ParseSelector(text, namespace string) (Selector, error) {
-	kind, name, named := strings.Cut(text, "/")
-	if named && (kind == "" || name == "" || strings.Contains(name, "/")) {
-		return Selector{}, fmt.Errorf("%q is not TYPE/NAME, such as deployment/web", text)
-	}
-	return Selector{strings.ToLower(kind), name, namespace}, nil
-}
-
-func (s Selector) String() string { return strings.TrimSuffix(s.Type+"/"+s.Name, "/") }
-
-// shortNames are kubectl's abbreviations.
-var shortNames = map[string]string{
-	"cj": "cronjob", "cm": "configmap", "crd": "customresourcedefinition", "crds": "customresourcedefinition", "deploy": "deployment",
-	"ds": "daemonset", "ep": "endpoints", "ev": "event", "hpa": "horizontalpodautoscaler", "ing": "ingress", "limits": "limitrange",
-	"netpol": "networkpolicy", "no": "node", "ns": "namespace", "pc": "priorityclass", "pdb": "poddisruptionbudget", "po": "pod",
-	"pv": "persistentvolume", "pvc": "persistentvolumeclaim", "quota": "resourcequota", "rc": "replicationcontroller", "rs": "replicaset",
-	"sa": "serviceaccount", "sc": "storageclass", "sts": "statefulset", "svc": "service",
-}
-
-// builtIn has the groups of the built-in resources, by every word that may stand for one.
-var builtIn = sync.OnceValue(func() map[string][]string {
-	groups := map[string][]string{}
-	for kind := range scheme.Scheme.AllKnownTypes() {
-		for _, word := range plurals(strings.ToLower(kind.Kind)) {
-			groups[word] = append(groups[word], kind.Group)
-		}
-	}
-	return groups
-})
-
-// plurals returns a word, and what its plural may be.
-func plurals(word string) []string {
-	return []string{word, word + "s", word + "es", strings.TrimSuffix(word, "y") + "ies"}
-}
-
-// Matches reports whether s selects k. As with kubectl, a type without a group means the built-in resource if
-// there is one.
-func (s Selector) Matches(k Key) bool {
-	if s.Name != "" && s.Name != k.Name || s.Namespace != "" && k.Namespace != "" && s.Namespace != k.Namespace {
-		return false
-	}
-	word, group, _ := strings.Cut(s.Type, ".")
-	word = cmp.Or(shortNames[word], word)
-	switch {
-	case word == "":
-		return true
-	case !slices.Contains(plurals(word), k.Resource):
-		return false
-	case k.Group == "":
-		return group == "" || slices.Contains(builtIn()[word], group)
-	}
-	return group == k.Group || group == "" && builtIn()[word] == nil
 }
 
 // Word returns k as TYPE/NAME, which a Selector understands. kind is the object's; empty: unknown.

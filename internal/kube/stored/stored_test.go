@@ -16,10 +16,10 @@ import (
 
 func TestKeysAndTheirNames(t *testing.T) {
 	for _, c := range []struct{ key, kind, namespace, word, also, not string }{
-		{"deployments/shop/web", "Deployment", "shop", "deployment/web", "deploy Deployments.apps", "deployment.batch"},
-		{"services/specs/shop/web", "Service", "shop", "service/web", "svc", "endpoints service.serving.knative.dev"},
+		{"deployments/shop/web", "Deployment", "shop", "deployment/web", "deploy Deployments.apps deployments.v1.apps deploy.app", "deployment.batch"},
+		{"services/specs/shop/web", "Service", "shop", "service/web", "svc services.v1.", "endpoints service.serving.knative.dev"},
 		{"services/endpoints/shop/web", "Endpoints", "shop", "endpoints/web", "ep", "service"},
-		{"serving.knative.dev/services/shop/web", "Service", "shop", "service.serving.knative.dev/web", "services.serving.knative.dev", "service"},
+		{"serving.knative.dev/services/shop/web", "Service", "shop", "service.serving.knative.dev/web", "services.serving.knative.dev service.serving services.v1beta1.serving.knative.dev", "service svc service.knative"},
 		{"minions/w1", "Node", "", "node/w1", "no nodes", "minions"},
 		{"controllers/shop/old", "ReplicationController", "shop", "replicationcontroller/old", "rc", "rs"},
 		{"ingress/shop/web", "Ingress", "shop", "ingress/web", "ing ingresses.networking.k8s.io", "ingressclass"},
@@ -49,6 +49,22 @@ func TestKeysAndTheirNames(t *testing.T) {
 	for _, key := range []string{"", "health", "masterleases/10.0.0.1", "ranges/serviceips", "services/specs", "example.com/mice", "pods//a", "pods/a/b/c"} {
 		if k, ok := ParseKey(key); ok {
 			t.Errorf("%q is %+v", key, k)
+		}
+	}
+}
+
+func TestWhichTypeANameMeans(t *testing.T) {
+	types := Types{"mice.a.io": {"mouse", "sc"}, "mice.a.io.test": nil, "storageclasses": nil, "ingresses": nil, "ingresses.networking.knative.dev": nil, "rats.v1.a.io": nil, "novelties": nil}
+	for word, want := range map[string]string{
+		"mouse": "mice.a.io", "mice.a.io": "mice.a.io", "mice.v2.a.io": "mice.a.io", "mice.a.io.t": "mice.a.io.test", "sc": "storageclasses", "sc.a": "mice.a.io",
+		"ingress.networking": "ingresses", "rats.v1.a.io": "rats.v1.a.io", "novelty": "novelties", "mouse.b": "", "deplyoment": "",
+	} {
+		sel := Selector{Type: word, Types: types}
+		for name := range types {
+			resource, group, _ := strings.Cut(name, ".")
+			if sel.Matches(Key{Group: group, Resource: resource}) != (name == want) || sel.Known() != (want != "") {
+				t.Errorf("%s is wrong about %s; want %q", word, name, want)
+			}
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package past
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -44,7 +45,8 @@ func surroundings(sel stored.Selector, namespace string) func(stored.Key) bool {
 
 // At returns an object at a moment. namespace is the one that the user has named, if any.
 func (a *Archive) At(ctx context.Context, sel stored.Selector, namespace string, at chain.Moment) (*Found, error) {
-	found, err := a.find(ctx, sel, at, surroundings(sel, namespace))
+	sel = a.resolving(sel)
+	found, err := a.find(ctx, sel, &replay{Archive: a, want: surroundings(sel, namespace), until: at, undoing: true})
 	if err == nil && found.State.doomed(found.Target, 0) {
 		err = exitcode.Errorf(exitcode.Failed, "the deletion of %s had already begun at %s", found.Target, found.Point).WithHint("%s", historyHint(sel))
 	}
@@ -54,18 +56,37 @@ func (a *Archive) At(ctx context.Context, sel stored.Selector, namespace string,
 // snapshotReach is how long after a change a snapshot may still have it.
 const snapshotReach = 15 * time.Minute
 
+// maxMisses is the number of sources without a name after which BeforeDeletion suspects that it is mistyped.
+const maxMisses = 3
+
 // BeforeDeletion returns an object as it was just before its last deletion began, even if it has been created anew since.
 // If no source has the deletion, it returns the object's last known state. namespace is as for At.
 func (a *Archive) BeforeDeletion(ctx context.Context, sel stored.Selector, namespace string) (*Found, error) {
 	var present *Object
 	var problems []error
+	sel = a.resolving(sel)
+	misses, searched := 0, "no backup"
 	for i, s := range slices.Backward(a.sources) {
 		if present != nil && s.made.After(present.created.Add(snapshotReach)) {
 			continue
 		}
+		if misses == maxMisses && i > 1 && !a.cfg.AllBackups {
+			worth, err := a.sample(ctx, i, sel)
+			if err != nil {
+				return nil, err
+			}
+			if !worth {
+				a.say("of the %d older backups, only a sample was read; --all-backups reads them all", i+1)
+				searched = "no backup that was read"
+				break
+			}
+		}
 		w, err := a.watch(ctx, i, sel, namespace)
 		if err != nil {
 			return nil, err
+		}
+		if len(w.targets) == 0 || misses == maxMisses { // one sample is enough
+			misses++
 		}
 		last, err := w.state.One(sel)
 		switch {
@@ -89,11 +110,26 @@ func (a *Archive) BeforeDeletion(ctx context.Context, sel stored.Selector, names
 		}
 	}
 	if present != nil && problems == nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "%s exists, and no backup shows that it was deleted", present).
+		return nil, exitcode.Errorf(exitcode.Failed, "%s exists, and %s shows that it was deleted", present, searched).
 			WithHint("for objects that were deleted from it: hactl backup history, then --at with the revision before the first deletion")
 	}
-	unknown := exitcode.Errorf(exitcode.Failed, "no backup has %s before a deletion", sel).WithHint("%s", historyHint(sel))
-	return nil, errors.Join(append(problems, a.unlisted, unknown)...)
+	unknown := exitcode.Errorf(exitcode.Failed, "%s has %s before a deletion", searched, sel).WithHint("%s", historyHint(sel))
+	return nil, errors.Join(append(problems, a.unlisted, cmp.Or[error](checkType(sel), unknown))...)
+}
+
+// sample reports whether the sources up to last may have the object. It reads full backups at doubling distances, and
+// the oldest, without their chains. So it finds an object that had existed for about as long as it has been gone.
+func (a *Archive) sample(ctx context.Context, last int, sel stored.Selector) (worth bool, err error) {
+	for i, step := last+1, 2; i > 0 && !worth && err == nil; step *= 2 {
+		i = max(i-step, 0)
+		r := &replay{Archive: a, want: func(k stored.Key) bool {
+			worth = worth || sel.Matches(k)
+			return false
+		}}
+		err = r.read(ctx, a.sources[i], a.sources[i].revision)
+		worth = worth || r.problems != nil
+	}
+	return worth, err
 }
 
 // watch reads one source alone. The values of those before are dropped.
@@ -104,8 +140,8 @@ func (a *Archive) watch(ctx context.Context, source int, sel stored.Selector, na
 	}
 	a.values.close()
 	a.values = values
-	w := &deletionWatch{replay: replay{Archive: a}, targets: map[stored.Key]bool{}}
-	around, anywhere := surroundings(sel, namespace), stored.Selector{Type: sel.Type, Name: sel.Name}
+	w := &deletionWatch{replay: replay{Archive: a, undoing: true}, targets: map[stored.Key]bool{}}
+	around, anywhere := surroundings(sel, namespace), stored.Selector{Type: sel.Type, Name: sel.Name, Types: sel.Types}
 	w.see, w.want = w.notice, func(k stored.Key) bool {
 		if sel.Matches(k) {
 			w.targets[k] = true
@@ -153,7 +189,8 @@ func (w *deletionWatch) notice(c change) error {
 			w.recent = append(w.recent, c.Point)
 		}
 		if c.key == k || c.to != nil && w.state.goesWith(target, c.from, 0) {
-			w.found = &Found{Point: c.Point, Target: target, State: maps.Clone(w.state), Earlier: len(w.recent)}
+			w.held = maps.Clone(w.state)
+			w.found = &Found{Point: c.Point, Target: target, State: w.held, Earlier: len(w.recent)}
 			if w.found.Revision--; len(w.recent) > 0 {
 				w.found.EarlierRevision, w.recent = w.recent[0].Revision-1, nil
 			}

@@ -1,6 +1,7 @@
 package past
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"reflect"
@@ -48,6 +49,7 @@ func (q Query) selects(k stored.Key) bool {
 // History calls each for every change, the oldest first, except those of a status alone. It returns the Point since
 // which it knows them.
 func (a *Archive) History(ctx context.Context, q Query, each func(Event) error) (Point, error) {
+	q.Selector = a.resolving(q.Selector)
 	r := &replay{Archive: a, want: q.selects, see: func(c change) error {
 		steps := []change{c}
 		if c.from != nil && c.to != nil && c.from.UID != c.to.UID && c.from.Unreadable == nil && c.to.Unreadable == nil {
@@ -66,7 +68,7 @@ func (a *Archive) History(ctx context.Context, q Query, each func(Event) error) 
 	if err == nil && r.state == nil {
 		err = errors.Join(r.problems...)
 	}
-	return r.begin, err
+	return r.begin, cmp.Or(err, checkType(q.Selector))
 }
 
 // lastBefore returns the index of the newest source that is not after m, or else of the oldest.
@@ -167,7 +169,8 @@ func unified(before, after map[string]any) string {
 
 // Get returns an object as it was at a moment, and the last Point up to that moment that a source has.
 func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment, showSecrets bool) (map[string]any, Point, error) {
-	found, err := a.find(ctx, sel, at, sel.Matches)
+	sel = a.resolving(sel)
+	found, err := a.find(ctx, sel, &replay{Archive: a, want: sel.Matches, until: at})
 	if err != nil {
 		return nil, Point{}, err
 	}
@@ -189,9 +192,9 @@ func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment,
 	return content.Object, found.Point, nil
 }
 
-// find returns the objects that want selects at a moment, if the one that sel names is among them.
-func (a *Archive) find(ctx context.Context, sel stored.Selector, at chain.Moment, want func(stored.Key) bool) (*Found, error) {
-	r := &replay{Archive: a, want: want, until: at}
+// find returns the objects that r has at its end, if the one that sel names is among them.
+func (a *Archive) find(ctx context.Context, sel stored.Selector, r *replay) (*Found, error) {
+	at := r.until
 	for first := a.lastBefore(at); r.state == nil && first >= 0; first-- { // the best source may be unreadable
 		if err := r.run(ctx, first, len(a.sources)-1); err != nil {
 			return nil, err
@@ -199,6 +202,9 @@ func (a *Archive) find(ctx context.Context, sel stored.Selector, at chain.Moment
 	}
 	if r.state == nil {
 		return nil, errors.Join(append(r.problems, exitcode.Errorf(exitcode.Failed, "no backup reaches back to that moment").WithHint("hactl backup ls"))...)
+	}
+	if err := checkType(sel); err != nil {
+		return nil, errors.Join(append(r.problems, err)...)
 	}
 	target, err := r.state.One(sel)
 	if err == nil && target == nil {

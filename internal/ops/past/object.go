@@ -31,6 +31,8 @@ type Object struct {
 	Content func() (o *unstructured.Unstructured, complete bool, err error)
 
 	created, touched time.Time // the first and the last time in its metadata
+	offset, size     int64     // of its value in Archive.values
+	uninstalled      bool      // see Uninstalled
 }
 
 // String returns TYPE/NAME.
@@ -61,13 +63,12 @@ func (s State) One(sel stored.Selector) (*Object, error) {
 
 // keep stores the value that a key has at a revision, and returns its Object.
 func (a *Archive) keep(ctx context.Context, k stored.Key, key string, revision int64, value []byte) (*Object, error) {
-	offset, size := a.values.size, len(value)
+	o := &Object{Key: k, Revision: revision, offset: a.values.size, size: int64(len(value))}
 	if _, err := a.values.Write(value); err != nil {
 		return nil, err
 	}
-	o := &Object{Key: k, Revision: revision, Content: func() (*unstructured.Unstructured, bool, error) {
-		value := make([]byte, size)
-		_, err := a.values.file.ReadAt(value, offset)
+	o.Content = func() (*unstructured.Unstructured, bool, error) {
+		value, err := a.value(o)
 		if err == nil {
 			value, err = a.decrypt(key, value)
 		}
@@ -75,7 +76,7 @@ func (a *Archive) keep(ctx context.Context, k stored.Key, key string, revision i
 			return nil, false, err
 		}
 		return stored.Decode(value)
-	}}
+	}
 	object, err := a.decrypt(key, value)
 	for err != nil && !errors.Is(err, testrestore.ErrKMS) && a.moreKeys(ctx) {
 		object, err = a.decrypt(key, value)
@@ -86,9 +87,53 @@ func (a *Archive) keep(ctx context.Context, k stored.Key, key string, revision i
 	}
 	if o.Unreadable = err; err == nil {
 		o.Kind, o.UID, o.Owners, o.Deleting = m.Kind, m.UID, m.OwnerReferences, m.DeletionTimestamp != nil
-		o.created, o.touched = m.CreationTimestamp.Time, lastTouched(m)
+		o.created, o.touched, o.uninstalled = m.CreationTimestamp.Time, lastTouched(m), Uninstalled(m)
 	}
 	return o, nil
+}
+
+func (a *Archive) value(o *Object) ([]byte, error) {
+	value := make([]byte, o.size)
+	_, err := a.values.file.ReadAt(value, o.offset)
+	return value, err
+}
+
+// compact frees the room of all values but those in the states, if that halves the file.
+func (a *Archive) compact(states ...State) error {
+	needed, size := map[*Object]bool{}, int64(0)
+	for _, state := range states {
+		for _, o := range state {
+			if !needed[o] {
+				needed[o], size = true, size+o.size
+			}
+		}
+	}
+	if a.values.size <= 2*size {
+		return nil
+	}
+	next, err := newScratch(a.cfg.Scratch)
+	if err != nil {
+		return err
+	}
+	defer func() { a.values.close(); a.values = next }()
+	for o := range needed {
+		value, err := a.value(o)
+		if err != nil {
+			return err
+		}
+		o.offset = next.size
+		if _, err := next.Write(value); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Uninstalled reports whether o is the Secret or ConfigMap of a Helm release whose uninstall has begun. Helm marks it
+// before it deletes anything, and cannot upgrade such a release.
+func Uninstalled(o metav1.Object) bool {
+	labels := o.GetLabels()
+	return labels["owner"] == "helm" && (labels["status"] == "uninstalling" || labels["status"] == "uninstalled")
 }
 
 // lastTouched returns the latest time that an API server has written into the metadata.

@@ -161,7 +161,7 @@ func (s story) archive(t testing.TB, parts ...part) (*Archive, *strings.Builder)
 	for _, p := range parts {
 		file := s.database(t, p.compacted, p.revision)
 		c := &content{manifest: backup.Manifest{Made: minute(p.revision), Revision: p.revision}, files: filesWith(cmp.Or(p.key, "a")), close: func() {}}
-		c.chains = append(c.chains, func() (changes, error) { return pieces{s, p.revision, p.chainEnd}, nil })
+		c.chains = append(c.chains, func(int64) (changes, error) { return pieces{s, p.revision, p.chainEnd}, nil })
 		c.snapshot = func(w io.Writer) error {
 			f, err := os.Open(file)
 			if err != nil || p.damaged {

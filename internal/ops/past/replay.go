@@ -61,8 +61,12 @@ type replay struct {
 	want  func(stored.Key) bool
 	until chain.Moment       // it ends with errReached before anything later
 	see   func(change) error // is called before the state changes; may be nil
+	// undoing keeps the record of a Helm release as it was before its uninstall, which is where that deletion begins.
+	undoing bool
 
 	state     State // nil: nothing was read yet
+	held      State // an earlier state whose values are still needed
+	compactAt int64 // the size of the values at which compact is due
 	begin, at Point
 	problems  []error // why sources could not be read
 }
@@ -121,9 +125,12 @@ func (r *replay) read(ctx context.Context, s source, end int64) error {
 			return err
 		}
 	}
+	if end <= s.revision {
+		return nil
+	}
 	for _, open := range c.chains {
 		var stopped error
-		pieces, err := open()
+		pieces, err := open(end)
 		if err == nil && min(pieces.End(), end) > r.at.Revision {
 			err = pieces.Read(ctx, min(pieces.End(), end), func(rev chain.Revision) error {
 				stopped = r.readRevision(ctx, rev, c.manifest.Versions.Kubernetes)
@@ -153,6 +160,7 @@ func (r *replay) readRevision(ctx context.Context, rev chain.Revision, kubernete
 		return err
 	}
 	for _, e := range rev.Events {
+		r.learnType(e.Kv)
 		k, ok := r.parseKey(string(e.Kv.Key))
 		if !ok || !r.want(k) {
 			continue
@@ -169,7 +177,20 @@ func (r *replay) readRevision(ctx context.Context, rev chain.Revision, kubernete
 			return err
 		}
 	}
-	return nil
+	return r.compactIfDue()
+}
+
+// minGarbage is how much the values grow at least between two compactions.
+const minGarbage = 4 << 20
+
+// compactIfDue must only be called when no Object outside r.state and r.held is needed.
+func (r *replay) compactIfDue() error {
+	if r.values.size < r.compactAt {
+		return nil
+	}
+	err := r.compact(r.state, r.held)
+	r.compactAt = r.values.size + max(r.values.size/4, minGarbage)
+	return err
 }
 
 // advance moves on to p, unless that is too late.
@@ -183,6 +204,9 @@ func (r *replay) advance(p Point) error {
 }
 
 func (r *replay) apply(c change) error {
+	if r.undoing && c.Precision != Before && c.from != nil && c.to != nil && c.to.uninstalled {
+		return nil
+	}
 	if r.see != nil && (c.from != nil || c.to != nil) {
 		if err := r.see(c); err != nil {
 			return err
@@ -202,6 +226,9 @@ func (s State) set(k stored.Key, o *Object) {
 // are the state at that revision, and the others are all changes since.
 func (r *replay) readSnapshot(ctx context.Context, file, name string, made time.Time) error {
 	compacted, err := lastCompaction(file)
+	if err == nil {
+		err = r.learnTypes(ctx, file)
+	}
 	if err != nil {
 		return fmt.Errorf("%s: %w", name, err)
 	}
@@ -211,10 +238,13 @@ func (r *replay) readSnapshot(ctx context.Context, file, name string, made time.
 	}
 	endBase := func() error {
 		next := base
-		if base = nil; next == nil {
-			return nil
+		base = nil
+		if next != nil {
+			if err := r.jump(next, Point{compacted, clock, About, name}); err != nil {
+				return err
+			}
 		}
-		return r.jump(next, Point{compacted, clock, About, name})
+		return r.compactIfDue()
 	}
 	err = eachRow(ctx, file, func(revision int64, kv *mvccpb.KeyValue, deleted bool) (err error) {
 		if revision > compacted {

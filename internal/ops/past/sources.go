@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/ops/backups"
@@ -38,14 +39,18 @@ type Config struct {
 	Scratch  string    // the directory for temporary files
 	Stdin    io.Reader // the backup called "-"
 	Progress io.Writer // also gets warnings
+	// AllBackups makes BeforeDeletion read every source, also for a name that seems to be mistyped.
+	AllBackups bool
 }
 
-// Archive is what is known of a cluster's past. Close it after use, and after that of its Objects.
+// Archive is what is known of a cluster's past. Close it after use. Its Objects can be read until then, or
+// until it is asked the next question.
 type Archive struct {
 	cfg      Config
 	sources  []source // the oldest first
 	values   *scratch
-	unlisted error // why destinations could not be listed
+	unlisted error        // why destinations could not be listed
+	types    stored.Types // nil: the question needs none
 
 	keys  []*testrestore.Decrypter // the last one is that of the source that is being read
 	keyed map[string]bool          // the names of the sources whose keys were asked for
@@ -67,7 +72,7 @@ type content struct {
 	manifest backup.Manifest
 	files    map[string][]byte
 	snapshot func(io.Writer) error
-	chains   []func() (changes, error) // one for each destination
+	chains   []func(end int64) (changes, error) // one for each destination
 	close    func()
 }
 
@@ -208,7 +213,7 @@ func (a *Archive) opener(copies []string, targets []backup.Target) func(context.
 			c := &content{manifest: r.Manifest, files: r.Files, close: func() { r.Close(); _ = file.Close() }}
 			c.snapshot = func(w io.Writer) error { return backups.Explain(location, r.Snapshot(w)) }
 			for _, t := range targets {
-				c.chains = append(c.chains, func() (changes, error) { return chain.Open(ctx, t, r.Manifest, r.Files, ids) })
+				c.chains = append(c.chains, func(end int64) (changes, error) { return chain.OpenUntil(ctx, t, r.Manifest, r.Files, ids, end) })
 			}
 			return c, nil
 		}
