@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/undelete"
 )
@@ -26,6 +27,8 @@ func undeleteCommand(e *env) *cli.Command {
 		Flags: pastFlags("default", jsonFlag("table"), dryRunFlag(), yesFlag(),
 			&cli.StringFlag{Name: "at", Usage: "bring back what is missing since this " + momentUsage},
 			&cli.StringSliceFlag{Name: "without", Usage: "leave out `TYPE` or TYPE/NAME (repeatable)"},
+			&cli.StringSliceFlag{Name: "without-status", Usage: "bring back the custom resources of `TYPE` or TYPE/NAME as new ones; their operator can then overwrite data (repeatable)"},
+			&cli.BoolFlag{Name: "all-backups", Usage: "read every backup, even if the newest ones and a sample of the others lack the name"},
 			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute, Usage: "how long to wait for a deletion to end, or for a webhook to answer"},
 		),
 		Action: func(c *cli.Context) error {
@@ -60,12 +63,15 @@ func undeleteOptions(c *cli.Context, e *env) (o undelete.Options, err error) {
 		}
 		o.At = &at
 	}
-	for _, text := range c.StringSlice("without") {
-		sel, err := selectorOf(c, cmp.Or(text, "/"), "") // an empty one would select everything
-		if err != nil {
-			return o, err
+	o.AllBackups = c.Bool("all-backups")
+	for flag, list := range map[string]*[]stored.Selector{"without": &o.Without, "without-status": &o.WithoutStatus} {
+		for _, text := range c.StringSlice(flag) {
+			sel, err := selectorOf(c, cmp.Or(text, "/"), "") // an empty one would select everything
+			if err != nil {
+				return o, err
+			}
+			*list = append(*list, sel)
 		}
-		o.Without = append(o.Without, sel)
 	}
 	if !c.Bool("dry-run") {
 		o.Preserve = func(ctx context.Context) error {

@@ -37,6 +37,7 @@ func TestOneMaster(t *testing.T) {
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
 	t.Run("hactl addon", c.addonCommands)
 	t.Run("hactl undelete", c.undelete)
+	t.Run("hactl undelete of applications", c.undeleteApplications)
 	t.Run("etcd's own tools", func(t *testing.T) { c.servesStockEtcdTools(t) }) // last: it stops the master
 }
 

@@ -3,15 +3,16 @@ package undelete
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
-	"path"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -40,15 +41,24 @@ type Step struct {
 	Note      string `json:"note,omitempty"`
 	Done      bool   `json:"done,omitempty"`
 
-	old   *past.Object
-	depth int                // the number of owners above it
-	in    apiclient.Resource // where it is created
-	spec  map[string]string  // fields of its spec to set, by their paths with dots
-	patch map[string]any     // for a volume that exists
+	old     *past.Object
+	depth   int                 // the number of owners above it
+	in      apiclient.Resource  // where it is created
+	version schema.GroupVersion // that of in
+	spec    map[string]string   // fields of its spec to set, by their paths with dots
+	patch   map[string]any      // for a volume that exists
+
+	warning   string
+	finished  bool // it is a Job or a pod that had finished
+	status    bool // it is a custom resource that is created with its status
+	temporary bool // that takes the temporary version
 }
 
 // Writes reports whether the step changes the cluster.
 func (s *Step) Writes() bool { return s.Action == Create || s.Action == Update }
+
+// exists reports whether there is a step, and its object exists afterwards.
+func (s *Step) exists() bool { return s != nil && (s.Writes() || s.Action == Keep) }
 
 func (s *Step) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); text != "" {
@@ -67,17 +77,18 @@ type session struct {
 	api   *apiclient.Client
 	found *past.Found
 	byUID map[types.UID]*past.Object
-	taken map[*past.Object]bool // the target, and what its deletion has taken along
+	taken map[*past.Object]bool // what deleted returns
 
 	steps       map[stored.Key]*Step
 	definitions map[stored.Key]*unstructured.Unstructured
 	volumes     []corev1.PersistentVolume // the cluster's; nil: not listed yet
+	served      map[schema.GroupResource][]string
 }
 
 // plan returns the steps in their order.
 func (s *session) plan(ctx context.Context) ([]*Step, error) {
 	s.steps, s.definitions, s.volumes = map[stored.Key]*Step{}, map[stored.Key]*unstructured.Unstructured{}, nil
-	s.byUID = map[types.UID]*past.Object{}
+	s.byUID, s.served = map[types.UID]*past.Object{}, map[schema.GroupResource][]string{}
 	for _, o := range s.found.State {
 		s.byUID[o.UID] = o
 	}
@@ -97,10 +108,13 @@ func (s *session) plan(ctx context.Context) ([]*Step, error) {
 	return steps, nil
 }
 
-// deleted returns the target, and then what its deletion has taken along.
+// deleted returns the target, what its deletion has taken along, and the claims of the workloads among these.
 func (s *session) deleted() []*past.Object {
-	below := map[*past.Object][]*past.Object{}
+	below, byStem := map[*past.Object][]*past.Object{}, map[stored.Key][]*past.Object{}
 	for _, o := range s.found.State.Sorted() {
+		if o.Type() == claims {
+			byStem[stem(o.Key)] = append(byStem[stem(o.Key)], o)
+		}
 		for _, up := range append(s.containers(o), s.owners(o)...) {
 			below[up] = append(below[up], o)
 		}
@@ -108,7 +122,7 @@ func (s *session) deleted() []*past.Object {
 	all := []*past.Object{s.found.Target}
 	s.taken = map[*past.Object]bool{s.found.Target: true}
 	for i := 0; i < len(all); i++ {
-		for _, o := range below[all[i]] {
+		for _, o := range append(below[all[i]], s.claimsOf(all[i], byStem)...) {
 			if !s.taken[o] {
 				all, s.taken[o] = append(all, o), true
 			}
@@ -144,6 +158,7 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 		step.Action, step.Note = Lost, err.Error()
 		return step, nil
 	}
+	step.finished = finished(o.Key, content)
 	if err := s.leaveOut(ctx, step, content); err != nil || step.Action != Create {
 		return step, err
 	}
@@ -152,14 +167,17 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !needed.Writes() && needed.Action != Keep {
+		if !needed.exists() {
 			step.Action, step.Note = Skip, "it needs "+needed.Object
 			return step, nil
 		}
 	}
-	if step.in, err = s.resourceOf(o, content); err != nil {
+	switch err := s.locate(ctx, step, content); {
+	case errors.Is(err, errNotServed):
 		step.Action, step.Note = Lost, err.Error()
 		return step, nil
+	case err != nil:
+		return nil, err
 	}
 	live, err := s.get(ctx, step.in, o.Name)
 	if o.Type() == definitions {
@@ -168,6 +186,7 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
+	step.warning = helmWarning(o.Key, cmp.Or(live, content))
 	if live != nil {
 		return step, s.compare(step, content, live)
 	}
@@ -180,15 +199,24 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 	if err != nil || step.Action != Create {
 		return step, err
 	}
-	step.note("%s", renew(o.Key, content.DeepCopy(), o == s.found.Target))
+	switch {
+	case custom(o.Key):
+		s.planStatus(step, content)
+	case step.finished && s.operatorsJob(o):
+		step.note("it comes back as finished, and does not run")
+	default:
+		step.note("%s", renew(o.Key, content.DeepCopy(), o == s.found.Target))
+	}
 	if !complete {
 		step.note("it loses fields that are newer than this hactl")
 	}
 	return step, nil
 }
 
-func (s *session) unwanted(k stored.Key) bool {
-	return slices.ContainsFunc(s.Without, func(sel stored.Selector) bool { return sel.Matches(k) })
+func (s *session) unwanted(k stored.Key) bool { return selected(s.Without, k) }
+
+func selected(by []stored.Selector, k stored.Key) bool {
+	return slices.ContainsFunc(by, func(sel stored.Selector) bool { return sel.Matches(k) })
 }
 
 // leaveOut changes the action of an object that should not come back.
@@ -197,7 +225,7 @@ func (s *session) leaveOut(ctx context.Context, step *Step, content *unstructure
 	switch once := runsOnce(o.Key, content); {
 	case s.unwanted(o.Key):
 		step.Action, step.Note = Skip, "--without"
-	case o == s.found.Target:
+	case o == s.found.Target, once != "" && s.operatorsJob(o):
 	case remade(o.Key, content):
 		step.Action = Remade
 	case once != "":
@@ -216,7 +244,8 @@ func (s *session) leaveOut(ctx context.Context, step *Step, content *unstructure
 		if err != nil {
 			return err
 		}
-		if step.depth = max(step.depth, up.depth+1); up.Action == Remade && len(o.Owners) == 1 {
+		step.depth = max(step.depth, up.depth+1)
+		if up.Action == Remade && len(o.Owners) == 1 && (o.Type() != claims || ephemeral(o, owner)) {
 			step.Action = Remade
 		}
 	}
@@ -228,13 +257,15 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 	// The garbage collector has yet to delete it.
 	orphan := len(live.GetOwnerReferences()) > 0 && !slices.ContainsFunc(live.GetOwnerReferences(), func(ref metav1.OwnerReference) bool {
 		owner := s.byUID[ref.UID]
-		return owner == nil || s.steps[owner.Key] == nil || s.steps[owner.Key].Action != Create
+		return owner == nil || !condemned(step.old, owner) && (s.steps[owner.Key] == nil || s.steps[owner.Key].Action != Create)
 	})
 	switch volume := text(old, "spec", "volumeName"); {
 	case live.GetDeletionTimestamp() != nil, orphan:
 		return endingError{step.old}
 	case live.GetAnnotations()[unfinished] == string(old.GetUID()):
 		step.Action, step.Note = Update, "an interrupted run has created it"
+	case step.old.IsDefinition() && live.GetAnnotations()[formerManagers] != "":
+		step.Action, step.Note = Update, "an interrupted run has left a version in it"
 	case lacksSettings(step.old.Key, old, live):
 		step.Action, step.Note = Update, "it gets the settings of the old one"
 	case step.old.Type() == claims && volume != "" && volume != text(live, "spec", "volumeName"):
@@ -243,26 +274,6 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 		step.Action = Keep
 	}
 	return nil
-}
-
-// resourceOf returns where an object is created, in a version that is served. Its definition must have a step.
-func (s *session) resourceOf(o *past.Object, content *unstructured.Unstructured) (_ apiclient.Resource, err error) {
-	kind := content.GroupVersionKind()
-	if key, _ := o.Definition(); s.definitions[key] != nil {
-		if kind.Version, err = servedVersion(s.definitions[key], kind.Version); err != nil {
-			return "", err
-		}
-		content.SetGroupVersionKind(kind)
-	}
-	root := "/apis"
-	if kind.Group == "" {
-		root = "/api"
-	}
-	all := apiclient.Resource(path.Join(root, kind.Group, kind.Version, o.Resource))
-	if o.Namespace != "" {
-		return all.In(o.Namespace), nil
-	}
-	return all, nil
 }
 
 // get returns an object of the cluster; nil: it does not exist.

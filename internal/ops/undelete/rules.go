@@ -2,7 +2,6 @@ package undelete
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,7 +11,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/stored"
+	"github.com/hactl/hactl/internal/ops/past"
 )
 
 const (
@@ -45,6 +46,12 @@ func rank(k stored.Key) int {
 func text(o *unstructured.Unstructured, path ...string) string {
 	s, _, _ := unstructured.NestedString(o.Object, path...)
 	return s
+}
+
+// custom reports whether k is that of a custom resource.
+func custom(k stored.Key) bool {
+	_, is := k.Definition()
+	return is
 }
 
 // remade reports whether a controller makes an equal object again.
@@ -119,7 +126,7 @@ func renew(k stored.Key, o *unstructured.Unstructured, named bool) (note string)
 		unstructured.RemoveNestedField(o.Object, "spec", "claimRef", "resourceVersion")
 		note = "it has its data if nobody has removed the storage itself"
 	}
-	if _, custom := k.Definition(); !custom { // a custom resource's status may be an ordinary field
+	if !custom(k) {
 		delete(o.Object, "status")
 	}
 	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "managedFields", "ownerReferences"} {
@@ -152,21 +159,14 @@ func renewJob(o *unstructured.Unstructured, named bool) (note string) {
 	return "it is suspended, since it would run from the beginning; set spec.suspend to false to start it"
 }
 
-// servedVersion returns the version in which a custom resource that was stored in the version have can be created.
-func servedVersion(definition *unstructured.Unstructured, have string) (string, error) {
-	var served []string
-	for _, v := range stored.Items(definition.Object, "spec", "versions") {
-		if name, _ := v["name"].(string); v["served"] == true {
-			served = append(served, name)
-		}
+// helmWarning says what to do if o is the record of a release that stays uninstalled. That happens after
+// --keep-history, or if no source has the version before.
+func helmWarning(k stored.Key, o *unstructured.Unstructured) string {
+	if !past.Uninstalled(o) {
+		return ""
 	}
-	switch {
-	case slices.Contains(served, have):
-		return have, nil
-	case len(served) > 0 && cmp.Or(text(definition, "spec", "conversion", "strategy"), "None") == "None": // the versions differ in name alone
-		return served[0], nil
-	}
-	return "", fmt.Errorf("it is stored as %s, which is not served, and hactl cannot convert it", have)
+	return fmt.Sprintf("Helm takes the release %s for uninstalled; to change that, run afterwards: helm rollback -n %s %[1]s %[3]s --no-hooks",
+		plain.Word(o.GetLabels()["name"]), plain.Word(k.Namespace), plain.Word(o.GetLabels()["version"]))
 }
 
 // accountSettings returns what a default ServiceAccount has beyond a new one, as a merge patch.

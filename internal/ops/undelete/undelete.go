@@ -1,6 +1,7 @@
 package undelete
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,8 @@ type Options struct {
 	Namespace string            // as typed; empty: none was
 	At        *chain.Moment     // nil: just before the target's last deletion began
 	Without   []stored.Selector // objects to leave out
+	// WithoutStatus are custom resources that their operators shall take for new.
+	WithoutStatus []stored.Selector
 	// Wait is how long to wait for a deletion to end, and for each object that is refused for a passing reason.
 	Wait time.Duration
 	// Preserve makes a full backup; nil: this is a dry run. It is called if only etcd has the objects, which it
@@ -92,6 +95,7 @@ func (s *session) run(ctx context.Context) (*Plan, error) {
 		return nil, exitcode.Errorf(exitcode.Refused, "%s has %s, but what may be newer cannot be read: %s", s.found.Source, s.found.Target, s.found.Doubt.Error()).
 			WithHint("the same command again; or choose a backup yourself: hactl backup ls, then --from NAME")
 	}
+	s.Without, s.WithoutStatus = s.resolved(s.Without), s.resolved(s.WithoutStatus)
 	steps, err := s.planAfterDeletion(ctx)
 	if err != nil {
 		return nil, err
@@ -103,11 +107,34 @@ func (s *session) run(ctx context.Context) (*Plan, error) {
 	if p.Count(Create, Update) > 0 {
 		s.preserve(ctx)
 	}
+	for _, step := range steps {
+		if err := cmp.Or(s.checkOperators(step), s.checkClaims(ctx, step)); err != nil {
+			return nil, err
+		}
+	}
 	if yes, err := s.Confirm(p); err != nil || !yes {
 		return p, err
 	}
 	p.Changed = p.Count(Create, Update) > 0
 	return p, s.write(ctx, steps)
+}
+
+// resolved returns selectors that know the names in the definitions of the past.
+func (s *session) resolved(selectors []stored.Selector) (all []stored.Selector) {
+	types := stored.Types{}
+	for _, sel := range selectors {
+		sel.Types = types
+		all = append(all, sel)
+	}
+	for _, o := range s.found.State {
+		if all == nil || !o.IsDefinition() {
+			continue
+		}
+		if definition, _, err := o.Content(); err == nil {
+			types.Define(definition)
+		}
+	}
+	return all
 }
 
 // preserve sees to it, once, that a later run finds what this one has found.
@@ -193,8 +220,18 @@ func (s *session) warnings(steps []*Step) (all []string) {
 	if s.found.Earlier > 0 {
 		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too", s.found.Earlier, s.found.EarlierRevision))
 	}
-	if slices.ContainsFunc(steps, func(step *Step) bool { _, custom := step.old.Definition(); return custom && step.Action == Create }) {
-		all = append(all, "custom resources come back without their status, so an operator may repeat what it has done for them")
+	for _, sel := range slices.Concat(s.Without, s.WithoutStatus) {
+		if !slices.ContainsFunc(steps, func(step *Step) bool { return sel.Matches(step.old.Key) }) {
+			all = append(all, sel.String()+" matches nothing in this plan")
+		}
+	}
+	if slices.ContainsFunc(steps, func(step *Step) bool { return custom(step.old.Key) && step.Action == Create }) {
+		all = append(all, "operators continue from that moment: they may repeat later work, and may not notice what the deletion has removed outside the cluster")
+	}
+	for _, step := range steps {
+		if step.warning != "" {
+			all = append(all, step.warning)
+		}
 	}
 	return all
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/yaml"
@@ -44,7 +45,7 @@ persistentvolumeclaims/shop/data v1 PersistentVolumeClaim db spec: {volumeName: 
 statefulsets/shop/db apps/v1 StatefulSet -
 deployments/shop/web apps/v1 Deployment -
 replicasets/shop/web-1 apps/v1 ReplicaSet web
-pods/shop/web-1-a v1 Pod web-1
+pods/shop/web-1-a v1 Pod web-1 spec: {volumes: [{name: tmp, ephemeral: {}}]}
 persistentvolumeclaims/shop/web-1-a-tmp v1 PersistentVolumeClaim web-1-a
 pods/shop/once v1 Pod - spec: {restartPolicy: Never}
 jobs/shop/migration batch/v1 Job - spec: {}, status: {conditions: [{type: Complete, status: "True"}]}
@@ -60,7 +61,7 @@ func parse(t *testing.T, lines string) past.State {
 		if kinds[k.Name] = f[2]; f[3] != "-" {
 			owners = fmt.Sprintf(", ownerReferences: [{apiVersion: v1, kind: %q, name: %s, uid: %[2]s, controller: true}]", kinds[f[3]], f[3])
 		}
-		if err := yaml.Unmarshal(fmt.Appendf(nil, "{apiVersion: %s, kind: %s, metadata: {name: %s, uid: %[3]s, resourceVersion: '1'%s}, %s}", f[1], f[2], k.Name, owners, f[4]), o); err != nil {
+		if err := yaml.Unmarshal(fmt.Appendf(nil, "{apiVersion: %s, kind: %s, metadata: {name: %s, uid: %[3]s, generation: 7, resourceVersion: '1'%s}, %s}", f[1], f[2], k.Name, owners, f[4]), o); err != nil {
 			t.Fatal(line, err)
 		}
 		state[k] = &past.Object{Key: k, Kind: f[2], UID: o.GetUID(), Owners: o.GetOwnerReferences(),
@@ -71,18 +72,20 @@ func parse(t *testing.T, lines string) past.State {
 
 // cluster is an API server that stores objects by their paths.
 type cluster struct {
-	objects map[string]*unstructured.Unstructured
-	writes  []string
-	failAt  int               // the number of the write from which all are refused; 0: none
-	lie     *strings.Replacer // changes what a mutant reads
-	after   func(write string)
+	objects   map[string]*unstructured.Unstructured
+	writes    []string
+	failAt    int               // the number of the write from which all are refused; 0: none
+	lie       *strings.Replacer // changes what a mutant reads
+	after     func(write string)
+	interrupt func()
 }
 
 const (
-	inShop = "/api/v1/namespaces/shop/"
-	pv     = "/api/v1/persistentvolumes/pv"
-	claim  = inShop + "persistentvolumeclaims/data"
-	widget = "/apis/example.com/v2/namespaces/shop/widgets/w"
+	inShop     = "/api/v1/namespaces/shop/"
+	pv         = "/api/v1/persistentvolumes/pv"
+	claim      = inShop + "persistentvolumeclaims/data"
+	definition = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions/widgets.example.com"
+	widget     = "/apis/example.com/v2/namespaces/shop/widgets/w"
 )
 
 func (c *cluster) put(t *testing.T, at, content string) {
@@ -104,15 +107,37 @@ func afterDeletion(t *testing.T) *cluster {
 }
 
 func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	at := r.URL.Path
+	at := strings.TrimSuffix(r.URL.Path, "/status")
+	if parts := strings.Split(at, "/"); parts[1] == "apis" && len(parts) <= 4 { // discovery
+		fmt.Fprintf(w, `{"versions": [{"groupVersion": "%s/v1", "version": "v1"}], "resources": [{"name": "customresourcedefinitions"},
+			{"name": "deployments"}, {"name": "statefulsets"}, {"name": "jobs"}, {"name": "cronjobs"}, {"name": "clustertrustbundles"}]}`, parts[2])
+		return
+	}
 	body, _ := io.ReadAll(r.Body)
 	sent := &unstructured.Unstructured{}
 	_ = json.Unmarshal(body, &sent.Object)
 	if r.Method == http.MethodPost {
 		at += "/" + sent.GetName()
 	}
+	if r.Method == http.MethodPost && sent.GetKind() == "Widget" {
+		version := versionNamed(c.objects[definition], sent.GroupVersionKind().Version)
+		if version == nil {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		if version["subresources"] != nil {
+			delete(sent.Object, "status")
+		}
+		at = widget
+		sent.SetManagedFields([]metav1.ManagedFieldsEntry{{Manager: "hactl", APIVersion: sent.GetAPIVersion()}})
+		sent.SetAPIVersion("example.com/v2")
+	}
+	unconditional := sent.GetResourceVersion() == "" && sent.GetManagedFields() != nil
 	var answer any = c.objects[at]
 	switch o := c.objects[at]; {
+	case r.URL.Query().Has("fieldValidation") && sent.Object["removed"] != nil:
+		w.WriteHeader(http.StatusBadRequest)
+	case r.URL.Query().Has("dryRun"):
 	case r.Method != http.MethodGet && c.failAt > 0 && len(c.writes)+1 >= c.failAt:
 		w.WriteHeader(http.StatusForbidden)
 	case at == string(apiclient.Volumes):
@@ -126,7 +151,7 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case o == nil && r.Method != http.MethodPost:
 		w.WriteHeader(http.StatusNotFound)
 	case r.Method == http.MethodGet:
-	case r.Method == http.MethodPost && o != nil, r.Method == http.MethodPatch && sent.GetResourceVersion() != o.GetResourceVersion():
+	case r.Method == http.MethodPost && o != nil, r.Method == http.MethodPatch && !unconditional && sent.GetResourceVersion() != o.GetResourceVersion():
 		w.WriteHeader(http.StatusConflict)
 	default:
 		if o == nil {
@@ -147,6 +172,9 @@ func (c *cluster) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // RoundTrip lets a client ask without a connection.
 func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
 	if r.Body == nil {
 		r.Body = http.NoBody
 	}
@@ -164,7 +192,10 @@ func (c *cluster) undelete(t *testing.T, lines, target string, change ...func(*s
 	for _, f := range change {
 		f(s)
 	}
-	return s.run(t.Context())
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	c.interrupt = cancel
+	return s.run(ctx)
 }
 
 func (c *cluster) field(at string, path ...string) string {
@@ -194,7 +225,7 @@ func TestANamespaceComesBack(t *testing.T) {
 	}
 	p, err := c.undelete(t, before, "ns/shop")
 	want := "POST shop, POST widgets.example.com, PATCH default, POST generated, POST token, POST settings, PATCH pv, POST data, " +
-		"POST web, POST db, POST running, POST w, PATCH generated, PATCH data"
+		"POST web, POST db, PATCH data, POST running, POST w, PATCH generated"
 	if got := strings.Join(c.writes, ", "); err != nil || got != want {
 		t.Fatalf("%v\ngot  %s\nwant %s", err, got, want)
 	}
@@ -223,12 +254,20 @@ func TestANamespaceComesBack(t *testing.T) {
 
 // Each write fails once, and so does the next one in the second run.
 func TestAnInterruptedRunIsFinished(t *testing.T) {
+	finishesAfterFailures(t, before)
+	finishesAfterFailures(t, operated)
+}
+
+func finishesAfterFailures(t *testing.T, before string) {
 	whole := afterDeletion(t)
 	if _, err := whole.undelete(t, before, "ns/shop"); err != nil {
 		t.Fatal(err)
 	}
 	for n := 1; n < len(whole.writes); n++ {
 		c := afterDeletion(t)
+		if before == operated {
+			c.operate(t)
+		}
 		for _, c.failAt = range []int{n, n + 1} {
 			if _, err := c.undelete(t, before, "ns/shop"); !strings.Contains(exitcode.HintOf(err), "the same command again") {
 				t.Fatalf("write %d was refused: %v", c.failAt, err)

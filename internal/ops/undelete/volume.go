@@ -58,12 +58,22 @@ func reservation(v *corev1.PersistentVolume, namespace, claim string) map[string
 	}
 }
 
-// oldVolume returns a volume of the past; nil: there was none that can be read. It also lists today's, once.
-func (s *session) oldVolume(ctx context.Context, name string) (_ *corev1.PersistentVolume, err error) {
-	if s.volumes == nil {
-		if s.volumes, err = apiclient.List[corev1.PersistentVolume](ctx, s.api, apiclient.Volumes, nil); err != nil {
-			return nil, fmt.Errorf("list the volumes: %w", err)
-		}
+// listVolumes lists today's volumes, once.
+func (s *session) listVolumes(ctx context.Context) (err error) {
+	if s.volumes != nil {
+		return nil
+	}
+	s.volumes, err = apiclient.List[corev1.PersistentVolume](ctx, s.api, apiclient.Volumes, nil)
+	if err != nil {
+		return fmt.Errorf("list the volumes: %w", err)
+	}
+	return nil
+}
+
+// oldVolume returns a volume of the past; nil: there was none that can be read. It also lists today's.
+func (s *session) oldVolume(ctx context.Context, name string) (*corev1.PersistentVolume, error) {
+	if err := s.listVolumes(ctx); err != nil {
+		return nil, err
 	}
 	if o := s.found.State[stored.Key{Resource: volumes, Name: name}]; o != nil {
 		v := &corev1.PersistentVolume{}

@@ -13,34 +13,86 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
+	"github.com/hactl/hactl/internal/ops/past"
 )
 
 // unfinished is the annotation of an object that was created, and has yet to get its owners and field managers back.
 // Its value is the old UID, since controllers copy annotations.
 const unfinished = "hactl.dev/undeleting"
 
-// write carries out the steps, and stops at the first that fails.
-func (s *session) write(ctx context.Context, steps []*Step) error {
-	for _, pass := range []func(context.Context, *Step) error{s.create, s.finish} {
-		for _, step := range steps {
-			if !step.Writes() || step.Done {
-				continue
-			}
-			if err := s.insist(ctx, step.Object, func() error { return pass(ctx, step) }); err != nil {
-				return exitcode.Errorf(exitcode.Failed, "%s %s: %w", step.Action, step.Object, err).
-					WithHint("%s, which continues here; --without %s leaves this object out", s.again(), plain.Word(step.Object))
-			}
+// write carries out the steps. It leaves no temporary version, also after a failure or an interrupt.
+func (s *session) write(ctx context.Context, plan []*Step) error {
+	plan = slices.DeleteFunc(slices.Clone(plan), func(step *Step) bool { return !step.Writes() })
+	err := s.writeObjects(ctx, plan)
+	if ctx.Err() != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(context.WithoutCancel(ctx), cleanWithin)
+		defer cancel()
+	}
+	for _, step := range plan {
+		if !step.old.IsDefinition() {
+			continue
+		}
+		if left := s.insist(ctx, step.Object, func() error { return s.removeVersion(ctx, step) }); left != nil {
+			step.Done = false
+			err = errors.Join(err, exitcode.Errorf(exitcode.Failed, "remove the version %q from %s: %w", temporaryVersion, step.Object, left).WithHint("%s", s.again()))
+		}
+	}
+	return err
+}
+
+// cleanWithin is how long an interrupted command may go on.
+const cleanWithin = 10 * time.Second
+
+// writeObjects stops at the first step that fails. Objects get their owners as soon as all of these exist, since an
+// operator may not see them before. That happens in the plan's order, so claims come before Services and workloads.
+func (s *session) writeObjects(ctx context.Context, plan []*Step) error {
+	place, due := map[*past.Object]int{}, make([][]*Step, len(plan))
+	for i, step := range plan {
+		place[step.old] = i
+	}
+	for last, step := range plan {
+		for _, owner := range s.owners(step.old) {
+			last = max(last, place[owner])
+		}
+		due[last] = append(due[last], step)
+	}
+	for i, step := range plan {
+		err := s.carryOut(ctx, s.create, step)
+		if err == nil {
+			err = s.carryOut(ctx, s.settle, step)
+		}
+		if err == nil {
+			err = s.carryOut(ctx, s.finish, due[i]...)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// errChanged is returned for a volume that has changed since the plan. Only a new plan can tell whether it is still free.
+// carryOut does one part of the steps that are not done yet.
+func (s *session) carryOut(ctx context.Context, part func(context.Context, *Step) error, steps ...*Step) error {
+	for _, step := range steps {
+		if step.Done {
+			continue
+		}
+		if err := s.insist(ctx, step.Object, func() error { return part(ctx, step) }); err != nil {
+			return exitcode.Errorf(exitcode.Failed, "%s %s: %w", step.Action, step.Object, err).
+				WithHint("%s, which continues here; --without %s leaves this object out", s.again(), plain.Word(step.Object))
+		}
+	}
+	return nil
+}
+
+// errChanged is returned for a volume or a definition that has changed since the plan. Only a new plan can tell what to do.
 var errChanged = errors.New("it has changed since the plan was made")
 
 // settling matches the refusals of an API server or a controller that has not yet noticed an earlier step.
@@ -95,11 +147,13 @@ func (s *session) create(ctx context.Context, step *Step) error {
 	if step.Action == Update {
 		return s.completeAccount(ctx, step, o)
 	}
-	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o)
-	if _, err := s.resourceOf(step.old, o); err != nil {
-		return err
-	}
+	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o) || step.temporary
+	o.SetAPIVersion(step.version.String())
 	renew(step.old.Key, o, step.old == s.found.Target)
+	restartGenerations(o.Object["status"], old.GetGeneration())
+	if s.anew(step.old.Key) {
+		delete(o.Object, "status")
+	}
 	for path, value := range step.spec {
 		_ = unstructured.SetNestedField(o.Object, value, strings.Split("spec."+path, ".")...) // the API server has validated the spec
 	}
@@ -108,7 +162,11 @@ func (s *session) create(ctx context.Context, step *Step) error {
 	}
 	var notes []string
 	for {
-		err = s.api.Create(ctx, step.in, o, nil)
+		if step.temporary {
+			err = s.createWithStatus(ctx, step, o)
+		} else {
+			err = s.api.Create(ctx, step.in, o, nil)
+		}
 		note := yield(step.old.Key, o, err)
 		if note == "" {
 			break
@@ -173,6 +231,28 @@ func (s *session) completeAccount(ctx context.Context, step *Step, old *unstruct
 	return s.api.Patch(ctx, step.in, step.old.Name, patch)
 }
 
+// settle does for an object that create has marked what cannot wait for its owners. A finished Job, which was created
+// suspended, gets its status. A custom resource gets its field managers, so that none names the temporary version.
+func (s *session) settle(ctx context.Context, step *Step) error {
+	record := step.finished && s.operatorsJob(step.old)
+	if !record && !custom(step.old.Key) {
+		return nil
+	}
+	live, err := s.get(ctx, step.in, step.old.Name)
+	if live == nil || live.GetAnnotations()[unfinished] != string(step.old.UID) || finished(step.old.Key, live) {
+		return err
+	}
+	old, _, err := step.old.Content()
+	switch {
+	case err != nil:
+		return err
+	case record:
+		patch := map[string]any{"metadata": map[string]any{"resourceVersion": live.GetResourceVersion()}, "status": finalStatus(old)}
+		return s.api.Write(ctx, http.MethodPatch, step.in.Named(step.old.Name)+"/status", patch, nil)
+	}
+	return s.api.Patch(ctx, step.in, step.old.Name, map[string]any{"metadata": map[string]any{"uid": live.GetUID(), "managedFields": managersOf(old)}})
+}
+
 // finish gives an object that create has marked its owners, by their new UIDs, and its field managers.
 func (s *session) finish(ctx context.Context, step *Step) error {
 	live, err := s.get(ctx, step.in, step.old.Name)
@@ -185,7 +265,7 @@ func (s *session) finish(ctx context.Context, step *Step) error {
 		return err
 	}
 	metadata := map[string]any{"resourceVersion": live.GetResourceVersion(), "annotations": map[string]any{unfinished: nil}}
-	if applied(old) {
+	if applied(old) && !custom(step.old.Key) {
 		metadata["managedFields"] = old.GetManagedFields()
 	}
 	if len(live.GetOwnerReferences()) == 0 { // or else an operator has adopted it
@@ -198,9 +278,13 @@ func (s *session) finish(ctx context.Context, step *Step) error {
 	return err
 }
 
-// presentOwners returns references to those of an object's old owners that exist.
+// presentOwners returns references to those of an object's old owners that exist. A claim is not condemned again, and
+// is left for its operator to adopt if the owner has no status: by that an operator can tell that there is data.
 func (s *session) presentOwners(ctx context.Context, step *Step) (refs []metav1.OwnerReference, err error) {
 	for _, ref := range step.old.Owners {
+		if owner := s.byUID[ref.UID]; owner != nil && step.old.Type() == claims && (condemned(step.old, owner) || s.anew(owner.Key)) {
+			continue
+		}
 		live, err := s.present(ctx, ref)
 		if err != nil {
 			return nil, err
@@ -224,9 +308,12 @@ func (s *session) present(ctx context.Context, ref metav1.OwnerReference) (*unst
 	if step := s.steps[owner.Key]; step != nil && step.in != "" {
 		return s.get(ctx, step.in, owner.Name)
 	}
-	named := &unstructured.Unstructured{Object: map[string]any{"apiVersion": ref.APIVersion, "kind": ref.Kind}}
-	if in, err := s.resourceOf(owner, named); err == nil {
-		return s.get(ctx, in, owner.Name)
+	switch version, err := s.servedVersion(ctx, owner.Key, schema.FromAPIVersionAndKind(ref.APIVersion, ref.Kind).GroupVersion()); {
+	case errors.Is(err, errNotServed):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	default:
+		return s.get(ctx, resourceOf(owner.Key, version), owner.Name)
 	}
-	return nil, nil
 }
