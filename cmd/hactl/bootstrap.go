@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/journal"
@@ -136,10 +137,18 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	cfg.Confirm = confirmer(c, e, refuseUnattended)
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	result, err := bootstrap.RunWith(ctx, cfg, membership.Request{
+	request := membership.Request{
 		Without: c.StringSlice("without"), JoinOnly: join, InPlaceOf: c.String("in-place-of"), LostFor: c.Duration("lost-for"),
 		AsSpare: journal.SpareRecord{Podmaster: c.String("podmaster"), Ignore: ignore},
-	}, converge.Wanted{KeepAddons: rollout.StartedByUpgrade(e.getenv)})
+	}
+	upgrading := rollout.StartedByUpgrade(e.getenv)
+	result, err := bootstrap.RunWith(ctx, cfg, request, converge.Wanted{KeepAddons: upgrading})
+	if err == nil && !cfg.DryRun && !upgrading && etcddata.Rewound(l.State()) {
+		if err := bumpRevision(ctx, e, l, result.Master); err != nil {
+			return err
+		}
+		result, err = bootstrap.RunWith(ctx, cfg, request, converge.Wanted{}) // waits until this master serves again
+	}
 	if err != nil {
 		return etcdadmin.Explain(err)
 	}

@@ -117,7 +117,7 @@ func devUp(e *env) *cli.Command {
 				return dev.DryUp(c.Context, cfg)
 			}
 			began := time.Now()
-			f, report, err := dev.Up(c.Context, cfg)
+			f, report, err := upAndBump(c.Context, e, cfg)
 			if errors.Is(err, context.Canceled) && c.Err() != nil {
 				return exitcode.Errorf(exitcode.Failed, "interrupted; the processes that were started have been stopped: %w", err).WithHint("the same command again")
 			}
@@ -392,6 +392,25 @@ func devRecover(e *env) *cli.Command {
 			return runRecover(c, e, cfg, wake)
 		},
 	}
+}
+
+// upAndBump is dev.Up, and completes an undo as hactl bootstrap does.
+func upAndBump(ctx context.Context, e *env, cfg dev.Config) (*dev.Directory, *status.Report, error) {
+	f, report, err := dev.Up(ctx, cfg)
+	if err != nil {
+		return nil, nil, err
+	}
+	i := slices.IndexFunc(report.Reasons, func(r status.Reason) bool { return r.Code == status.CodeEtcdRewound })
+	if i < 0 {
+		return f, report, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, bootstrapTimeout)
+	defer cancel()
+	name := report.Reasons[i].Object
+	if err := bumpRevision(limited, e, f.Layout(name), name); err != nil {
+		return nil, nil, err
+	}
+	return dev.Up(ctx, cfg)
 }
 
 // devSupervise is what `dev up` starts in the background, once for each host.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -26,7 +27,8 @@ func recoverCommand(e *env) *cli.Command {
 			"member from everything in its log. The other surviving masters join automatically, and the rest when they come\n" +
 			"back. Refused (exit code 3) while a quorum is still possible. The old data is kept. If the command is\n" +
 			"interrupted, run it again to continue. See docs/disaster.md\n\n" +
-			"With --keep it makes one cluster of two, as hactl status suggests.\n\n" +
+			"With --keep it makes one cluster of two, as hactl status suggests. With --bump-revision it makes all watchers\n" +
+			"of a running cluster list again, and loses no write.\n\n" +
 			"    hactl recover --dry-run --lost m1,m2\n" +
 			"    hactl recover --lost m1,m2",
 		Flags: append(recoverFlags(), rootFlag(), etcdNameFlag()),
@@ -62,6 +64,7 @@ func recoverFlags() []cli.Flag {
 		&cli.StringSliceFlag{Name: "lost", EnvVars: []string{"HACTL_LOST"}, Usage: "`MASTERS` that are unreachable and permanently lost"},
 		&cli.BoolFlag{Name: "use-damaged", EnvVars: []string{"HACTL_USE_DAMAGED"}, Usage: "accept this master's data although it differs from that of other members"},
 		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"}, Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
+		&cli.BoolFlag{Name: "bump-revision", EnvVars: []string{"HACTL_BUMP_REVISION"}, Usage: "if etcd's revision has gone back: raise it, as a restore does"},
 		&cli.DurationFlag{Name: "backup-wait", Value: time.Minute, EnvVars: []string{"HACTL_BACKUP_WAIT"}, Usage: "how long the backup before the recovery may take; 0: make none"},
 		&cli.DurationFlag{Name: "timeout", Value: 30 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
 		dryRunFlag(), yesFlag(), jsonFlag("table"),
@@ -73,14 +76,17 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	if err := noArguments(c); err != nil {
 		return err
 	}
-	var err error
-	if cfg.Logger, err = logging.New(e.stderr, logging.Config{Level: slog.LevelError.String()}); err != nil {
+	bump := c.Bool("bump-revision")
+	if bump && (c.IsSet("keep") || c.IsSet("lost")) {
+		return exitcode.Errorf(exitcode.Usage, "--keep and --lost raise the revision themselves").WithHint("the same command without --bump-revision")
+	}
+	cfg, err := withOutput(cfg, e)
+	if err != nil {
 		return err
 	}
 	cfg.Lost, cfg.BackupWait, cfg.UseDamaged = c.StringSlice("lost"), c.Duration("backup-wait"), overrides(c, e, "use-damaged")
 	cfg.Reached = killAt(e)
-	cfg.Say = func(format string, args ...any) { fmt.Fprintln(e.stderr, plain.Text(fmt.Sprintf(format, args...))) }
-	merge := c.IsSet("keep") && !recovery.Begun(cfg.Layout)
+	merge := (bump || c.IsSet("keep")) && !recovery.Begun(cfg.Layout)
 	o := recovery.Options{Config: cfg, DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended)}
 	o.Connect = func(ctx context.Context, l layout.Layout) (recovery.Manager, func(), error) {
 		if wake != nil && !merge {
@@ -97,7 +103,12 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
 	if merge {
-		report, err := recovery.Merge(ctx, o, c.String("keep"))
+		var report *recovery.MergeReport
+		if bump {
+			report, err = recovery.BumpRevision(ctx, o)
+		} else {
+			report, err = recovery.Merge(ctx, o, c.String("keep"))
+		}
 		if report != nil && asJSON(c) {
 			return writeJSON(e.stdout, report)
 		}
@@ -111,6 +122,30 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 		printRecovered(e, cfg, report.Recovered)
 	}
 	return err
+}
+
+func withOutput(cfg recovery.Config, e *env) (_ recovery.Config, err error) {
+	cfg.Say = func(format string, args ...any) { fmt.Fprintln(e.stderr, plain.Text(fmt.Sprintf(format, args...))) }
+	cfg.Logger, err = logging.New(e.stderr, logging.Config{Level: slog.LevelError.String()})
+	return cfg, err
+}
+
+// bumpRevision completes an undo, once the master called self runs again.
+func bumpRevision(ctx context.Context, e *env, l layout.Layout, self string) error {
+	cluster, err := config.Load(l)
+	if err != nil {
+		return err
+	}
+	manager, err := localManager(l, cluster)
+	if err != nil {
+		return err
+	}
+	defer manager.Close()
+	cfg, err := withOutput(recovery.Config{Cluster: cluster, Layout: l, Self: self, Manager: manager}, e)
+	if err != nil {
+		return err
+	}
+	return recovery.Bump(ctx, cfg)
 }
 
 func printRecovered(e *env, cfg recovery.Config, done *recovery.Recovered) {

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
@@ -95,6 +96,9 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	m.rotateSecrets()
 	must("--undo")
 	has("after the first undo", retired)
+	if !etcddata.Rewound(m.layout.State()) {
+		t.Error("nothing says that the revision has to be bumped")
+	}
 
 	current := m.rotateSecrets()
 	for _, args := range [][]string{{file}, {file, "--dry-run"}} { // the first ends at its question

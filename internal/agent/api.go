@@ -48,6 +48,7 @@ func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
 		Listener: tcp, TLS: tlsConfig, Masters: a.masterAddresses(), Local: local, ReadersCA: readersCA,
 		Master: a.self.Name, Node: node.Gather, Health: a.endpoints(), Watchdog: a.watchdog.Watchdog, Missing: a.missing.Answer,
 		Holding: records.Holding, Generation: records.Generation, History: records.History, Discard: records.Discard,
+		Control:  (&member.Control{StateDir: l.State(), Manager: a.Manager}).Do,
 		Events:   func(_ context.Context, q event.Query) ([]event.Event, error) { return a.events.Read(q) },
 		Handlers: a.handlers(), Shown: shown, Logger: a.Logger, Registerer: a.registry,
 	})

@@ -60,6 +60,8 @@ type Config struct {
 	// History answers GET /v1/etcd/history, and Discard POST /v1/etcd/discard. Nil: the path does not exist.
 	History func(ctx context.Context, index uint64) (etcddata.History, error)
 	Discard func(etcddata.Discard) error
+	// Control answers POST /v1/etcd/control. Nil: the path does not exist.
+	Control func(context.Context, Control) error
 	// Missing answers GET /v1/missing. Nil: the path does not exist.
 	Missing func(ctx context.Context) (Missing, error)
 	// Master is this master's name, for the answers that contain it.

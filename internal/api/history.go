@@ -19,6 +19,28 @@ const (
 	PathHistory = "/v1/etcd/history"
 	// PathDiscard orders a master to give up its data for those of others.
 	PathDiscard = "/v1/etcd/discard"
+	// PathControl orders a master to stop or start its member.
+	PathControl = "/v1/etcd/control"
+)
+
+// Control is an order for PathControl.
+type Control struct {
+	MemberID string       `json:"memberID"` // a master with another member refuses the order
+	Action   MemberAction `json:"action"`
+	By       string       `json:"by"` // the master that sends it
+}
+
+// ReservedFor is how long a member obeys no other master after a Control.
+const ReservedFor = time.Minute
+
+// MemberAction is what a Control asks for.
+type MemberAction string
+
+// The actions.
+const (
+	ReserveMember MemberAction = "reserve" // only reserves it, and fails if it would not stay stopped
+	StopMember    MemberAction = "stop"
+	StartMember   MemberAction = "start"
 )
 
 // historyTimeout is how long another master may take to read a part of its log.
@@ -36,16 +58,24 @@ func (s *Server) historyRoutes() {
 		})
 	}
 	if s.cfg.Discard != nil {
-		s.mux.HandleFunc("POST "+PathDiscard, func(w http.ResponseWriter, r *http.Request) {
-			var order etcddata.Discard
-			if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
-				writeError(w, http.StatusBadRequest, err.Error())
-			} else if err := s.cfg.Discard(order); err != nil {
-				writeError(w, http.StatusConflict, err.Error())
-			} else {
-				writeJSON(w, http.StatusOK, order)
-			}
-		})
+		s.mux.Handle("POST "+PathDiscard, obey(func(_ context.Context, d etcddata.Discard) error { return s.cfg.Discard(d) }))
+	}
+	if s.cfg.Control != nil {
+		s.mux.Handle("POST "+PathControl, obey(s.cfg.Control))
+	}
+}
+
+// obey passes the order in a request's body to do.
+func obey[T any](do func(context.Context, T) error) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		var order T
+		if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
+			writeError(w, http.StatusBadRequest, err.Error())
+		} else if err := do(r.Context(), order); err != nil {
+			writeError(w, http.StatusConflict, err.Error())
+		} else {
+			writeJSON(w, http.StatusOK, order)
+		}
 	}
 }
 
@@ -80,10 +110,19 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 
 // OrderDiscard sends the order to the agent of master m. l has the certificates.
 func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcddata.Discard) error {
+	return postOrder(ctx, c, l, m, PathDiscard, order)
+}
+
+// ControlMember is like OrderDiscard, but returns only when the order has been carried out.
+func ControlMember(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order Control) error {
+	return postOrder(ctx, c, l, m, PathControl, order)
+}
+
+func postOrder(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, path string, order any) error {
 	client, err := ClientOf(l, c, m)
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	return client.Ask(ctx, http.MethodPost, PathDiscard, order)
+	return client.Ask(ctx, http.MethodPost, path, order)
 }

@@ -8,6 +8,7 @@ const (
 
 	CodeEtcdNoQuorum        = "etcd-no-quorum"        // etcd accepts no writes
 	CodeEtcdTwoClusters     = "etcd-two-clusters"     // masters are in more than one cluster, each of which accepts writes
+	CodeEtcdRewound         = "etcd-rewound"          // watchers have seen revisions that the cluster lacks
 	CodeEtcdDiverged        = "etcd-diverged"         // a member has acknowledged writes that the others lack
 	CodeEtcdUnknown         = "etcd-unknown"          // it is unknown whether etcd has a quorum
 	CodeEtcdAlarm           = "etcd-alarm"            // NOSPACE or CORRUPT: etcd refuses requests

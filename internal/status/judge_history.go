@@ -26,6 +26,18 @@ func (j *judge) histories() {
 			j.anew(m)
 		}
 	}
+	j.rewound()
+}
+
+// rewound reports once that the cluster's revision has to be bumped.
+func (j *judge) rewound() {
+	for _, m := range j.r.Masters {
+		if m.OwnEtcd != nil && m.OwnEtcd.Rewound {
+			j.add(LevelDegraded, CodeEtcdRewound, m.Name, j.hint.hactl(m.Name, "recover --bump-revision"),
+				"%s has served revisions that etcd no longer has, so kubelets and controllers may miss changes", m.Name)
+			return
+		}
+	}
 }
 
 // caches reports API servers that are ready, but serve other data than etcd has.

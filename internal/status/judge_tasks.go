@@ -30,5 +30,7 @@ func (j *judge) task(master string, n WatchNotice) {
 // must not wait for that, because it can only be repaired while the cluster runs.
 func (r *Report) Started() bool {
 	return r.Verdict == Healthy || r.Verdict == Degraded && len(r.Unknown) == 0 &&
-		!slices.ContainsFunc(r.Reasons, func(x Reason) bool { return x.Blocks() && x.Code != CodeServingCertificates })
+		!slices.ContainsFunc(r.Reasons, func(x Reason) bool {
+			return x.Blocks() && x.Code != CodeServingCertificates && x.Code != CodeEtcdRewound
+		})
 }

@@ -55,6 +55,7 @@ var rules = []struct {
 	{"an alarm of the future", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"HOT"} }, Degraded, []string{"etcd-alarm etcd"}},
 	{"member cut off", 3, func(r *Report) { r.Etcd.Members[2].Leader = "" }, Degraded, []string{"etcd-no-leader etcd/m3"}},
 	{"a stale cache", 3, func(r *Report) { r.Masters[0].Cache = &Cache{Stale: "ahead"} }, Degraded, []string{"apiserver-stale m1/kube-apiserver"}},
+	{"a revision that has gone back", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataWhole, Rewound: true} }, Degraded, []string{"etcd-rewound m3"}},
 	{"writes that the others lack", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataWhole, Diverged: "missing on m1"} }, Degraded, []string{"etcd-diverged m3"}},
 	{"two clusters", 3, func(r *Report) {
 		r.Etcd.Members, r.Etcd.Clusters = r.Etcd.Members[:1], [][]string{{"m1"}, {"m2", "m3"}}

@@ -165,6 +165,8 @@ type OwnEtcd struct {
 	Overtaken string `json:"overtaken,omitempty"`
 	// Diverged says which masters lack writes that this member has acknowledged; empty: none.
 	Diverged string `json:"diverged,omitempty"`
+	// Rewound says that the master has given up a history, and the revision has not been bumped since.
+	Rewound bool `json:"rewound,omitempty"`
 	// Next is the command for that user; empty: an older agent, which does not report it.
 	Next string `json:"next,omitempty"`
 	// Spare is set on a machine that has no member because all member slots are taken.

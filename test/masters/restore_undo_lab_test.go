@@ -16,6 +16,7 @@ import (
 // With default settings every master has the backup, so one command line restores it everywhere.
 // A restore that was a mistake is undone as docs/disaster.md says, each step on all masters before the
 // next one. What was written after the backup is there again, although the keys were rotated in between.
+// Kubelets and informers that have followed the restored cluster follow the old one again, without a restart.
 func TestUndoARestore(t *testing.T) {
 	m, all := shared(t), []string{"m1", "m2", "m3"}
 	name := m.saved(t, "m1")
@@ -30,6 +31,7 @@ func TestUndoARestore(t *testing.T) {
 	// hactl cert rotate-sa leaves the same files, but takes minutes.
 	const signer = "/etc/kubernetes/pki/sa.pub"
 	next := newTokenKeys(t)
+	next["sa.pub"] += m.checked(t, "m1", "cat", signer) // the pods keep their tokens
 	rotated := next["sa.pub"]
 	for _, n := range all {
 		for file, text := range next {
@@ -59,6 +61,8 @@ func TestUndoARestore(t *testing.T) {
 	if got := m.kubectlOn(t, "m1", "get", "secret", "-o", "name"); strings.Contains(got, "later") {
 		t.Fatalf("the restored cluster has what was written after the backup: %s", got)
 	}
+	seen := m.kubectlOn(t, "m1", "create", "configmap", "undone", "-o", "jsonpath={.metadata.resourceVersion}")
+	m.nodesHearOfChanges(t)
 
 	everywhere(func(n string) {
 		if o := m.run(t.Context(), n, "restore", "--undo", "--yes"); o.code != 0 {
@@ -66,9 +70,15 @@ func TestUndoARestore(t *testing.T) {
 		}
 	})
 	m.bootstrap(t, all)
-	m.restartWatchers(t, all...) // their new pods also get tokens of the rotated key
 	m.healthy(t, all...)
+	if got := m.kubectlOn(t, "m1", "get", "--raw", "/api/v1/configmaps?watch=1&timeoutSeconds=30&resourceVersion="+seen); !strings.Contains(got, `"code":410`) {
+		t.Errorf("a watcher that has seen revision %s is not told to list again: %q", seen, got)
+	}
+	m.nodesHearOfChanges(t)
 	for _, n := range all {
+		if o := m.run(t.Context(), n, "restore", "--undo", "--yes"); !strings.Contains(o.stderr, "already been undone") {
+			t.Fatal(o)
+		}
 		m.kubectlOn(t, n, "get", "secret", "later")
 		if m.checked(t, n, "cat", signer) != rotated {
 			t.Errorf("%s still has the backup's keys", n)

@@ -44,17 +44,14 @@ func TestTwoClustersDoNotMix(t *testing.T) {
 	m.create(t, "m2", "later")
 	m.healthy(t, all...)
 	m.allServe(t, append(want, "later"), "discarded")
-	m.restartWatchers(t, "m1")
+	m.nodesHearOfChanges(t)
 }
 
-// restartWatchers does what the manual asks for on nodes that have seen a higher revision than etcd now has.
-// Until then, they hear of no change.
-func (m *masters) restartWatchers(t *testing.T, nodes ...string) {
+// nodesHearOfChanges replaces the pods of kube-proxy. Only a kubelet whose watch works ends the old pod, and starts the new one.
+func (m *masters) nodesHearOfChanges(t *testing.T) {
 	t.Helper()
-	for _, n := range nodes {
-		m.shell(t, n, "systemctl restart kubelet")
-		m.kubectlOn(t, n, "delete", "pods", "--all-namespaces", "--field-selector", "spec.nodeName="+n, "--timeout", patience.String())
-	}
+	m.kubectlOn(t, "m1", "-n", "kube-system", "rollout", "restart", "daemonset/kube-proxy")
+	m.kubectlOn(t, "m1", "-n", "kube-system", "rollout", "status", "daemonset/kube-proxy", "--timeout", patience.String())
 	m.addonsReady(t)
 }
 

@@ -266,7 +266,7 @@ func aside(dir string) string {
 // Report is what GET /v1/node reports about this master's member.
 func (r *Rejoiner) Report() *status.OwnEtcd {
 	state, why := etcddata.InspectData(r.Etcd.StateDir, r.Etcd.DataDir)
-	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.Etcd.StateDir)}
+	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.Etcd.StateDir), Rewound: etcddata.Rewound(r.Etcd.StateDir)}
 	if since := r.alone.Load(); since != nil {
 		o.AloneSince = *since
 	}

@@ -30,6 +30,7 @@ const (
 	EtcdIntentName         = "etcd-intent.json" // which cluster the member belongs to
 	EtcdAbsencesName       = "etcd-absences.json"
 	EtcdDiscardName        = "etcd-discard.json"
+	EtcdRewoundName        = "etcd-rewound.json"
 	EtcdDivergedName       = "etcd-diverged.json"
 	EtcdExchangedName      = "etcd-exchanged.json"
 	EtcdFaultName          = "etcd-fault.json"

@@ -11,7 +11,7 @@ func StateEntries() []string {
 		NetworksName, RebootName, KubernetesName, MachineIDName, KubeFilesName, FencePromisedName,
 		WatchdogName, RestartsAloneName, DrillName, DrillsName, TakingPlaceName, OutsideName, LogPositionsName,
 		EtcdLockName, EtcdIntentName, EtcdAbsencesName, EtcdDiscardName, EtcdDivergedName, EtcdExchangedName, EtcdFaultName,
-		EtcdGenerationName, EtcdGenerationNextName, EtcdGrowthName, EtcdOutdatedName, EtcdRejoinName, EtcdStartingName,
+		EtcdGenerationName, EtcdGenerationNextName, EtcdGrowthName, EtcdOutdatedName, EtcdRejoinName, EtcdRewoundName, EtcdStartingName,
 		l.UnitsFile(), l.EventsFile() + "*", l.TrendsFile(), l.QuarantineFile(), l.BackupDirsFile(), l.BoundFile(),
 	}
 	patterns := append(oldData(), "etcd", "lb", "rehearsal", RecoverScratchName, CheckpointsName, ".http", ".backup-*", ".drill-*", ".hactl-*")

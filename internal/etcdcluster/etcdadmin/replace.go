@@ -183,6 +183,12 @@ func (a *Admin) become(ctx context.Context, cfg etcdconf.Config, in etcddata.Int
 	}
 	old, err := etcddata.ReadIntent(cfg.StateDir)
 	was, diverged := err == nil && old.State != etcddata.Pending, etcddata.Diverged(cfg.StateDir) != ""
+	otherHistory := was && (diverged || old.ClusterID != in.ClusterID)
+	if left, _ := etcddata.ReadGeneration(cfg.StateDir); otherHistory && !g.Replaces(left) {
+		if err := etcddata.NoteRewind(cfg.StateDir, in.ClusterID); err != nil {
+			return err
+		}
+	}
 	later := g.Number > 1 && g.ClusterID == in.ClusterID
 	if later {
 		if err := g.Announce(cfg.StateDir); err != nil {
@@ -194,7 +200,7 @@ func (a *Admin) become(ctx context.Context, cfg etcdconf.Config, in etcddata.Int
 	}
 	errs := []error{etcddata.RemoveNote(cfg.StateDir, layout.EtcdDiscardName)} // or it would apply again if the old data was put back
 	if was {
-		errs = append(errs, etcddata.NoteExchange(cfg.StateDir, diverged || old.ClusterID != in.ClusterID))
+		errs = append(errs, etcddata.NoteExchange(cfg.StateDir, otherHistory))
 	}
 	if later {
 		errs = append(errs, g.Save(cfg.StateDir))

@@ -8,6 +8,7 @@
 //	absence.go     when it was off, and so whether it yields to a later generation
 //	notes.go       why it does not start, for its agent
 //	exchanged.go   when its data was last replaced
+//	rewind.go      whether its clients have seen revisions that its data lacks
 //	discard.go     an operator's order to give up its data
 //	lock.go        whether it runs, votes and serves
 //

@@ -39,6 +39,8 @@ type Generation struct {
 	From      string    `json:"from,omitempty"`      // the name of the backup, or of the master with the data
 	On        string    `json:"on,omitempty"`        // the master where it began
 	Ancestors []string  `json:"ancestors,omitempty"` // cluster IDs of all earlier generations, as far as they are known
+	// Continues is the ID of the cluster whose revision it has bumped, and all of whose writes it has; empty: none.
+	Continues string `json:"continues,omitempty"`
 	// Labelled says that its API servers have ClusterID in their certificates. Those of the first
 	// generation do not, nor those of one that an older release began. Nor do they if the CA's key is
 	// kept elsewhere: no balancer would use them until its owner has signed new ones.

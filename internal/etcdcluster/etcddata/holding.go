@@ -56,6 +56,8 @@ type Holding struct {
 	Ancestors []string `json:"ancestors,omitempty"`
 	// Diverged says which masters lack writes that the member has acknowledged; empty: none is known to.
 	Diverged string `json:"diverged,omitempty"`
+	// Rewound says that the cluster's revision has yet to be bumped; see NoteRewind.
+	Rewound bool `json:"rewound,omitempty"`
 }
 
 // Newer reports whether h has entries that other does not have.
@@ -102,7 +104,7 @@ func ReadHolding(stateDir, dataDir string) Holding {
 		return h
 	}
 	h.MemberID, h.ClusterID = wire.ID(end.member), wire.ID(end.cluster)
-	h.Diverged = Diverged(stateDir)
+	h.Diverged, h.Rewound = Diverged(stateDir), Rewound(stateDir)
 	h.Term, h.Index, h.Committed, h.Written = end.term, end.index, end.committed, end.written
 	for _, id := range slices.Sorted(maps.Keys(end.voters)) {
 		h.Voters = append(h.Voters, wire.ID(id))

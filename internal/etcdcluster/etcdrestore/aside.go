@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/server/v3/storage/datadir"
+
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -36,6 +38,11 @@ func (a Aside) String() string {
 
 // ClusterID is the ID of the etcd cluster whose data this is.
 func (a Aside) ClusterID() string { return a.intent.ClusterID }
+
+// Generation returns as much as is recorded about this data's generation.
+func (a Aside) Generation() etcddata.Generation {
+	return *cmp.Or(a.generation, &etcddata.Generation{ClusterID: a.ClusterID()})
+}
 
 // Follows reports whether this data began with a restore or a recovery that replaced the cluster.
 func (a Aside) Follows(clusterID string) bool {
@@ -88,4 +95,15 @@ func ListAside(dataDir string) []Aside {
 	}
 	slices.SortFunc(all, func(a, b Aside) int { return cmp.Compare(b.moved, a.moved) })
 	return all
+}
+
+// HighestAside returns the highest revision in the old data of the member with this data directory.
+func HighestAside(dataDir string) (highest int64) {
+	for _, a := range ListAside(dataDir) {
+		revision, _ := etcddata.LastRevision(datadir.ToBackendFileName(a.Dir)) // it may be there because it is damaged
+		if revision < 1<<53 {
+			highest = max(highest, revision)
+		}
+	}
+	return highest
 }

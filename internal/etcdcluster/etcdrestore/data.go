@@ -75,7 +75,7 @@ func (p *Prepared) makeData(dir string, src Source) error {
 		}
 		was.Revision = src.Changes.To
 	}
-	p.Revision, p.Raised = was.Revision, raised(was.Revision, time.Now())
+	p.Revision, p.Raised = was.Revision, raised(max(was.Revision, src.Seen), time.Now())
 	p.generation.ClusterID = p.ClusterID
 	p.generation.Ancestors = append(p.generation.Ancestors, was.Clusters()...)
 	slices.Sort(p.generation.Ancestors)

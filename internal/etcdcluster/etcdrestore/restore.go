@@ -54,6 +54,10 @@ type Source struct {
 	// Ancestors are the IDs of clusters that the new one replaces. Those in this machine's
 	// files and in the database are added automatically.
 	Ancestors []string
+	Continues string // see Generation.Continues
+	// Seen is a revision of another history, above which the new one must begin. The clock alone does not ensure
+	// that: it may be wrong, and restores in quick succession get ahead of it.
+	Seen int64
 	// Unlabelled is for masters that cannot sign certificates; see Generation.Labelled.
 	Unlabelled bool
 }
@@ -89,7 +93,7 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	}
 	p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{{Name: cfg.Name, URL: cfg.PeerURL}})
 	p.intent.Token = cfg.Cluster + "-" + strings.ToLower(rand.Text()[:10])
-	p.generation = etcddata.Generation{Began: etcddata.GenerationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors}
+	p.generation = etcddata.Generation{Began: etcddata.GenerationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors, Continues: src.Continues}
 	if old, err := etcddata.ReadGeneration(cfg.StateDir); err == nil {
 		p.generation.Ancestors = append(append(p.generation.Ancestors, old.ClusterID), old.Ancestors...)
 	}

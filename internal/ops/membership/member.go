@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -93,6 +94,9 @@ func (c *Candidate) Resume(ctx context.Context, own local.State) (string, error)
 	if own.HasIntent && own.Intent.Action == etcddata.Create && own.Intent.State == etcddata.Pending {
 		return "this machine creates the cluster, as decided earlier", nil
 	}
+	if c.missedBump(ctx, own) {
+		return c.join(ctx)
+	}
 	known, err := c.isMember(ctx, own)
 	switch {
 	case exitcode.Of(err) == exitcode.Refused: // this disk is a copy
@@ -108,6 +112,14 @@ func (c *Candidate) Resume(ctx context.Context, own local.State) (string, error)
 		return c.join(ctx) // its member or its data is gone
 	}
 	return "this machine is a member", nil
+}
+
+// missedBump reports whether the others have completed an undo before this machine has started its old data.
+func (c *Candidate) missedBump(ctx context.Context, own local.State) bool {
+	continues := func(g etcddata.ReportedGeneration) bool {
+		return g.Continues == own.Intent.ClusterID && etcddata.Yields(c.Layout.State(), c.Layout.EtcdData(), g.Generation)
+	}
+	return etcddata.Rewound(c.Layout.State()) && slices.ContainsFunc(api.Generations(ctx, c.Cluster, c.Layout, c.Self.Name), continues)
 }
 
 // isMember reports whether the cluster lists this machine's member. It refuses a copy of a running

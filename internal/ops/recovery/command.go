@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -125,6 +126,9 @@ func Merge(ctx context.Context, o Options, name string) (*MergeReport, error) {
 	if err != nil {
 		return nil, err
 	}
+	if needsBump(ms) && slices.Contains(names(ms), name) { // an earlier command was interrupted after the others had joined
+		return BumpRevision(ctx, o)
+	}
 	choice, err := Choose(ms, name)
 	if err != nil {
 		return nil, err
@@ -143,11 +147,37 @@ func Merge(ctx context.Context, o Options, name string) (*MergeReport, error) {
 	if len(choice.Silent) > 0 {
 		o.Say("No answer from %s: run hactl status when it is back", strings.Join(choice.Silent, ", "))
 	}
+	o.Say("Unless the kept cluster is the later one, its revision is then bumped, for which etcd and the API servers restart")
+	return o.carryOut(ctx, report, fmt.Sprintf("Discard the data of %s?", discard), func(ctx context.Context, cfg Config) error {
+		return Keep(ctx, cfg, ms, choice)
+	})
+}
+
+// BumpRevision asks, and calls Bump. The report is nil if the user declined.
+func BumpRevision(ctx context.Context, o Options) (*MergeReport, error) {
+	ms, err := Survey(ctx, o.Cluster, o.Layout, o.Locals)
+	if err != nil {
+		return nil, err
+	}
+	if err := o.printTable(ms); err != nil {
+		return nil, err
+	}
+	if !oneHistory(ms) {
+		return nil, refused("the masters have different histories").WithHint("hactl status says how to choose one")
+	}
+	_, all := split(ms, "")
+	report := &MergeReport{ms, Choice{Keep: names(all), Discard: []string{}}, o.DryRun}
+	o.Say("No write is lost, but the API is down while etcd and the API servers restart")
+	return o.carryOut(ctx, report, "Bump etcd's revision?", Bump)
+}
+
+// carryOut calls do, unless this is a dry run, or the user answers no.
+func (o Options) carryOut(ctx context.Context, report *MergeReport, question string, do func(context.Context, Config) error) (*MergeReport, error) {
 	if o.DryRun {
 		o.Say("dry run: nothing was changed")
 		return report, nil
 	}
-	if yes, err := o.Confirm(fmt.Sprintf("Discard the data of %s?", discard)); err != nil || !yes {
+	if yes, err := o.Confirm(question); err != nil || !yes {
 		return nil, err
 	}
 	manager, disconnect, err := o.Connect(ctx, o.Layout)
@@ -156,10 +186,10 @@ func Merge(ctx context.Context, o Options, name string) (*MergeReport, error) {
 	}
 	defer disconnect()
 	o.Manager = manager
-	if err := Keep(ctx, o.Config, ms, choice); err != nil {
+	if err := do(ctx, o.Config); err != nil {
 		return nil, etcdadmin.Explain(err)
 	}
-	o.Say("Next: hactl status. Then restart kubelet, and the pods that watch the API, on the nodes that used the API server of %s", discard)
+	o.Say("Next: hactl status")
 	return report, nil
 }
 

@@ -14,6 +14,8 @@
 //   - The old data is moved aside, never deleted.
 //   - If the command is killed at any point, running it again continues.
 //
-// This package does not touch the other members. Each master's agent notices that the cluster has
+// Keep makes one cluster of two. Bump is a recovery of a cluster that has its quorum, for the sake of the raised revision.
+//
+// A plain recovery does not touch the other members. Each master's agent notices that the cluster has
 // a new generation, and makes its member join that (internal/agent).
 package recovery

@@ -75,28 +75,45 @@ func Ahead(ms []Master, name string) []string {
 }
 
 // Keep carries out c, which Choose has returned for ms. It returns when the other masters have
-// joined. Once they have their orders, their agents go on even if it is interrupted.
+// joined, and the revision is above all that they had. Once they have their orders, their agents join even if it is interrupted.
 func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {
+	for _, m := range ms {
+		cfg.seen = max(cfg.seen, m.Revision)
+	}
 	if c.Recover {
-		cfg.chosen = true
-		if _, err := Run(ctx, cfg); err != nil {
+		chosen := cfg
+		chosen.chosen = true
+		if _, err := Run(ctx, chosen); err != nil {
 			return err
 		}
 	}
+	discarded := slices.DeleteFunc(slices.Clone(ms), func(m Master) bool { return !slices.Contains(c.Discard, m.Name) })
+	joined, err := rejoin(ctx, cfg, discarded, c.Keep)
+	if err != nil || !needsBump(joined) {
+		return err
+	}
+	return Bump(ctx, cfg)
+}
+
+// needsBump reports whether the masters are one cluster, and clients have seen revisions that it lacks.
+func needsBump(ms []Master) bool {
+	return oneHistory(ms) && slices.ContainsFunc(ms, func(m Master) bool { return m.Rewound })
+}
+
+// rejoin makes ms give up their data for that of the masters in keep, and returns them once they have joined those.
+func rejoin(ctx context.Context, cfg Config, ms []Master, keep []string) ([]Master, error) {
 	was := map[string]string{}
 	var errs []error
 	for _, m := range ms {
-		to, ok := cfg.Cluster.MasterByName(m.Name)
-		if !ok || !slices.Contains(c.Discard, m.Name) {
-			continue
-		}
+		to, _ := cfg.Cluster.MasterByName(m.Name)
 		was[m.Name] = m.MemberID
-		if err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: c.Keep}); err != nil {
+		err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: keep})
+		if err != nil && !strings.Contains(err.Error(), etcddata.ErrOtherMember.Error()) { // or its agent has not waited for the order
 			errs = append(errs, fmt.Errorf("tell the agent of %s: %w", m.Name, err))
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
-		return exitcode.Errorf(exitcode.Unreachable, "%w", err).
+		return nil, exitcode.Errorf(exitcode.Unreachable, "%w", err).
 			WithHint("start that agent, and run the same command again; or on that master: systemctl stop hactl-etcd; hactl etcd member replace MASTER; systemctl start hactl-etcd")
 	}
 	return awaitJoined(ctx, cfg, was)
@@ -106,18 +123,19 @@ func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {
 const joinedEvery = 2 * time.Second
 
 // awaitJoined waits until each master in was has a leader, as another member than the one named there.
-func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
+func awaitJoined(ctx context.Context, cfg Config, was map[string]string) (joined []Master, err error) {
 	if len(was) == 0 {
-		return nil
+		return nil, nil
 	}
 	ended := func(ctx context.Context, reason error) error {
 		return fmt.Errorf("%w; their agents go on: %w", reason, ctx.Err())
 	}
-	return steps.Wait{Every: joinedEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
+	err = steps.Wait{Every: joinedEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
 		for _, m := range ms {
-			if old, waits := was[m.Name]; waits && m.Leader != "" && m.MemberID != old {
+			if old, waits := was[m.Name]; waits && m.Error == "" && m.Leader != "" && m.MemberID != old {
 				cfg.Say("%s has joined", m.Name)
+				joined = append(joined, m)
 				delete(was, m.Name)
 			}
 		}
@@ -126,6 +144,7 @@ func awaitJoined(ctx context.Context, cfg Config, was map[string]string) error {
 		}
 		return "not all masters have joined yet", err
 	})
+	return joined, err
 }
 
 // dropCache restarts this master's API server with the new generation's certificate, before etcd

@@ -54,7 +54,8 @@ type Config struct {
 	// Reached is called when each of the Steps begins and when it is done; nil: not called.
 	Reached func(step, state string)
 
-	chosen bool // a person has chosen this master's data, whatever the others have; see Keep
+	chosen bool  // a person has chosen this master's data, whatever the others have; see Keep
+	seen   int64 // the highest revision that a discarded history is known to have had
 }
 
 // The steps of a recovery.
@@ -98,6 +99,9 @@ type run struct {
 	old      etcddata.Holding      // the data that is replaced
 	prepared *etcdrestore.Prepared // the data that replaces it
 	done     Recovered
+
+	continues string   // the ID of the cluster whose revision is bumped; empty: it has lost its quorum
+	reserved  []Master // the other masters whose members are stopped for that
 }
 
 // journal is recorded before the old data is moved.
@@ -204,6 +208,11 @@ func Run(ctx context.Context, cfg Config) (Recovered, error) {
 		return Recovered{}, err
 	}
 	defer unlock()
+	return r.recover(ctx)
+}
+
+// recover is Run for a caller that holds the lock.
+func (r *run) recover(ctx context.Context) (_ Recovered, err error) {
 	began := time.Now()
 	if r.done, err = r.resume(ctx); err == nil && r.done.ClusterID == "" {
 		err = r.begin(ctx)
@@ -329,6 +338,9 @@ func (r *run) checkMayRecover(ctx context.Context) error {
 	if r.chosen {
 		return nil
 	}
+	if r.continues != "" {
+		return r.checkMayBump(ctx)
+	}
 	_, f, err := r.find(ctx)
 	if err == nil && f.Newest != r.Self {
 		err = Elsewhere(r.Config, f)
@@ -343,7 +355,7 @@ func (r *run) prepare(context.Context) (string, error) {
 	}
 	defer db.Close()
 	r.prepared, err = etcdrestore.Prepare(r.etcd, etcdrestore.Source{
-		Database: db, Cause: etcddata.Recovering, From: r.Self, Written: r.old.Written,
+		Database: db, Cause: etcddata.Recovering, From: r.Self, Written: r.old.Written, Continues: r.continues, Seen: r.seen,
 		Ancestors:  append([]string{r.old.ClusterID}, r.old.Ancestors...),
 		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
 	})

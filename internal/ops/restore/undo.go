@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -84,9 +85,6 @@ func (s session) undo(ctx context.Context, aside string) error {
 		s.say("Do this on all masters before you start any: one that still has the restored data keeps the others out")
 	}
 	s.say("This master is as it was before the restore. Next: %s", s.startAfterUndo(needsBootstrap))
-	if u.data != nil {
-		s.say("Then restart kubelet on every node, and the pods that watch the API: etcd's revision is lower again, and they would receive no events")
-	}
 	return nil
 }
 
@@ -157,6 +155,9 @@ func (s session) putBackAll(u *undoPlan, member etcdconf.Config) (err error) {
 	if u.data == nil {
 		return nil
 	}
+	if err := etcddata.NoteRewind(member.StateDir, u.back); err != nil {
+		return err
+	}
 	kept, err := etcdrestore.PutBack(member, u.data.Dir)
 	if kept != "" && err == nil {
 		s.say("the restored data is kept in %s", kept)
@@ -186,7 +187,7 @@ func (s session) announceUndo(u *undoPlan) {
 }
 
 func (s session) startAfterUndo(needsBootstrap bool) string {
-	if needsBootstrap {
+	if needsBootstrap || !s.Machine.Offline && etcddata.Rewound(s.layout.State()) { // it also bumps the revision
 		return "hactl bootstrap, on all masters at the same time"
 	}
 	return s.StartHint

@@ -77,6 +77,9 @@ func (u *undoPlan) findFinished(own etcddata.Generation) error {
 		switch {
 		case old.ClusterID() == own.ClusterID:
 			continue // its member was replaced
+		case old.ClusterID() == own.Continues:
+			own = old.Generation() // only the revision was bumped
+			continue
 		case old.Follows(own.ClusterID):
 			return errUndone
 		case !slices.Contains(own.Ancestors, old.ClusterID()):

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 )
 
 func hintOf(err error) string {
@@ -124,4 +125,20 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	own, err := etcddata.ReadGeneration(m.Layout.State())
 	own.Began = time.Now().Add(-2 * undoWithin)
 	refused("long after it", errors.Join(err, os.Remove(journal), own.Save(m.Layout.State())))
+}
+
+// An undo that is typed again must not discard what was written since the first one.
+func TestABumpIsNotUndone(t *testing.T) {
+	t.Parallel()
+	database, m := databaseOf(t, 1), newMachines(t, 1)[0]
+	cfg := must.Get(etcdconf.FromConfig(m.Cluster, m.Layout, m.Name))(t)
+	begin := func(continues string) etcdrestore.Restored {
+		return must.Get(etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Recovering, Continues: continues}))(t)
+	}
+	old, mistake := begin(""), begin("")
+	must.Get(etcdrestore.PutBack(cfg, mistake.Aside))(t)
+	begin(old.ClusterID)
+	if undo, err := planUndo(m.Layout, ""); !errors.Is(err, errUndone) {
+		t.Errorf("%+v, %v", undo, err)
+	}
 }

@@ -39,3 +39,13 @@ func Lock(stateDir string) (unlock func(), err error) {
 	}
 	return func() { flock.Release(f) }, nil
 }
+
+// Locked reports whether a command holds the lock.
+func Locked(stateDir string) bool {
+	f, err := os.Open(filepath.Join(stateDir, LockFile))
+	if err != nil {
+		return false // none has ever run
+	}
+	defer f.Close()
+	return flock.Held(f)
+}

@@ -1,0 +1,263 @@
+package recovery
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
+)
+
+// withAgents starts the hosts' agents, and returns the Config of a command on each.
+func withAgents(t *testing.T, c *config.Cluster, hosts []*host) (on []Config) {
+	for _, h := range hosts {
+		on = append(on, Config{Cluster: c, Layout: h.l, Self: h.name, Manager: startAgent(t, c, h), Say: t.Logf})
+		m, _ := c.MasterByName(h.name)
+		testwait.For(t, "the agent of "+h.name, patience, func() error {
+			_, err := api.HoldingOf(t.Context(), c, h.l, m)
+			return err
+		})
+	}
+	return on
+}
+
+// localsOf lets a command read the hosts' files, so that none of them is too slow to answer.
+func localsOf(hosts []*host) map[string]layout.Layout {
+	all := map[string]layout.Layout{}
+	for _, h := range hosts {
+		all[h.name] = h.l
+	}
+	return all
+}
+
+func patient(t *testing.T) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
+	t.Cleanup(cancel)
+	return ctx
+}
+
+// put waits until the member accepts a write, and returns its revision.
+func put(t *testing.T, cl *clientv3.Client, key string) (revision int64) {
+	t.Helper()
+	testwait.For(t, "a write", patience, func() error {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		resp, err := cl.Put(ctx, key, "v")
+		if err == nil {
+			revision = resp.Header.GetRevision()
+		}
+		return err
+	})
+	return revision
+}
+
+// listsAgain checks that a watcher which has seen this revision is told to list again.
+func listsAgain(t *testing.T, cl *clientv3.Client, seen int64) {
+	t.Helper()
+	if now := put(t, cl, "later"); now <= seen {
+		t.Fatalf("the revision is %d, and a watcher waits for %d", now, seen+1)
+	}
+	if resp := <-cl.Watch(patient(t), "later", clientv3.WithRev(seen+1)); resp.CompactRevision == 0 {
+		t.Errorf("a watch continues after revision %d: %v", seen, resp.Events)
+	}
+}
+
+// As after an undo, every master asks for it at the same time. Clients write meanwhile.
+func TestBumpLosesNoWrite(t *testing.T) {
+	hosts, c := startHosts(t, 3)
+	on := withAgents(t, c, hosts)
+	seen := time.Now().UnixMicro() // what a restored cluster would have served
+	writing, stop := context.WithCancel(t.Context())
+	defer stop()
+	all, began, acked := client(t, c, hosts...), make(chan struct{}), make(chan []string, 1)
+	go func() { acked <- write(writing, all, began) }()
+	<-began
+	var stopped atomic.Int32
+	var commands sync.WaitGroup
+	for _, cfg := range on {
+		once := sync.OnceFunc(func() { stopped.Add(1); stop() })
+		cfg.Reached = func(step, _ string) {
+			if step == stepReplay {
+				once()
+			}
+		}
+		commands.Go(func() {
+			if err := Bump(patient(t), cfg); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	commands.Wait()
+	if n := stopped.Load(); n != 1 {
+		t.Fatalf("%d masters have bumped the revision", n)
+	}
+	for _, h := range hosts {
+		listsAgain(t, client(t, c, h), seen)
+		if g := must.Get(etcddata.ReadGeneration(h.l.State()))(t); g.Number != 2 || g.Continues == "" {
+			t.Errorf("%s is in %+v, want the one after the first", h.name, g)
+		}
+	}
+	have := map[string]bool{}
+	for _, kv := range must.Get(all.Get(patient(t), "written/", clientv3.WithPrefix()))(t).Kvs {
+		have[string(kv.Key)] = true
+	}
+	for _, key := range <-acked {
+		if !have[key] {
+			t.Fatalf("%s was acknowledged, and is lost", key)
+		}
+	}
+}
+
+// m1 was recovered while the others served, so its clients have seen a far higher revision, even ahead of the clock.
+func TestKeepBumpsTheRevision(t *testing.T) {
+	hosts, c := startHosts(t, 3)
+	must.Get(Run(t.Context(), Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Manager: hosts[0], Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
+	seen := put(t, client(t, c, hosts[0]), "discarded")
+	put(t, client(t, c, hosts[1]), "kept")
+	cfg := withAgents(t, c, hosts)[1]
+	cfg.Locals = localsOf(hosts)
+	o := Options{Config: cfg, DryRun: true}
+	if _, err := BumpRevision(t.Context(), o); err == nil {
+		t.Error("one of two clusters would be bumped")
+	}
+	var ms []Master
+	testwait.For(t, "both clusters to answer", patience, func() (err error) {
+		ms, err = Survey(t.Context(), c, cfg.Layout, cfg.Locals)
+		if slices.ContainsFunc(ms, func(m Master) bool { return m.Leader == "" }) {
+			return fmt.Errorf("%+v", ms)
+		}
+		return err
+	})
+	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)); err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range hosts {
+		cl := client(t, c, h)
+		listsAgain(t, cl, seen)
+		count := func(key string) int64 { return must.Get(cl.Get(patient(t), key))(t).Count }
+		if count("kept") != 1 || count("discarded") != 0 || etcddata.Rewound(h.l.State()) {
+			t.Errorf("%s has the wrong data, or still asks for a bump", h.name)
+		}
+	}
+}
+
+func TestBumpPassesTheDataThatWasUndone(t *testing.T) {
+	hosts, c := startHosts(t, 1)
+	h := hosts[0]
+	mistake := must.Get(Run(t.Context(), Config{Cluster: c, Layout: h.l, Self: h.name, Manager: h, Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
+	h.end(syscall.SIGTERM)
+	must.Get(etcdrestore.PutBack(must.Get(etcdconf.FromConfig(c, h.l, h.name))(t), mistake.Aside))(t)
+	if err := Bump(patient(t), withAgents(t, c, hosts)[0]); err != nil {
+		t.Fatal(err)
+	}
+	listsAgain(t, client(t, c, h), mistake.Raised)
+}
+
+func TestBumpAfterFailures(t *testing.T) {
+	hosts, c := startHosts(t, 3)
+	on := withAgents(t, c, hosts)
+	on[0].Locals = localsOf(hosts)
+	before := must.Get(etcddata.ReadIntent(hosts[0].l.State()))(t)
+	fails := func(ctx context.Context, cfg Config, when string) {
+		t.Helper()
+		err := Bump(ctx, cfg)
+		if now := must.Get(etcddata.ReadIntent(hosts[0].l.State()))(t); err == nil || now.ClusterID != before.ClusterID {
+			t.Fatalf("it went on although %s: %v", when, err)
+		}
+		put(t, client(t, c, hosts[0]), "the old cluster serves")
+	}
+
+	if api.ControlMember(t.Context(), c, hosts[0].l, c.Masters[1], api.Control{MemberID: before.MemberID, Action: api.StopMember}) == nil {
+		t.Fatal("m2 has obeyed an order for m1")
+	}
+
+	unlock := must.Get(steps.Lock(hosts[1].l.State()))(t)
+	ctx, cancel := context.WithCancel(patient(t))
+	cfg := on[0]
+	cfg.Say = func(format string, args ...any) {
+		if said := fmt.Sprintf(format, args...); !strings.HasPrefix(said, "waiting") {
+			t.Errorf("while a command runs on m2: %s", said)
+		}
+		cancel()
+	}
+	fails(ctx, cfg, "a command runs on m2")
+	unlock()
+
+	at := func(name string, do func()) Config {
+		cfg := on[0]
+		cfg.Reached = func(step, _ string) {
+			if step == name {
+				do()
+			}
+		}
+		return cfg
+	}
+	ctx, interrupt := context.WithCancel(patient(t))
+	fails(ctx, at(stepStop, interrupt), "it was interrupted")
+
+	fails(patient(t), at(stepPrepare, func() {
+		if err := errors.Join(on[1].Manager.Start(t.Context(), master.Etcd), on[2].Manager.Start(t.Context(), master.Etcd)); err != nil {
+			t.Fatal(err)
+		}
+		put(t, client(t, c, hosts[1]), "without m1")
+	}), "the others have returned, and accepted a write")
+}
+
+// m3 is off, and a command that was killed has left the other members stopped.
+func TestBumpWithoutAMaster(t *testing.T) {
+	hosts, c := startHosts(t, 3)
+	seen := put(t, client(t, c, hosts...), "written")
+	for _, h := range hosts {
+		h.end(syscall.SIGKILL)
+	}
+	if err := Bump(patient(t), withAgents(t, c, hosts[:2])[0]); err != nil {
+		t.Fatal(err)
+	}
+	startAgent(t, c, hosts[2])
+	testwait.For(t, "m3 to join", patience, func() error {
+		if g, err := etcddata.ReadGeneration(hosts[2].l.State()); g.Continues == "" {
+			return fmt.Errorf("%v, %w", g, err)
+		}
+		return nil
+	})
+	listsAgain(t, client(t, c, hosts[2]), seen)
+}
+
+func TestWhoHasAllWrites(t *testing.T) {
+	for name, change := range map[string]func(self, other *Master){
+		"":                            func(_, _ *Master) {},
+		"the other has a newer log":   func(_, m *Master) { m.Index++ },
+		"the other serves":            func(_, m *Master) { m.Revision = 7 },
+		"the other's agent is silent": func(_, m *Master) { m.Error = "refused" },
+		"the other has no data":       func(_, m *Master) { m.State = etcddata.DataLost },
+		"the other is no voter":       func(_, m *Master) { m.MemberID = "d" },
+		"this one is no voter":        func(m, _ *Master) { m.MemberID = "d" },
+	} {
+		voter := func(id string) Master {
+			return Master{Name: id, Holding: etcddata.Holding{State: etcddata.DataWhole, MemberID: id, Term: 2, Index: 9, Voters: []string{"a", "b", "c"}}}
+		}
+		ms := []Master{voter("a"), voter("b"), {Name: "c"}}
+		change(&ms[0], &ms[1])
+		if err := checkHasAllWrites(ms, "a"); (err == nil) != (name == "") {
+			t.Errorf("%q: %v", name, err)
+		}
+	}
+}
