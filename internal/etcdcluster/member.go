@@ -358,6 +358,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			}
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
 			background.Go(func() { m.serveDatabase(ctx, e.Server) })
+			background.Go(func() { m.serveBacklog(ctx, e.Server) })
 			background.Go(func() { standin.ServeOwn(ctx, m.cfg, e) })
 		case <-ticker.C:
 			m.askForTime()

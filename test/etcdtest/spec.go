@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"go.etcd.io/etcd/client/pkg/v3/transport"
 	"go.etcd.io/etcd/server/v3/embed"
+	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 )
@@ -133,6 +134,19 @@ func (m *embedded) start() error {
 	defer m.mu.Unlock()
 	m.e, m.endStreams = e, cancel
 	return nil
+}
+
+// WithServer calls use if the member runs in this process, and keeps it from being stopped meanwhile.
+func (m *Member) WithServer(use func(*etcdserver.EtcdServer)) {
+	run, ok := m.run.(*embedded)
+	if !ok {
+		return
+	}
+	run.mu.Lock()
+	defer run.mu.Unlock()
+	if run.e != nil {
+		use(run.e.Server)
+	}
 }
 
 func (m *embedded) running() bool {

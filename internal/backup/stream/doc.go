@@ -13,6 +13,7 @@
 //   - If etcd's history is not the stored one, as after a return to disk images, the backups get a new ID.
 //   - Heartbeats are stored, too, but they wait for a minute, or for another change.
 //   - While a destination is down, the queue is limited. Beyond that, etcd's own history is the buffer.
+//   - That history is read in pages, and slowly (catchup.go). A watch that is far behind would stall etcd.
 //
 // Start reading at Writer.Run, and then term.go.
 package stream

@@ -18,6 +18,7 @@ import (
 	bolt "go.etcd.io/bbolt"
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"google.golang.org/protobuf/proto"
@@ -28,6 +29,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
@@ -147,6 +149,11 @@ func (s *site) config(m *etcdtest.Member, cut *atomic.Bool) Config {
 	return Config{
 		URL: url, Master: m.Name, Etcd: own, Ledger: s.ledgerOn(own), Prefix: "/registry", Retention: chain.Retention{Keep: 48, Every: time.Hour},
 		Open: func() (backup.Target, error) { return shared{s.target, s, cut}, nil },
+		Backlog: func(_ context.Context, from int64) (page *backlog.Page, err error) {
+			err = errors.New("the member is stopped")
+			m.WithServer(func(server *etcdserver.EtcdServer) { page, err = backlog.Read(server, from) })
+			return page, err
+		},
 		Keys: func(context.Context) (Keys, error) { return s.keys, nil },
 		Save: func(ctx context.Context) error { _, err := s.job.Save(ctx); return err },
 	}

@@ -28,12 +28,13 @@ type term struct {
 	keys       Keys
 	heartbeats heartbeats
 
-	latest   int64  // the cluster's revision, at the last tick
-	read     int64  // the last revision in the draft, the queue or the destination
-	digest   string // of that revision; empty: unknown
-	changes  clientv3.WatchChan
-	unwatch  context.CancelFunc
-	progress time.Time // when the watch last delivered, or had nothing to deliver
+	latest     int64  // the cluster's revision, at the last tick
+	read       int64  // the last revision in the draft, the queue or the destination
+	digest     string // of that revision; empty: unknown
+	changes    clientv3.WatchChan
+	unwatch    context.CancelFunc
+	progress   time.Time // when the watch last delivered, or had nothing to deliver
+	unreadable int       // for how many ticks the backlog could not be read
 
 	filesRead time.Time
 	files     map[string][]byte // as last seen on the disk
@@ -107,25 +108,26 @@ func (t *term) tick(ctx context.Context) (over bool, err error) {
 	all, err := t.poll(ctx)
 	switch {
 	case err != nil:
+		if t.changes != nil && t.stalled() {
+			t.stopWatching() // the client would resume it, however far behind
+		}
 		return false, nil //nolint:nilerr // the lock expires, and the others notice
 	case all.ID != t.id:
 		return true, nil
 	case all.Revision < t.read:
 		return false, errForked
 	}
+	written := all.Revision - t.latest
 	if t.latest = all.Revision; fresh != nil {
 		t.files, t.filesAt = fresh, t.latest // they may be too new for the revisions before
 	}
-	if t.read == t.latest {
-		t.progress = time.Now()
-	}
-	if stalled := time.Since(t.progress) > 2*Goal; (t.changes == nil || stalled) && t.queued <= t.cfg.Buffer/2 {
-		t.watch(ctx)
+	if err := t.follow(ctx, written); err != nil {
+		return false, err
 	}
 	if t.yields = t.rival(all) != ""; t.yields && t.redundant(all.Of(t.rival(all), t.cfg.URL)) {
 		return true, nil
 	}
-	if t.checkUpload(); t.state.Failed == nil && (t.changes == nil || time.Since(t.progress) < lockTTL*time.Second) {
+	if t.checkUpload(); t.state.Failed == nil && (t.changes == nil && t.unreadable == 0 || time.Since(t.progress) < lockTTL*time.Second) {
 		t.lock(ctx, all)
 	} else {
 		t.unlock(ctx) // another master may reach the destination, or have a member that is not busy; this one keeps trying
@@ -165,7 +167,7 @@ func (t *term) watch(ctx context.Context) {
 	}(t.read)
 	select {
 	case t.changes = <-changes:
-		t.progress = time.Now()
+		t.progress, t.unreadable = time.Now(), 0
 	case <-time.After(callWait):
 		t.stopWatching()
 	}
@@ -186,12 +188,12 @@ func (t *term) receive(ctx context.Context, resp clientv3.WatchResponse, open bo
 		t.stopWatching() // the next tick begins again
 		return nil
 	}
-	for events := resp.Events; len(events) > 0 && t.changes != nil; {
+	for events := resp.Events; len(events) > 0; {
 		r := chain.Revision{Number: events[0].Kv.ModRevision}
 		for ; len(events) > 0 && events[0].Kv.ModRevision == r.Number; events = events[1:] {
 			r.Events = append(r.Events, events[0])
 		}
-		if err := t.add(ctx, r); err != nil {
+		if err := t.add(ctx, r); err != nil || t.read != r.Number || t.changes == nil && t.full() { // the rest is skipped, or read again
 			return err
 		}
 	}
@@ -235,7 +237,7 @@ func (t *term) add(ctx context.Context, r chain.Revision) error {
 		return nil
 	}
 	err := t.seal(ctx)
-	if t.queued >= t.cfg.Buffer {
+	if t.full() {
 		t.stopWatching() // etcd's client would keep all further changes in memory
 	}
 	return err

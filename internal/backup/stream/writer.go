@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 )
 
 // Goal is how many seconds of writes may be missing in a destination.
@@ -41,6 +42,8 @@ type Config struct {
 	Ledger *ledger.Ledger   // on the same connection
 	Prefix string           // of Kubernetes' keys, such as /registry
 	Keys   func(context.Context) (Keys, error)
+	// Backlog reads past changes from the same member.
+	Backlog func(ctx context.Context, from int64) (*backlog.Page, error)
 	// Save makes a full backup in all destinations. It returns ledger.ErrBusy while another one is made.
 	Save      func(context.Context) error
 	Retention chain.Retention

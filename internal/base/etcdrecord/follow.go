@@ -49,7 +49,8 @@ func (k Key[T]) watch(ctx context.Context, w clientv3.Watcher, read Entry[T], un
 	if read.Revision != 0 && each(read.Value, undecodable) {
 		expiry.Reset(pause)
 	}
-	for resp := range w.Watch(ctx, k.Name, clientv3.WithRev(read.at+1)) {
+	// Without progress, the client would resume a broken watch at its start, and etcd would decode all changes since.
+	for resp := range w.Watch(ctx, k.Name, clientv3.WithRev(read.at+1), clientv3.WithProgressNotify()) {
 		if err := resp.Err(); err != nil {
 			return fmt.Errorf("watch %s in etcd: %w", k.What, err)
 		}
@@ -70,8 +71,10 @@ func (k Key[T]) watch(ctx context.Context, w clientv3.Watcher, read Entry[T], un
 func Notify(ctx context.Context, w clientv3.Watcher, prefix string, changed func()) {
 	for began := time.Now(); ; began = time.Now() {
 		limited, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), watchTime)
-		for range w.Watch(limited, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify()) {
-			changed()
+		for resp := range w.Watch(limited, prefix, clientv3.WithPrefix(), clientv3.WithCreatedNotify(), clientv3.WithProgressNotify()) {
+			if !resp.IsProgressNotify() {
+				changed()
+			}
 		}
 		cancel()
 		if !sleep.For(ctx, time.Second-time.Since(began)) {

@@ -125,11 +125,11 @@ func kindOf(k etcdconf.KubernetesKeys, key string) (string, wire.KeyRange) {
 	return kind, wire.Below(dir + "/" + kind)
 }
 
-// churnSample is how many changes Churn reads.
-const churnSample = 5000
+// churnSample is how many changes Churn reads. Writes wait while etcd decodes all from the first one to the present.
+const churnSample = 1000
 
 // Churn returns the kinds of objects in the history of m. Here Usage.Keys is the number of
-// changes. It reads the oldest changes in the history.
+// changes. It reads the newest changes in the history.
 func (a *Admin) Churn(ctx context.Context, m MemberStatus) ([]Usage, error) {
 	found := map[string]*Usage{}
 	if m.Revision <= 1 {
@@ -148,7 +148,7 @@ func (a *Admin) Churn(ctx context.Context, m MemberStatus) ([]Usage, error) {
 				CreateRequest: &etcdserverpb.WatchCreateRequest{Key: all, RangeEnd: all, StartRevision: revision, Fragment: true},
 			}})
 		}
-		if err := from(1); err != nil {
+		if err := from(max(1, m.Revision-churnSample+1)); err != nil {
 			return err
 		}
 		for n := 0; n < churnSample; {

@@ -99,4 +99,8 @@ func TestUsage(t *testing.T) {
 		put(1, 100, "/registry/leases/kube-system/%d")
 	}
 	churn("leases 7")
+	for range churnSample {
+		put(1, 1, "/registry/pods/default/%d")
+	}
+	churn(fmt.Sprint("pods ", churnSample)) // only the newest are read
 }

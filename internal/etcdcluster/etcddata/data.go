@@ -162,6 +162,9 @@ const PrivateDir = ".http"
 // OwnSocket returns the socket's path, in a directory that only the member's user can enter.
 func OwnSocket(stateDir string) string { return filepath.Join(stateDir, PrivateDir, "db") }
 
+// BacklogSocket is where the member hands out its past changes; see package backlog.
+func BacklogSocket(stateDir string) string { return filepath.Join(stateDir, PrivateDir, "bl") }
+
 // The restored cluster's log begins with one entry, which adds its only member.
 const (
 	FirstTerm  uint64 = 1

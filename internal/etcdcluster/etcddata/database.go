@@ -11,12 +11,14 @@ import (
 
 	bolt "go.etcd.io/bbolt"
 	bolterrors "go.etcd.io/bbolt/errors"
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"golang.org/x/mod/semver"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
@@ -153,4 +155,14 @@ func Release(file string) (release string, err error) {
 		return nil
 	})
 	return release, err
+}
+
+// EventIn returns the event that has written a row of the database's keys.
+func EventIn(row, value []byte) (*mvccpb.Event, error) {
+	e := &mvccpb.Event{Kv: &mvccpb.KeyValue{}}
+	err := proto.Unmarshal(value, e.Kv)
+	if mvcc.IsTombstone(row) {
+		e.Type, e.Kv.ModRevision = mvccpb.Event_DELETE, mvcc.BytesToRev(row).Main
+	}
+	return e, err
 }

@@ -153,11 +153,7 @@ func (a *advancer) compacted() (revision int64) {
 
 // eventIn returns the event that has written a row.
 func eventIn(row, value []byte) (*mvccpb.Event, error) {
-	e := &mvccpb.Event{Kv: &mvccpb.KeyValue{}}
-	err := proto.Unmarshal(value, e.Kv)
-	if mvcc.IsTombstone(row) {
-		e.Type, e.Kv.ModRevision = mvccpb.Event_DELETE, mvcc.BytesToRev(row).Main
-	}
+	e, err := etcddata.EventIn(row, value)
 	return e, damagedDatabase(err)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
@@ -58,6 +59,9 @@ func (c *Client) Stream(ctx context.Context) error {
 		w := stream.New(stream.Config{
 			URL: url, Master: self.Name, Etcd: own, Ledger: book, Prefix: etcdconf.KubernetesKeysOf(c.cluster).Dir(),
 			Keys: c.streamKeys, Save: c.saveBase, Retention: chain.Retention{Keep: plan.Keep, Every: plan.Every},
+			Backlog: func(ctx context.Context, from int64) (*backlog.Page, error) {
+				return backlog.Fetch(ctx, l.State(), from)
+			},
 			Open: func() (backup.Target, error) {
 				o := job.Options(c.cluster, l)
 				o.Under = l.Under
