@@ -26,7 +26,7 @@ func TestAFolderOnAShareThatIsAway(t *testing.T) {
 }
 
 func TestFewInodes(t *testing.T) {
-	for c, want := range map[[2]uint64]bool{{0, 0}: false, {200_000, 1_300_000}: true, {300_000, 1_300_000}: false, {2 << 20, 1 << 30}: false} {
+	for c, want := range map[[2]uint64]bool{{0, 0}: false, {200_000, 1_300_000}: true, {300_000, 1_300_000}: false, {1 << 30 / 20, 1 << 30}: true, {1 << 30 / 10, 1 << 30}: false} {
 		if fewInodes(c[0], c[1]) != want {
 			t.Errorf("%d of %d are free: want %v", c[0], c[1], want)
 		}

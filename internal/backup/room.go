@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
 // etcd exits when its disk is full, so part of that disk is reserved: more of it for backups that
@@ -23,57 +24,63 @@ const (
 	mebibyte      int64 = 1 << 20
 )
 
-// WorkRoom returns how many bytes can be stored temporarily in dir, on etcd's disk. It is
-// negative if etcd already has too little space.
+// WorkRoom returns how many bytes can be stored temporarily in dir, on etcd's or the kubelet's disk. It is
+// negative if they already have too little space.
 func WorkRoom(dir string) (int64, error) {
-	free, reserve, err := diskRoom(dir, reserveWork)
-	return free - reserve, err
+	free, total, err := diskRoom(dir)
+	return free - max(reserved(total, reserveWork), eviction.Reserve(dir)), err
 }
 
-// diskRoom returns how many bytes are free on dir's disk, and how many of them are reserved.
-func diskRoom(dir string, percent int64) (free, reserve int64, err error) {
+func diskRoom(dir string) (free, total int64, err error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return 0, 0, fmt.Errorf("look at the free space of %s: %w", dir, err)
 	}
-	return int64(fs.Bavail) * int64(fs.Bsize), reserved(int64(fs.Blocks)*int64(fs.Bsize), percent), nil
+	return int64(fs.Bavail) * int64(fs.Bsize), int64(fs.Blocks) * int64(fs.Bsize), nil
 }
 
 func reserved(total, percent int64) int64 { return min(total/100*percent, maxReserve) }
 
-// checkRoom returns ErrFull if size more bytes would use space that etcd needs. Other disks may
-// be filled.
-func (d *dir) checkRoom(size int64) error {
-	for _, other := range d.keepFree {
-		if !SameDisk(d.path, other) {
-			continue
-		}
-		free, reserve, err := diskRoom(d.path, reserveStored)
-		if err != nil {
-			return d.explain(err)
-		}
-		if size > free-reserve {
-			return exitcode.Errorf(exitcode.Failed, "%s: %w: the backup has %d MiB, and of the disk's free %d MiB, %d are kept for etcd", d, ErrFull, size/mebibyte, free/mebibyte, reserve/mebibyte).
-				WithHint("free some space there, keep fewer backups (reduce etcd.backup.keep), or use a share or s3:// in etcd.backup.to")
-		}
-		return nil
-	}
-	return nil
+// MustKeepFree reports whether dir is on the disk of one of etcd's directories, or on one that the kubelet
+// watches. Other disks may be filled.
+func MustKeepFree(dir string, etcd ...string) bool {
+	return slices.ContainsFunc(etcd, func(other string) bool { return SameDisk(dir, other) }) || eviction.Reserve(dir) > 0
 }
 
-// checkInodes returns ErrFull if another file would use the inodes that etcd needs. Small files use them up long
-// before the space.
-func (d *dir) checkInodes() error {
-	var fs unix.Statfs_t
-	if !slices.ContainsFunc(d.keepFree, func(other string) bool { return SameDisk(d.path, other) }) || unix.Statfs(d.path, &fs) != nil || !fewInodes(fs.Ffree, fs.Files) {
+// checkRoom returns ErrFull if size more bytes would use space that etcd or the kubelet needs.
+func (d *dir) checkRoom(size int64) error {
+	if !MustKeepFree(d.path, d.keepFree...) {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Failed, "%s: %w: the disk's last %d inodes are kept for etcd", d, ErrFull, fs.Ffree).
+	free, total, err := diskRoom(d.path)
+	if err != nil {
+		return d.explain(err)
+	}
+	reserve, why := reserved(total, reserveStored), "for etcd"
+	if node := eviction.Reserve(d.path) + reserved(total, reserveStored-reserveWork); node > reserve {
+		reserve, why = node, "so that the kubelet evicts no pods"
+	}
+	if size <= free-reserve {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Failed, "%s: %w: the backup has %d MiB, and of the disk's free %d MiB, %d are kept %s", d, ErrFull, size/mebibyte, free/mebibyte, reserve/mebibyte, why).
+		WithHint("free some space there, keep fewer backups (reduce etcd.backup.keep), or use a share or s3:// in etcd.backup.to")
+}
+
+// checkInodes returns ErrFull if another file would use the inodes that etcd or the kubelet needs. Small files use
+// them up long before the space.
+func (d *dir) checkInodes() error {
+	var fs unix.Statfs_t
+	if !MustKeepFree(d.path, d.keepFree...) || unix.Statfs(d.path, &fs) != nil || !fewInodes(fs.Ffree, fs.Files) {
+		return nil
+	}
+	return exitcode.Errorf(exitcode.Failed, "%s: %w: the disk's last %d inodes are kept for etcd and pods", d, ErrFull, fs.Ffree).
 		WithHint("keep fewer backups (reduce etcd.backup.keep), or use a share or s3:// in etcd.backup.to; df -i %s", d.path)
 }
 
-// fewInodes leaves a fifth of them, since the kubelet evicts pods at a twentieth. Some file systems have no limit, and report 0.
-func fewInodes(free, all uint64) bool { return free < min(all/5, 1<<20) }
+// fewInodes leaves a fifth of them, or a million more than the twentieth at which the kubelet evicts pods. Some file
+// systems have no limit, and report 0.
+func fewInodes(free, all uint64) bool { return free < min(all/5, all/20+1<<20) }
 
 // SameDisk reports whether two files or directories are on the same file system.
 func SameDisk(a, b string) bool {

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
+	"github.com/hactl/hactl/internal/kube/eviction"
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -170,6 +171,9 @@ func (k *Upkeep) view(ctx context.Context) (upkeep.View, error) {
 		return v, fmt.Errorf("%s: %w", k.Data, err)
 	}
 	v.Free = int64(fs.Bavail) * int64(fs.Bsize)
+	if canWait(v, upkeep.Action{Kind: upkeep.Defragment}) { // its copy is not worth an eviction
+		v.Free = max(0, v.Free-eviction.Reserve(k.Data))
+	}
 	ctx, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	defer cancel()
 	got, err := k.Gauges(ctx, etcdadmin.DetourMetric, probe.SyncSum, probe.SyncCount)

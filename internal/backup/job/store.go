@@ -149,7 +149,7 @@ func failure(err error, at time.Time) *ledger.Failure {
 	return f
 }
 
-// spaceChecked writes while etcd's disk has enough space.
+// spaceChecked writes while etcd's or the kubelet's disk has enough space.
 type spaceChecked struct {
 	file io.Writer
 	dir  string // empty: the file is on another disk
@@ -160,7 +160,7 @@ type spaceChecked struct {
 const checkEvery = 16 << 20
 
 func newSpaceChecked(f *os.File, dir string, l layout.Layout) *spaceChecked {
-	if !backup.SameDisk(dir, l.EtcdData()) && !backup.SameDisk(dir, l.State()) {
+	if !backup.MustKeepFree(dir, l.EtcdData(), l.State()) {
 		dir = ""
 	}
 	return &spaceChecked{file: atomicfile.NewPacedWriter(f), dir: dir}
@@ -174,8 +174,8 @@ func (r *spaceChecked) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		if room < checkEvery {
-			return 0, exitcode.Errorf(exitcode.Failed, "there is too little space left in %s, on etcd's disk: %w", r.dir, backup.ErrFull).
-				WithHint("free some space there, which etcd needs as well: df -h %s", r.dir)
+			return 0, exitcode.Errorf(exitcode.Failed, "there is too little space left in %s, on etcd's or the kubelet's disk: %w", r.dir, backup.ErrFull).
+				WithHint("free some space there, which they need as well: df -h %s", r.dir)
 		}
 	}
 	return r.file.Write(p)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
 // Snapshot describes a saved snapshot.
@@ -58,7 +59,8 @@ func (a *Admin) Save(ctx context.Context, file string, progress func(done, total
 	defer os.Remove(tmp.Name()) // has no effect after the link
 	defer tmp.Close()
 	into := func(size int64) (io.Writer, error) {
-		return atomicfile.NewPacedWriter(tmp), etcddata.CheckFreeSpace(size, filepath.Dir(file), "")
+		dir := filepath.Dir(file)
+		return atomicfile.NewPacedWriter(tmp), etcddata.CheckFreeSpace(size+eviction.Reserve(dir), dir, "; on a node, the kubelet's eviction threshold must stay free")
 	}
 	if err := a.fetch(ctx, m, &s, into, progress); err != nil {
 		return s, fmt.Errorf("save a snapshot of %s: %w", s.Member, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
 // RevisionRaise is the least that a restore adds to the latest revision.
@@ -103,6 +104,11 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	}
 	if err := checkQuotaAndSpace(src.Size, cfg); err != nil {
 		return p, err
+	}
+	if reserve := eviction.Reserve(p.staging); src.Trial && reserve > 0 { // a real restore is worth an eviction
+		if err := etcddata.CheckSpaceForMember(src.Size+reserve, cfg.DataDir); err != nil {
+			return p, fmt.Errorf("a test must leave the kubelet's eviction threshold free: %w", err)
+		}
 	}
 	return p, p.makeData(filepath.Join(p.staging, etcddata.MemberDir), src)
 }

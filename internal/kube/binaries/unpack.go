@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
+	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
 // Names returns the names of a master's binaries.
@@ -144,8 +145,9 @@ func extractFile(path string, from io.Reader, size int64) error {
 	if err := unix.Statfs(filepath.Dir(path), &disk); err != nil {
 		return err
 	}
-	if free := int64(disk.Bavail) * int64(disk.Bsize); size > 1<<20 && free-size < leaveFree { //nolint:unconvert // 32-bit machines have other types
-		return fmt.Errorf("it has %d MiB, but only %d are free in %s, and %d must stay free", size>>20, free>>20, filepath.Dir(path), leaveFree>>20)
+	reserve := max(leaveFree, eviction.Reserve(filepath.Dir(path)))
+	if free := int64(disk.Bavail) * int64(disk.Bsize); size > 1<<20 && free-size < reserve { //nolint:unconvert // 32-bit machines have other types
+		return fmt.Errorf("it has %d MiB, but only %d are free in %s, and %d must stay free", size>>20, free>>20, filepath.Dir(path), reserve>>20)
 	}
 	content := bufio.NewReader(from)
 	head, err := content.Peek(4)

@@ -1,12 +1,6 @@
 package preflight
 
-import (
-	"regexp"
-	"strconv"
-	"strings"
-
-	"k8s.io/apimachinery/pkg/api/resource"
-)
+import "github.com/hactl/hactl/internal/kube/eviction"
 
 // What a node needs beyond the kubelet's reservations and eviction thresholds, in bytes.
 const (
@@ -15,46 +9,10 @@ const (
 	packagesSize = 512 << 20 // an estimate for the packages, if they are yet to be installed
 )
 
-// defaultEviction is the kubelet's DefaultEvictionHard (pkg/kubelet/eviction).
-var defaultEviction = map[string]string{"memory.available": "100Mi", "nodefs.available": "10%", "imagefs.available": "15%"}
-
-// setting returns a value in one of the maps of the kubelet's configuration; empty: it is not set.
-func (c WorkerConfig) setting(field, key string) string {
-	values, _ := c.Settings[field].(map[string]any)
-	text, _ := values[key].(string)
-	return text
-}
-
-// threshold returns below how many bytes of the capacity the kubelet evicts pods. As in the kubelet, an
-// evictionHard of the user's replaces all defaults, unless it is to be merged.
-func (c WorkerConfig) threshold(signal string, capacity uint64) uint64 {
-	text := c.setting("evictionHard", signal)
-	if text == "" && (c.Settings["evictionHard"] == nil || c.Settings["mergeDefaultEvictionSettings"] == true) {
-		text = defaultEviction[signal]
-	}
-	number, relative := strings.CutSuffix(text, "%")
-	if !relative {
-		return bytesOf(text)
-	}
-	if percent, err := strconv.ParseFloat(number, 64); err == nil && percent > 0 && percent < 100 { // 100% turns it off, too
-		return uint64(float64(capacity) * percent / 100)
-	}
-	return 0
-}
-
-// bytesOf returns 0 for an invalid quantity, which the kubelet reports itself.
-func bytesOf(text string) uint64 {
-	q, err := resource.ParseQuantity(text)
-	if err != nil {
-		return 0
-	}
-	return uint64(max(q.Value(), 0)) //nolint:gosec // not negative
-}
-
 // judgeMemory computes the node's allocatable memory. If that is negative, the kubelet exits.
 func (w worker) judgeMemory(f *Facts, v *verdict) {
-	c := w.cfg
-	kept := bytesOf(c.setting("kubeReserved", "memory")) + bytesOf(c.setting("systemReserved", "memory")) + c.threshold("memory.available", f.Memory)
+	c, s := w.cfg, eviction.Settings(w.cfg.Settings)
+	kept := s.Bytes("kubeReserved", "memory", 0) + s.Bytes("systemReserved", "memory", 0) + s.Hard("memory.available", f.Memory)
 	if f.Memory == 0 || f.Memory >= kept+podsMemory {
 		return
 	}
@@ -71,15 +29,8 @@ type disk struct {
 	Volume
 }
 
-var containerdRoot = regexp.MustCompile(`(?m)^root\s*=\s*["'](/[^"']*)`)
-
 func lookDisks(root files) []disk {
-	all := []disk{{signal: "imagefs.available", path: "/var/lib/containerd"}, {signal: "nodefs.available", path: "/var/lib/kubelet"}}
-	if m := containerdRoot.FindStringSubmatch(root.text("/etc/containerd/config.toml")); m != nil {
-		all[0].path = m[1]
-	} else if root.has("/etc/crio") {
-		all[0].path = "/var/lib/containers/storage"
-	}
+	all := []disk{{signal: "imagefs.available", path: eviction.ImageDir(string(root))}, {signal: "nodefs.available", path: "/var/lib/kubelet"}}
 	for i := range all {
 		_, all[i].Volume = lookVolume(existing(string(root) + all[i].path))
 	}
@@ -94,7 +45,7 @@ func (w worker) judgeDisks(_ *Facts, v *verdict) {
 		coming += packagesSize
 	}
 	for _, d := range w.disks {
-		if least := w.cfg.threshold(d.signal, d.Size); d.Err == nil && least > 0 && d.Free < least+coming {
+		if least := eviction.Settings(w.cfg.Settings).Hard(d.signal, d.Size); d.Err == nil && least > 0 && d.Free < least+coming {
 			v.Add(w.unlessJoined(), "free some space, or enlarge the disk and its file system (growpart); or lower evictionHard in /etc/hactl/kubelet.yaml",
 				"%s of %s is free for %s, and a node needs %s: below %s (%s), kubelet starts no pods",
 				size(d.Free), size(d.Size), d.path, size(least+coming), size(least), d.signal)
