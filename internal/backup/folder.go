@@ -114,7 +114,14 @@ func (b *bucket) Folder(name string) Folder {
 	return subprefix{&sub}
 }
 
+// Versioned is a Folder in which deleted files may leave markers that slow down listings.
+type Versioned interface{ MayBeVersioned() }
+
 type subprefix struct{ *bucket }
+
+var _ Versioned = subprefix{}
+
+func (subprefix) MayBeVersioned() {}
 
 func (s subprefix) Put(ctx context.Context, name string, data []byte) error {
 	return s.explain(s.upload(ctx, s.key(name), bytes.NewReader(data), int64(len(data))))

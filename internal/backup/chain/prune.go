@@ -90,7 +90,7 @@ func wholeOf(all []backup.Entry, id string) []backup.Entry {
 func removeBefore(ctx context.Context, f backup.Folder, revision int64, dryRun bool) (p Pruned, err error) {
 	g, removing := errgroup.WithContext(ctx)
 	g.SetLimit(ahead)
-	err = f.Names(ctx, "", func(text string) bool {
+	err = f.Names(ctx, readMark(ctx, f), func(text string) bool {
 		n, ours := parseName(text)
 		old := ours && n.Last < revision
 		if old {
@@ -109,5 +109,8 @@ func removeBefore(ctx context.Context, f backup.Folder, revision int64, dryRun b
 	if failed := g.Wait(); failed != nil {
 		return p, failed
 	}
-	return p, err
+	if err != nil || dryRun || p.Pieces == 0 {
+		return p, err
+	}
+	return p, writeMark(ctx, f, p.Last)
 }
