@@ -332,6 +332,12 @@ func (m onlyMaster) writeSecret() {
 		m.Fatal(err)
 	}
 	value := secretbox.Seal(make([]byte, 24), []byte(`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}}`), new([24]byte), (*[32]byte)(key))
+	m.putObject("/registry/secrets/default/s", "k8s:enc:secretbox:v1:key1:"+string(value))
+}
+
+// putObject writes a key as the API server does.
+func (m onlyMaster) putObject(key, value string) {
+	m.Helper()
 	cert := filepath.Join(m.layout.PKI(), "apiserver-etcd-client")
 	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: cert + ".crt", Key: cert + ".key", CA: etcdconf.ClientFiles(m.layout).CA})
 	if err != nil {
@@ -342,7 +348,7 @@ func (m onlyMaster) writeSecret() {
 		m.Fatal(err)
 	}
 	defer client.Close()
-	if _, err := client.Put(m.Context(), "/registry/secrets/default/s", "k8s:enc:secretbox:v1:key1:"+string(value)); err != nil {
+	if _, err := client.Put(m.Context(), key, value); err != nil {
 		m.Fatal(err)
 	}
 }

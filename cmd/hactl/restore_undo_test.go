@@ -11,9 +11,11 @@ import (
 	"strings"
 	"testing"
 
+	"filippo.io/age"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -216,5 +218,48 @@ func TestARepeatedRestoreEndsDifferently(t *testing.T) {
 		if !strings.HasPrefix(talk.String(), "\nNothing was restored") || !strings.Contains(talk.String(), "--again") || strings.Contains(out.String(), `"unchanged": true`) != asJSON {
 			t.Errorf("%s%s", &out, &talk)
 		}
+	}
+}
+
+func TestRestoreKeepsLaterRecoveryKeys(t *testing.T) {
+	m := newOnlyMaster(t)
+	file, key := m.backedUp()
+	old := m.read(key)
+	next, err := backup.NewRecoveryKey("prod")
+	personal, err2 := age.GenerateX25519Identity()
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	rotated := backup.WithFormerKeys(next, old)
+	restored := func(how string, l layout.Layout) {
+		t.Helper()
+		if _, talk, err := hactl(t, "", "restore", file, "--yes", "--identity", key, "--root", l.Root, "--name", "m1"); err != nil {
+			t.Fatal(talk)
+		}
+		if got, err := job.ReadRecoveryKey(l); !bytes.Equal(got, backup.WithFormerKeys(old, next)) {
+			t.Errorf("%s, the key file is %q, %v", how, got, err)
+		}
+	}
+	m.write(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile), rotated)
+	m.rotateSecrets()
+	restored("on a master that had the later key", m.layout)
+	m.write(key, append([]byte(personal.String()+"\n"), rotated...))
+	restored("on a new machine", layout.Layout{Root: t.TempDir()})
+}
+
+func TestRestoreAsksAboutCronJobs(t *testing.T) {
+	m := newOnlyMaster(t)
+	m.run(func(*clientv3.Client) {
+		const due = `{"apiVersion": "batch/v1", "kind": "CronJob", "metadata": {"creationTimestamp": "2020-01-01T00:00:00Z"}, "spec": {"schedule": "@yearly"}}`
+		m.putObject("/registry/cronjobs/shop/invoices", due)
+	})
+	file, key := m.backedUp()
+	var talk bytes.Buffer
+	result, err := restore.Run(t.Context(), restore.Options{
+		Machine: converge.Config{Layout: m.layout, Name: "m1", Offline: true, Progress: &talk}, From: restore.From{Backup: file, Identity: key},
+		Confirm: func(string) (bool, error) { return !strings.Contains(talk.String(), "shop/invoices"), nil },
+	})
+	if changed, _ := filepath.Glob(m.layout.EtcdData() + ".*restor*"); result != nil || err != nil || len(changed) > 0 {
+		t.Errorf("a user who declines once the CronJob is named: %v, %v\n%s", err, changed, &talk)
 	}
 }

@@ -45,18 +45,40 @@ func Supersedes(next, old []byte) bool {
 	return key != nil && bytes.Contains(next, key) && bytes.Contains(next, []byte(formerKey))
 }
 
+// ownKeys finds the keys that NewRecoveryKey and WithFormerKeys have written.
+var ownKeys = regexp.MustCompile(`(other than the masters\.\s+|` + formerKey + `)` + keyForm.String())
+
+// WithLaterKeys is WithFormerKeys for a file that supersedes text. It takes nothing from another cluster's file, and no
+// key of the user's own, which must not get onto the masters.
+func WithLaterKeys(text, file []byte) []byte {
+	later := bytes.Join(ownKeys.FindAll([]byte(lenient.Text(file)), -1), []byte("\n"))
+	if !Supersedes(later, text) {
+		return text
+	}
+	return WithFormerKeys(text, later)
+}
+
+// SameKey reports whether two key files have the same current key.
+func SameKey(a, b []byte) bool { return bytes.Equal(keyForm.Find(a), keyForm.Find(b)) }
+
 // ReadIdentities reads a key file: the recovery key, or one of age-keygen. Its errors do not
 // contain the key.
 func ReadIdentities(file string) ([]age.Identity, error) {
+	_, ids, err := ReadKeyFile(file)
+	return ids, err
+}
+
+// ReadKeyFile is ReadIdentities, and also returns the content, because a pipe can be read only once.
+func ReadKeyFile(file string) ([]byte, []age.Identity, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %w", err).WithHint("use --identity FILE; hactl backup key > FILE on a master creates it")
+		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %w", err).WithHint("use --identity FILE; hactl backup key > FILE on a master creates it")
 	}
 	ids, err := ParseIdentities(text)
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %s: %w", file, err).WithHint("use --identity FILE, with a file that contains a line AGE-SECRET-KEY-1…")
+		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %s: %w", file, err).WithHint("use --identity FILE, with a file that contains a line AGE-SECRET-KEY-1…")
 	}
-	return ids, nil
+	return text, ids, nil
 }
 
 // keyForm finds X25519 keys in other text.

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -435,5 +436,23 @@ func TestTheOldRecoveryKeyOpensOnlyOldBackups(t *testing.T) {
 	state, err3 := b.cfg.Ledger.State(t.Context())
 	if err := errors.Join(err, err2, err3); err != nil || !bytes.Equal(key, next) || !state.KeyTaken.IsZero() {
 		t.Errorf("a new master gets the old key, or nobody is told to save the new one: %v", err)
+	}
+}
+
+func TestAllMastersGetTheKeysThatARestoreHasAdded(t *testing.T) {
+	b := newBench(t)
+	key := must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout))(t)
+	other := layout.Layout{Root: t.TempDir()}
+	for _, l := range []layout.Layout{other, b.cfg.Layout} {
+		key = backup.WithFormerKeys(key, must.Get(backup.NewRecoveryKey("prod"))(t))
+		if err := WriteRecoveryKey(l, key); err != nil {
+			t.Fatal(err)
+		}
+		must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, l))(t)
+	}
+	for _, l := range []layout.Layout{other, {Root: t.TempDir()}} {
+		if !bytes.Equal(must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, l))(t), key) {
+			t.Error("a master lacks a key")
+		}
 	}
 }

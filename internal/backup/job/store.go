@@ -207,6 +207,7 @@ func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout)
 		return have, nil //nolint:nilerr // without etcd the copy is good enough
 	case err != nil:
 		return nil, errors.Join(err, readErr)
+	case backup.SameKey(key, have) && len(key) > len(have): // another master has added former keys
 	case bytes.Equal(key, have), backup.Supersedes(have, key): // in a rotation, etcd gets the new key last
 		return have, nil
 	}

@@ -129,7 +129,7 @@ func (l *Ledger) RecoveryKey(ctx context.Context, have []byte) ([]byte, error) {
 		if len(resp.Kvs) > 0 {
 			revision = resp.Kvs[0].ModRevision
 			if key, err := l.sealer.Open(resp.Kvs[0].Value); err == nil {
-				return key, nil
+				return l.addFormerKeys(ctx, key, have, revision)
 			}
 		}
 		if have == nil {
@@ -170,7 +170,21 @@ func (l *Ledger) ReplaceRecoveryKey(ctx context.Context, key []byte) error {
 	if err := l.Update(ctx, func(s *State) { s.KeyTaken = time.Time{} }); err != nil {
 		return err
 	}
-	return etcdrecord.Key[[]byte]{KV: l.client, Name: recoveryKey, What: "the recovery key", Encode: l.sealer.Seal}.Put(ctx, key)
+	return l.keyRecord().Put(ctx, key)
+}
+
+// addFormerKeys adds the keys that a restore has given to this master's copy, so that all masters get them.
+func (l *Ledger) addFormerKeys(ctx context.Context, key, have []byte, revision int64) ([]byte, error) {
+	all := backup.WithLaterKeys(key, have)
+	if !backup.SameKey(key, have) || slices.Equal(all, key) {
+		return key, nil
+	}
+	_, err := l.keyRecord().PutIf(ctx, l.keyRecord().At(revision), all)
+	return all, err
+}
+
+func (l *Ledger) keyRecord() etcdrecord.Key[[]byte] {
+	return etcdrecord.Key[[]byte]{KV: l.client, Name: recoveryKey, What: "the recovery key", Encode: l.sealer.Seal}
 }
 
 // State returns the results of the last backups; the zero State if there were none.

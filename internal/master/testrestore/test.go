@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/mounts"
@@ -54,6 +55,8 @@ func (r Result) String() string {
 // Test is one test restore: call See with every key, then Try.
 type Test struct {
 	Result
+	Repeats Repeats
+
 	cfg  Config
 	keys *keyring
 	data *contents
@@ -110,6 +113,7 @@ func (t *Test) See(key, value []byte) {
 	}
 	object, err := t.keys.open(name, key, value)
 	t.data.add(name, object, err)
+	t.Repeats.add(name, object, time.Now())
 }
 
 // Try returns an error, with a hint, unless the cluster would serve member's data. dir is an

@@ -95,5 +95,6 @@ func (s *Source) Test(ctx context.Context, p *etcdrestore.Prepared, c *config.Cl
 		fmt.Fprintln(s.progress, "test restore: "+plain.Text(served))
 	}
 	s.warn(test.Warnings...)
+	s.repeats = test.Repeats
 	return nil
 }

@@ -50,7 +50,10 @@ func (r *run) install() error {
 	if err := master.WriteSecrets(r.layout, r.cluster, r.src.Secrets); err != nil {
 		return err
 	}
-	if err := r.files.Write(); err != nil || !move {
+	if err := r.files.Write(); err != nil {
+		return err
+	}
+	if err := keepLaterKeys(r.layout, r.src.Files[recoveryKey]); err != nil || !move {
 		return err
 	}
 	return r.releaseKeys()

@@ -158,6 +158,7 @@ func (r *run) announce() {
 	list("These files, which the configuration names, are written:", r.files.Missing)
 	list("These files differ from those in the backup, and stay as they are:", r.files.Differ)
 	list("These files in the backup are ignored, because the configuration does not name them:", r.files.Unnamed)
+	r.say("CronJobs that have fired since that time fire once more, and Jobs that had not finished may run again.")
 	if len(r.rotated) == 0 {
 		r.say("Tokens, permissions and keys that were revoked or rotated after that time become valid again.")
 		return

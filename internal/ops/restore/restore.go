@@ -169,6 +169,9 @@ func (r *run) prepare(ctx context.Context) (*etcdrestore.Prepared, error) {
 	if err := r.src.Test(ctx, p, r.cluster, r.layout, files); err != nil {
 		return nil, err
 	}
+	if err := r.confirmRepeats(); err != nil {
+		return nil, errors.Join(err, p.Discard())
+	}
 	return p, nil
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -63,7 +64,9 @@ type Source struct {
 	snapshot func(io.Writer) error     // writes etcd's snapshot
 	database func(io.Reader) io.Reader // turns that into a database
 	close    func()
-	unpacked string // a temporary directory with the backup's configuration
+	unpacked string              // a temporary directory with the backup's configuration
+	identity []byte              // the key file that has opened it
+	repeats  testrestore.Repeats // set by Test
 
 	point  *backups.PointInTime // nil: no moment was chosen
 	fixed  string               // that moment, in words that always mean the same
@@ -79,6 +82,7 @@ func Open(ctx context.Context, machine converge.Config, from From) (*Source, err
 	if err != nil {
 		return nil, err
 	}
+	s.addLaterKeys(machine.Layout)
 	renewed, err := master.RenewExpiredCAs(machine.Layout, s.Secrets, time.Now())
 	if len(renewed) > 0 {
 		s.warn("the backup has CAs that have expired. They get new certificates for the same keys: " + strings.Join(renewed, ", "))
@@ -202,10 +206,11 @@ func (s *Source) readBackup(ctx context.Context, machine converge.Config, conten
 		}
 		return exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, or its beginning is damaged; and a backup contains its own keys").WithHint("--pki goes with an etcd snapshot: hactl restore --pki DIR snapshot.db")
 	}
-	ids, err := backup.ReadIdentities(cmp.Or(s.from.Identity, filepath.Join(machine.Layout.PKI(), pki.RecoveryKeyFile)))
+	text, ids, err := backup.ReadKeyFile(cmp.Or(s.from.Identity, filepath.Join(machine.Layout.PKI(), pki.RecoveryKeyFile)))
 	if err != nil {
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--identity FILE, as hactl backup key printed it")
 	}
+	s.identity = text
 	finder := backups.Finder{Layout: machine.Layout, ConfigFile: machine.File, Stdin: s.from.Stdin}
 	if s.from.To != "" {
 		return s.readPoint(ctx, finder, ids)

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
+	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -145,7 +146,11 @@ func (s session) putBackAll(u *undoPlan, member etcdconf.Config) (err error) {
 		if u.files, err = checkpoint.Open(s.layout, u.back); err != nil { // the agent may have renewed files since the plan
 			return err
 		}
+		later, _ := job.ReadRecoveryKey(s.layout) // an unfinished restore may have left none
 		if err := u.files.PutBack(); err != nil {
+			return err
+		}
+		if err := keepLaterKeys(s.layout, later); err != nil {
 			return err
 		}
 		if (u.files.Keys || u.files.Config) && u.current != u.back && u.current != "" {

@@ -1,0 +1,36 @@
+package testrestore
+
+import (
+	"fmt"
+	"testing"
+	"time"
+)
+
+func TestWhatRunsAgain(t *testing.T) {
+	now := time.Date(2026, 6, 2, 12, 30, 0, 0, time.UTC)
+	for _, c := range []struct {
+		resource, spec, status string
+		named                  int
+	}{
+		{"cronjobs", `"schedule": "0 12 * * *"`, `"lastScheduleTime": "2026-06-01T12:00:00Z"`, 1},
+		{"cronjobs", `"schedule": "0 12 * * *"`, `"lastScheduleTime": "2026-06-02T12:00:00Z"`, 0},
+		{"cronjobs", `"schedule": "0 12 * * *", "suspend": true`, "", 0},
+		{"cronjobs", `"schedule": "0 12 * * *", "startingDeadlineSeconds": 60`, "", 0},
+		{"cronjobs", `"schedule": "0 12 * * *", "startingDeadlineSeconds": 3600`, "", 1},
+		{"cronjobs", `"schedule": "0 13 2 6 *"`, "", 0},
+		{"cronjobs", `"schedule": "0 13 2 6 *", "timeZone": "Asia/Tokyo"`, "", 1},
+		{"cronjobs", `"schedule": "0 0 31 2 *"`, "", 0},
+		{"cronjobs", "unreadable", "", 1},
+		{"jobs", "", `"active": 1`, 1},
+		{"jobs", `"suspend": true`, "", 0},
+		{"jobs", "", `"conditions": [{"type": "Complete", "status": "True"}]`, 0},
+		{"jobs", "", `"conditions": [{"type": "Failed", "status": "True"}]`, 0},
+		{"example.org/jobs", "", "", 0},
+	} {
+		var r Repeats
+		r.add(c.resource+"/shop/x", fmt.Appendf(nil, `{"kind": "X", "metadata": {"creationTimestamp": "2026-05-01T00:00:00Z"}, "spec": {%s}, "status": {%s}}`, c.spec, c.status), now)
+		if len(r.CronJobs)+len(r.Jobs) != c.named {
+			t.Errorf("%+v: %+v", c, r)
+		}
+	}
+}
