@@ -267,7 +267,7 @@ bench-backup: build kube ## a backup of 1 GB beside etcdctl's snapshot, and what
 	$(GO) run ./bench/backup -peers "$$($(KUBEBIN) --where peers)" $(BENCH)
 
 .PHONY: bench-continuous
-bench-continuous: build kube ## the continuous backup: what a disaster would lose, its cost in write rate, an hour's backlog, and the replay of 1 and 10 hours (20 min)
+bench-continuous: build kube ## the continuous backup: what a disaster would lose, its cost in write rate, an hour's backlog, and the replay of 1 and 10 hours (15 min)
 	$(GO) test -tags e2e,faults -run '^$$' -bench ContinuousBackup -benchtime 1x -timeout 30m ./test/e2e
 	$(GO) test -run '^$$' -bench 'Replay|CatchUp' -benchtime 1x -timeout 30m ./internal/backup/stream
 

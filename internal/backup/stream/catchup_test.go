@@ -15,7 +15,6 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.etcd.io/etcd/server/v3/lease"
 
-	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -83,19 +82,18 @@ func TestAnUnreadableBacklogIsLeftOut(t *testing.T) {
 	})
 }
 
-// BenchmarkCatchUp prints how long etcd's writes take, at 200 a second, before, while and after a writer catches up.
+// BenchmarkCatchUp prints how long etcd's writes take, at 200 a second, without a writer, and in the first minute
+// in which one catches up. That is when a watch would cost most.
 func BenchmarkCatchUp(b *testing.B) {
-	const rate, baseline = 200, 15 * time.Second
+	const rate, baseline = 200, 20 * time.Second
 	for _, outage := range []time.Duration{5 * time.Minute, time.Hour} {
 		b.Run(outage.String(), func(b *testing.B) {
 			s, last := behind(b, rate*int(outage.Seconds()), etcdtest.Options{Quota: 8 << 30, Fsync: true})
-			id, err := s.ledger.ID(b.Context())
-			s.ok(err)
-			measure := func(phase string, done func(time.Duration) bool) {
+			measure := func(phase string, d time.Duration) {
 				var took []time.Duration
 				var sum time.Duration
 				began, ticks := time.Now(), time.Tick(time.Second/rate)
-				for len(took)%rate != 1 || !done(time.Since(began)) {
+				for time.Since(began) < d {
 					<-ticks
 					asked := time.Now()
 					_, err := s.client.Put(b.Context(), "/registry/probe", "v")
@@ -106,18 +104,14 @@ func BenchmarkCatchUp(b *testing.B) {
 				n := len(took)
 				b.Logf("%s: %.0fs, %.0f writes/s; mean %v, median %v, worst %v", phase, time.Since(began).Seconds(), float64(n)/time.Since(began).Seconds(), sum/time.Duration(n), took[n/2], took[n-1])
 			}
-			measure("before", func(d time.Duration) bool { return d > baseline })
-			s.start(s.etcd.Members[0], func(c *Config) { *c = s.config(s.etcd.Members[0], new(atomic.Bool)) })
-			measure("catching up", func(time.Duration) bool {
-				pieces, err := chain.List(b.Context(), chain.FolderOf(s.target, id), last+1)
-				s.ok(err)
-				return len(pieces) > 0
-			})
-			s.stored(s.put("/registry/after", ""))
-			measure("after", func(d time.Duration) bool { return d > baseline })
-			if _, c := s.open(s.full()[0], s.target); c.End() < last {
-				b.Errorf("the chain ends at revision %d, before %d", c.End(), last)
-			}
+			measure("before", baseline)
+			w := s.start(s.etcd.Members[0], func(c *Config) { *c = s.config(s.etcd.Members[0], new(atomic.Bool)) })
+			measure("catching up", time.Minute)
+			w.stop()
+			measure("after", baseline)
+			_, c := s.open(s.full()[0], s.target)
+			s.ok(c.Gap())
+			b.Logf("the chain has reached revision %d of %d", c.End(), last)
 		})
 	}
 }
