@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/cri"
+	"github.com/hactl/hactl/internal/kube/eviction"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -72,6 +73,10 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 	}
 	if o.DryRun {
 		return result, nil
+	}
+	dir := eviction.ImageDir("")
+	if err := checkRoom(files, dir, eviction.Reserve(dir)); err != nil {
+		return result, err
 	}
 	// Layers are unpacked for the snapshotter that pods use. If that is unknown, it happens at their start.
 	unpack := []string{"--no-unpack"}
