@@ -31,6 +31,12 @@ func WorkRoom(dir string) (int64, error) {
 	return free - max(reserved(total, reserveWork), eviction.Reserve(dir)), err
 }
 
+// RestoreRoom is WorkRoom for a real restore, which is worth an eviction.
+func RestoreRoom(dir string) (int64, error) {
+	free, total, err := diskRoom(dir)
+	return free - reserved(total, reserveWork), err
+}
+
 func diskRoom(dir string) (free, total int64, err error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
@@ -57,7 +63,8 @@ func (d *dir) checkRoom(size int64) error {
 		return d.explain(err)
 	}
 	reserve, why := reserved(total, reserveStored), "for etcd"
-	if node := eviction.Reserve(d.path) + reserved(total, reserveStored-reserveWork); node > reserve {
+	work := min(2*size, reserved(total, reserveStored-reserveWork)) // for the next backup's temporary files
+	if node := eviction.Reserve(d.path) + work; node > reserve {
 		reserve, why = node, "so that the kubelet evicts no pods"
 	}
 	if size <= free-reserve {

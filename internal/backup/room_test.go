@@ -27,6 +27,7 @@ func TestBackupsStayClearOfEviction(t *testing.T) {
 		"another disk":       {map[string]string{config: ""}, "/etc", 95, 100},
 		"images elsewhere":   {map[string]string{config: "", "/etc/containerd/config.toml": `root = "/etc/images"`}, "/var/lib", 89, 84},
 		"a soft threshold":   {map[string]string{config: "evictionSoft: {nodefs.available: 30Mi}"}, "/var/lib", 69, 64},
+		"a small backup":     {map[string]string{config: "evictionHard: {nodefs.available: 95%}"}, "/var/lib", 4, 1},
 		"no eviction":        {map[string]string{config: "evictionHard: {memory.available: 1Gi}"}, "/var/lib", 95, 100},
 		"a sandbox":          {map[string]string{kubeconfig: ""}, "/var/lib", 84, 79},
 		"with user settings": {map[string]string{kubeconfig: "", "/etc/hactl/kubelet.yaml": "evictionHard: {nodefs.available: 40%}"}, "/var/lib", 59, 54},
@@ -42,6 +43,9 @@ func TestBackupsStayClearOfEviction(t *testing.T) {
 		}
 		if room := must.Get(WorkRoom(c.dir))(t); (room+mebibyte/2)/mebibyte != c.work {
 			t.Errorf("%s: temporary files may have %d bytes, want %d MiB", name, room, c.work)
+		}
+		if room := must.Get(RestoreRoom(c.dir))(t); (room+mebibyte/2)/mebibyte != 95 {
+			t.Errorf("%s: a restore may use %d bytes, want 95 MiB", name, room)
 		}
 		d := &dir{path: c.dir} // etcd is on another disk
 		if below, above := d.checkRoom((c.stored-1)*mebibyte), d.checkRoom((c.stored+1)*mebibyte); below != nil || c.stored < 100 && !errors.Is(above, ErrFull) {

@@ -64,8 +64,11 @@ func InDirectory(dir string) string {
 	return ""
 }
 
+// Room returns how many more bytes may be written in dir.
+type Room func(dir string) (int64, error)
+
 // Open opens the snapshot in a regular file. A packed one is unpacked as by Read.
-func Open(ctx context.Context, path, dir string) (*File, error) {
+func Open(ctx context.Context, path, dir string, room Room) (*File, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -79,7 +82,7 @@ func Open(ctx context.Context, path, dir string) (*File, error) {
 		return &File{f, fi.Size(), fi.ModTime()}, nil
 	}
 	defer f.Close()
-	s, err := Read(ctx, r, dir)
+	s, err := Read(ctx, r, dir, room)
 	if err == nil && s.Made.IsZero() {
 		s.Made = fi.ModTime()
 	}
@@ -87,9 +90,9 @@ func Open(ctx context.Context, path, dir string) (*File, error) {
 }
 
 // Read unpacks the snapshot in r into a file without a name in dir, which disappears when it is closed.
-// It leaves the space that etcd needs free. An archive must contain exactly one database.
-func Read(ctx context.Context, r io.Reader, dir string) (*File, error) {
-	u := &unpacker{dir: dir}
+// An archive must contain exactly one database.
+func Read(ctx context.Context, r io.Reader, dir string, room Room) (*File, error) {
+	u := &unpacker{dir: dir, room: room}
 	err := u.unpack(ctx, bufio.NewReader(r), "", time.Time{}, 0)
 	if err == nil && u.found == nil {
 		err = exitcode.Errorf(exitcode.Usage, "it contains no etcd snapshot").WithHint("pass the file that etcdctl snapshot save wrote, or a backup as hactl wrote it")
@@ -102,6 +105,7 @@ func Read(ctx context.Context, r io.Reader, dir string) (*File, error) {
 
 type unpacker struct {
 	dir   string
+	room  Room
 	found *File
 	name  string // of found, in its archive
 }
@@ -220,7 +224,7 @@ func (u *unpacker) spool(ctx context.Context, r io.Reader) (*File, error) {
 	out := &File{File: f}
 	for err = os.Remove(f.Name()); err == nil; err = ctx.Err() {
 		var room, n int64
-		if room, err = backup.WorkRoom(u.dir); err == nil && room < spoolStep {
+		if room, err = u.room(u.dir); err == nil && room < spoolStep {
 			err = exitcode.Errorf(exitcode.Refused, "unpack it in %s: %w", u.dir, backup.ErrFull).WithHint("unpack it on another disk, and pass the result")
 		}
 		if err != nil {

@@ -14,6 +14,8 @@ import (
 	"testing/fstest"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/hactl/hactl/internal/backup"
 )
 
 func database(fill byte) []byte {
@@ -61,7 +63,7 @@ func openBytes(t *testing.T, content []byte) (*File, error) {
 	if err := os.WriteFile(path, content, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	f, err := Open(t.Context(), path, dir)
+	f, err := Open(t.Context(), path, dir, backup.RestoreRoom)
 	if err == nil {
 		t.Cleanup(func() { _ = f.Close() })
 	}
@@ -113,5 +115,12 @@ func TestWhatCannotBeUnpacked(t *testing.T) {
 		if _, err := openBytes(t, bad.content); err == nil || !strings.Contains(err.Error(), bad.want) {
 			t.Errorf("%s: %v, want %q", name, err, bad.want)
 		}
+	}
+}
+
+func TestTheCallerSaysHowMuchRoomThereIs(t *testing.T) {
+	none := func(string) (int64, error) { return 0, nil }
+	if _, err := Read(t.Context(), bytes.NewReader(database(1)), t.TempDir(), none); !errors.Is(err, backup.ErrFull) {
+		t.Errorf("got %v", err)
 	}
 }

@@ -75,7 +75,7 @@ type Source struct {
 
 const archiveSuffix = ".tar.zst.age"
 
-// Open opens a source, and reads everything but etcd's data. Of machine it uses Layout, File and
+// Open opens a source, and reads everything but etcd's data. Of machine it uses Layout, File, DryRun and
 // Progress.
 func Open(ctx context.Context, machine converge.Config, from From) (*Source, error) {
 	s, err := openSource(ctx, machine, from)
@@ -101,7 +101,7 @@ func openSource(ctx context.Context, machine converge.Config, from From) (*Sourc
 		}
 		return s, nil
 	}
-	file, peeked, err := s.openSnapshot(ctx, machine.Layout)
+	file, peeked, err := s.openSnapshot(ctx, machine)
 	if err != nil {
 		return nil, backups.Explain(s.name, err)
 	}
@@ -146,8 +146,12 @@ func IsSnapshot(path string) bool {
 
 // openSnapshot opens the source if it is an etcd snapshot. A pipe can only be read once, so if it has
 // something else, that is returned as the second result.
-func (s *Source) openSnapshot(ctx context.Context, l layout.Layout) (*snapshot.File, io.ReadCloser, error) {
-	dir := l.State() // beside etcd's data, rather than in a small /tmp
+func (s *Source) openSnapshot(ctx context.Context, machine converge.Config) (*snapshot.File, io.ReadCloser, error) {
+	room := backup.RestoreRoom
+	if machine.DryRun {
+		room = backup.WorkRoom
+	}
+	dir := machine.Layout.State() // beside etcd's data, rather than in a small /tmp
 	if unix.Access(dir, unix.W_OK) != nil {
 		dir = cmp.Or(os.Getenv("TMPDIR"), "/var/tmp")
 	}
@@ -162,7 +166,7 @@ func (s *Source) openSnapshot(ctx context.Context, l layout.Layout) (*snapshot.F
 	case err != nil || fi.IsDir() || fi.Mode().IsRegular() && !IsSnapshot(arg):
 		return nil, nil, nil //nolint:nilerr // the reader of backups will say what is wrong
 	case fi.Mode().IsRegular():
-		file, err := snapshot.Open(ctx, arg, dir)
+		file, err := snapshot.Open(ctx, arg, dir, room)
 		return file, nil, err
 	default:
 		if from, err = os.Open(arg); err != nil {
@@ -177,7 +181,7 @@ func (s *Source) openSnapshot(ctx context.Context, l layout.Layout) (*snapshot.F
 		}{r, from}, nil
 	}
 	defer from.Close()
-	file, err := snapshot.Read(ctx, r, dir)
+	file, err := snapshot.Read(ctx, r, dir, room)
 	return file, nil, err
 }
 
