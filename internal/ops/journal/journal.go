@@ -224,6 +224,15 @@ func (j *Journal) Finish() error {
 	return j.Write()
 }
 
+// Revert puts back the record that Open has returned, for a command that has changed nothing.
+func (j *Journal) Revert(last Record) error {
+	if last.Version == 0 { // there was none
+		return os.Remove(j.path)
+	}
+	j.Record = last
+	return j.Write()
+}
+
 // MustRestart records a unit before its file changes. A unit that needs a restart for one change
 // needs it for all.
 func (j *Journal) MustRestart(unit string, inPlace bool) error {

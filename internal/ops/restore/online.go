@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -141,7 +142,11 @@ func (r *run) online(ctx context.Context) error {
 	if err := o.begin(last); err != nil {
 		return err
 	}
-	if err := o.master.RunSteps(ctx, o.checks()); err != nil {
+	err = o.master.RunSteps(ctx, o.checks())
+	if errors.Is(err, errDeclined) {
+		return cmp.Or(o.master.Journal.Revert(last), err)
+	}
+	if err != nil {
 		return err
 	}
 	if r.Timeout > 0 {

@@ -384,3 +384,27 @@ func TestWhichClusterALateMasterJoins(t *testing.T) {
 		}
 	}
 }
+
+func TestADeclinedRestoreLeavesTheJournal(t *testing.T) {
+	t.Parallel()
+	database, m := databaseOf(t, 1), newMachines(t, 1)[0]
+	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, m.Cluster)
+	if err != nil {
+		t.Fatal(err)
+	}
+	decline := func() {
+		t.Helper()
+		before, src := contentOf(journal.File(m.Layout)), sourceOf("prod-1", database, secrets)
+		src.repeats.Jobs = []string{"shop/load"}
+		confirm := func(question string) (bool, error) { return !strings.Contains(question, "a second time"), nil }
+		result, err := Run(t.Context(), Options{Machine: m.config(nil), Source: src, generations: m.Others, Confirm: confirm})
+		if after := contentOf(journal.File(m.Layout)); result != nil || err != nil || after != before {
+			t.Errorf("%v, %v; the journal was %q, and is %q", result, err, before, after)
+		}
+	}
+	decline()
+	if err := m.restore(t.Context(), sourceOf("prod-0", database, secrets), StepBackup+":"+steps.Begun); err != nil {
+		t.Fatal(err)
+	}
+	decline()
+}
