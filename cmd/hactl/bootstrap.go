@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/recovery"
 	"github.com/hactl/hactl/internal/ops/upgrade/rollout"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
@@ -143,7 +144,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	}
 	upgrading := rollout.StartedByUpgrade(e.getenv)
 	result, err := bootstrap.RunWith(ctx, cfg, request, converge.Wanted{KeepAddons: upgrading})
-	if err == nil && !cfg.DryRun && !upgrading && etcddata.Rewound(l.State()) {
+	if err == nil && !cfg.DryRun && !upgrading && (etcddata.Rewound(l.State()) || recovery.BumpBegun(l)) {
 		if err := bumpRevision(ctx, e, l, result.Master); err != nil {
 			return err
 		}

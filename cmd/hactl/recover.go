@@ -86,7 +86,8 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	}
 	cfg.Lost, cfg.BackupWait, cfg.UseDamaged = c.StringSlice("lost"), c.Duration("backup-wait"), overrides(c, e, "use-damaged")
 	cfg.Reached = killAt(e)
-	merge := (bump || c.IsSet("keep")) && !recovery.Begun(cfg.Layout)
+	resumes := recovery.BumpBegun(cfg.Layout) && !c.IsSet("lost")
+	merge := resumes || (bump || c.IsSet("keep")) && !recovery.Begun(cfg.Layout)
 	o := recovery.Options{Config: cfg, DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended)}
 	o.Connect = func(ctx context.Context, l layout.Layout) (recovery.Manager, func(), error) {
 		if wake != nil && !merge {
@@ -104,7 +105,7 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	defer cancel()
 	if merge {
 		var report *recovery.MergeReport
-		if bump {
+		if bump || resumes {
 			report, err = recovery.BumpRevision(ctx, o)
 		} else {
 			report, err = recovery.Merge(ctx, o, c.String("keep"))

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +34,10 @@ func Bump(ctx context.Context, cfg Config) error {
 	cfg.BackupWait = 0 // the API is down meanwhile, and every master keeps its old data
 	r, err := newRun(cfg)
 	if err != nil {
+		return err
+	}
+	finished, err := r.resumeBump(ctx)
+	if finished || err != nil {
 		return err
 	}
 	own, err := etcddata.ReadGeneration(r.Layout.State())
@@ -129,8 +134,15 @@ func (r *run) bump(ctx context.Context, others []Master) error {
 	if err != nil {
 		return err
 	}
-	_, err = rejoin(ctx, r.Config, others, []string{r.Self})
-	return err
+	return r.finishBump(ctx, others)
+}
+
+// finishBump makes the others join this master.
+func (r *run) finishBump(ctx context.Context, others []Master) error {
+	if _, err := rejoin(ctx, r.Config, others, []string{r.Self}); err != nil {
+		return err
+	}
+	return os.Remove(journalFile(r.Layout))
 }
 
 // keepReserved renews the reservations until stop is called. checkMayBump notices if one is lost.

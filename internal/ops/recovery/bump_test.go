@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -22,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -239,6 +241,62 @@ func TestBumpWithoutAMaster(t *testing.T) {
 		return nil
 	})
 	listsAgain(t, client(t, c, hosts[2]), seen)
+}
+
+// killBump ends a Bump at the end of a step, without its handling of errors.
+func killBump(t *testing.T, cfg Config, step string) {
+	t.Helper()
+	err := hosttest.Interrupt(step+":"+steps.Done, func(hook func(step, state string)) error {
+		cfg.Reached = hook
+		return Bump(patient(t), cfg)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestAKilledBumpIsFinished(t *testing.T) {
+	hosts, c := startHosts(t, 2)
+	c.Etcd.Disable = []config.Addition{config.AutoRebuild} // m2 only joins if it is told to
+	for _, h := range hosts {
+		if err := os.WriteFile(h.l.ConfigFile(), must.Get(config.Marshal(c))(t), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cfg := withAgents(t, c, hosts)[0]
+	cfg.Locals = localsOf(hosts)
+	first := cfg
+	first.seen = time.Now().Add(time.Hour).UnixMicro()
+	killBump(t, first, stepRecord)
+	cutWhileMoving(t, hosts[0])
+	killBump(t, cfg, stepMove)
+	if _, err := BumpRevision(t.Context(), Options{Config: cfg, DryRun: true}); err != nil || !BumpBegun(cfg.Layout) {
+		t.Fatalf("the command would not continue: %v", err)
+	}
+	if err := Bump(patient(t), cfg); err != nil || BumpBegun(cfg.Layout) {
+		t.Fatalf("it is unfinished: %v", err)
+	}
+	if ms := must.Get(Survey(t.Context(), c, cfg.Layout, cfg.Locals))(t); !oneHistory(ms) {
+		t.Errorf("m2 has not joined: %+v", ms)
+	}
+	listsAgain(t, client(t, c, hosts[1]), first.seen)
+	if g := must.Get(etcddata.ReadGeneration(cfg.Layout.State()))(t); g.Number != 2 || g.Continues == "" {
+		t.Errorf("m1 is in %+v, want the one after the first", g)
+	}
+}
+
+// The bump of m1 has ended before the others got their orders, and they serve the old cluster again.
+func TestAResumedBumpDiscardsNoWrite(t *testing.T) {
+	hosts, c := startHosts(t, 3)
+	r := must.Get(newRun(Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Locals: localsOf(hosts), Manager: hosts[0], Say: t.Logf, chosen: true}))(t)
+	r.continues = must.Get(etcddata.ReadGeneration(r.Layout.State()))(t).ClusterID
+	if err := r.begin(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	put(t, client(t, c, hosts[1]), "without m1")
+	if err := Bump(patient(t), r.Config); err == nil || !strings.Contains(err.Error(), "has gone on") || Begun(r.Layout) {
+		t.Errorf("want a refusal that leaves the choice to --keep: %v", err)
+	}
 }
 
 func TestWhoHasAllWrites(t *testing.T) {

@@ -162,7 +162,8 @@ func BumpRevision(ctx context.Context, o Options) (*MergeReport, error) {
 	if err := o.printTable(ms); err != nil {
 		return nil, err
 	}
-	if !oneHistory(ms) {
+	j, _ := readJournal(o.Layout)
+	if !oneHistory(ms) && len(j.leftBehind(ms, o.Self)) == 0 {
 		return nil, refused("the masters have different histories").WithHint("hactl status says how to choose one")
 	}
 	_, all := split(ms, "")

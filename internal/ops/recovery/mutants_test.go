@@ -9,6 +9,7 @@ import (
 var mutants = mutant.Set{
 	"a discarded history leaves no note": mutant.New("etcdcluster/etcdadmin/replace.go", "otherHistory && !g.Replaces(left)", "false && !g.Replaces(left)", "ops/recovery", "TestKeepBumpsTheRevision"),
 	"the others' logs are not compared":  mutant.New("ops/recovery/bump.go", "cmp.Or(err, checkHasAllWrites(ms, r.Self))", "err", "ops/recovery", "TestBumpAfterFailures"),
+	"a resumed bump discards writes":     mutant.New("ops/recovery/bump_resume.go", `m.Leader != "" || m.Newer(*j.Bumps)`, "false", "ops/recovery", "TestAResumedBumpDiscardsNoWrite"),
 	"a member obeys two masters":         mutant.New("agent/member/control.go", "c.holder != by &&", "false &&", "agent/member", "TestAMemberObeysOneMasterAtATime"),
 	"two commands run at once":           mutant.New("agent/member/control.go", "if command.Locked(", "if false && command.Locked(", "ops/recovery", "TestBumpAfterFailures"),
 }

@@ -108,6 +108,10 @@ type run struct {
 type journal struct {
 	From string `json:"from"` // the old cluster's id
 	To   string `json:"to"`   // the new one's
+
+	// A bump also records the old data, and Config.seen.
+	Bumps *etcddata.Holding `json:"bumps,omitempty"`
+	Seen  int64             `json:"seen,omitempty"`
 }
 
 func newRun(cfg Config) (*run, error) {
@@ -232,7 +236,15 @@ func (r *run) recover(ctx context.Context) (_ Recovered, err error) {
 		return done, err
 	}
 	done.Took = time.Since(began).Seconds()
-	return done, errors.Join(mounts.Remove(scratchDir(r.Layout)), os.Remove(journalFile(r.Layout)))
+	return done, errors.Join(mounts.Remove(scratchDir(r.Layout)), r.dropJournal())
+}
+
+// dropJournal leaves the journal to a bump, which needs it until the others have joined.
+func (r *run) dropJournal() error {
+	if r.continues != "" {
+		return nil
+	}
+	return os.Remove(journalFile(r.Layout))
 }
 
 // resume continues an interrupted recovery. It returns the result, or nothing if everything has
@@ -248,7 +260,7 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 	}
 	switch j.interruption(r.Layout) {
 	case notInterrupted:
-		return none, os.Remove(journalFile(r.Layout))
+		return none, r.dropJournal()
 	case beforeStart:
 		r.Say("continuing the interrupted recovery")
 		h := etcddata.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
@@ -266,7 +278,7 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 	if _, err := etcdrestore.PutBack(r.etcd, aside); err != nil {
 		return none, err
 	}
-	return none, os.Remove(journalFile(r.Layout))
+	return none, r.dropJournal()
 }
 
 // aside is the path of the cluster's data that were moved last; empty: there are none.
@@ -366,7 +378,11 @@ func (r *run) prepare(context.Context) (string, error) {
 }
 
 func (r *run) record(context.Context) (string, error) {
-	return "", journal{From: r.old.ClusterID, To: r.prepared.ClusterID}.write(r.Layout)
+	j := journal{From: r.old.ClusterID, To: r.prepared.ClusterID}
+	if r.continues != "" {
+		j.Bumps, j.Seen = &r.old, r.seen
+	}
+	return "", j.write(r.Layout)
 }
 
 func (j journal) write(l layout.Layout) error { return jsonfile.Compact.Write(journalFile(l), j) }
