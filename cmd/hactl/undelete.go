@@ -27,6 +27,7 @@ func undeleteCommand(e *env) *cli.Command {
 		Flags: pastFlags("default", jsonFlag("table"), dryRunFlag(), yesFlag(),
 			&cli.StringFlag{Name: "at", Usage: "bring back what is missing since this " + momentUsage},
 			&cli.StringSliceFlag{Name: "without", Usage: "leave out `TYPE` or TYPE/NAME (repeatable)"},
+			&cli.StringSliceFlag{Name: "operator-stopped", Usage: "the operator of `TYPE` or TYPE/NAME is stopped, so the status may follow in a second write (repeatable)"},
 			&cli.StringSliceFlag{Name: "without-status", Usage: "bring back the custom resources of `TYPE` or TYPE/NAME as new ones; their operator can then overwrite data (repeatable)"},
 			&cli.BoolFlag{Name: "all-backups", Usage: "read every backup, even if the newest ones and a sample of the others lack the name"},
 			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute, Usage: "how long to wait for a deletion to end, or for a webhook to answer"},
@@ -64,7 +65,7 @@ func undeleteOptions(c *cli.Context, e *env) (o undelete.Options, err error) {
 		o.At = &at
 	}
 	o.AllBackups = c.Bool("all-backups")
-	for flag, list := range map[string]*[]stored.Selector{"without": &o.Without, "without-status": &o.WithoutStatus} {
+	for flag, list := range map[string]*[]stored.Selector{"without": &o.Without, "without-status": &o.WithoutStatus, "operator-stopped": &o.OperatorStopped} {
 		for _, text := range c.StringSlice(flag) {
 			sel, err := selectorOf(c, cmp.Or(text, "/"), "") // an empty one would select everything
 			if err != nil {

@@ -52,6 +52,7 @@ type Step struct {
 	finished  bool // it is a Job or a pod that had finished
 	status    bool // it is a custom resource that is created with its status
 	temporary bool // that takes the temporary version
+	late      bool // its status takes a second write instead
 }
 
 // Writes reports whether the step changes the cluster.
@@ -203,7 +204,7 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 	case custom(o.Key):
 		s.planStatus(step, content)
 	case step.finished && s.operatorsJob(o):
-		step.note("it comes back as finished, and does not run")
+		step.note("it comes back as finished, and neither runs nor expires")
 	default:
 		step.note("%s", renew(o.Key, content.DeepCopy(), o == s.found.Target))
 	}
@@ -264,6 +265,7 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 		return endingError{step.old}
 	case live.GetAnnotations()[unfinished] == string(old.GetUID()):
 		step.Action, step.Note = Update, "an interrupted run has created it"
+		step.late = s.statusComesLate(step, old)
 	case step.old.IsDefinition() && live.GetAnnotations()[formerManagers] != "":
 		step.Action, step.Note = Update, "an interrupted run has left a version in it"
 	case lacksSettings(step.old.Key, old, live):

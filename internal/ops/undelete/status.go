@@ -47,6 +47,18 @@ func versionNamed(definition *unstructured.Unstructured, name string) map[string
 // anew reports whether the user wants a custom resource without its status.
 func (s *session) anew(k stored.Key) bool { return custom(k) && selected(s.WithoutStatus, k) }
 
+func hasStatusSubresource(definition *unstructured.Unstructured, version string) bool {
+	_, has, _ := unstructured.NestedFieldNoCopy(versionNamed(definition, version), "subresources", "status")
+	return has
+}
+
+// statusComesLate reports whether a status takes a second write. A conversion webhook would not know the temporary version.
+func (s *session) statusComesLate(step *Step, content *unstructured.Unstructured) bool {
+	key, _ := step.old.Definition()
+	definition := s.definitions[key]
+	return definition != nil && hasStatus(content) && !s.anew(step.old.Key) && convertsByWebhook(definition) && hasStatusSubresource(definition, step.version.Version)
+}
+
 // planStatus decides how a custom resource that is gone gets its status.
 func (s *session) planStatus(step *Step, content *unstructured.Unstructured) {
 	key, _ := step.old.Definition()
@@ -60,7 +72,8 @@ func (s *session) planStatus(step *Step, content *unstructured.Unstructured) {
 	}
 	step.status = true
 	step.note("it has its status")
-	_, step.temporary, _ = unstructured.NestedFieldNoCopy(versionNamed(definition, step.version.Version), "subresources", "status")
+	step.late = s.statusComesLate(step, content)
+	step.temporary = !step.late && hasStatusSubresource(definition, step.version.Version)
 	if up := s.steps[key]; step.temporary && up.Action == Keep {
 		up.Action, up.Note = Update, "it serves one more version while its resources are created"
 	}
@@ -68,12 +81,13 @@ func (s *session) planStatus(step *Step, content *unstructured.Unstructured) {
 
 // checkOperators refuses a step after which an operator would not know what it has done already.
 func (s *session) checkOperators(step *Step) error {
-	refuse := func(resource *Step, lacks string) error {
+	refuse := func(resource *Step, lacks, first string) error {
 		return exitcode.Errorf(exitcode.Refused, "%s would come back without %s; its operator could repeat work, and overwrite data", resource.Object, lacks).
-			WithHint("--without %s leaves this type out; if its operator may start anew: --without-status %[1]s", plain.Word(resource.old.Type()))
+			WithHint("%s--without %s leaves this type out; if its operator may start anew: --without-status %[2]s", first, plain.Word(resource.old.Type()))
 	}
-	if key, _ := step.old.Definition(); step.temporary && convertsByWebhook(s.definitions[key]) {
-		return refuse(step, "its status, because its definition has a conversion webhook")
+	if step.late && !selected(s.OperatorStopped, step.old.Key) {
+		return refuse(step, "its status, because its definition has a conversion webhook",
+			"to keep the status, stop the operator as docs/undelete.md says, and add --operator-stopped "+plain.Word(step.old.Type())+"; ")
 	}
 	if step.exists() || !step.finished {
 		return nil
@@ -81,7 +95,7 @@ func (s *session) checkOperators(step *Step) error {
 	for _, owner := range s.owners(step.old) {
 		up := s.steps[owner.Key]
 		if up != nil && up.Action == Create && custom(owner.Key) && !s.anew(owner.Key) && (step.old.Type() == "jobs" || !up.status) {
-			return refuse(up, "its finished "+step.Object)
+			return refuse(up, "its finished "+step.Object, "")
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ example.com/widgets/shop/w example.com/v2 Widget - status: {loaded: true, observ
 persistentvolumes/pv v1 PersistentVolume - ` + retained + `
 persistentvolumeclaims/shop/data v1 PersistentVolumeClaim w spec: {volumeName: pv}
 services/specs/shop/rw v1 Service w
-jobs/shop/load batch/v1 Job w spec: {}, status: {active: 1, conditions: [{type: Complete, status: "True"}]}`
+jobs/shop/load batch/v1 Job w spec: {ttlSecondsAfterFinished: 60}, status: {active: 1, conditions: [{type: Complete, status: "True"}]}`
 
 const load = "/apis/batch/v1/namespaces/shop/jobs/load"
 
@@ -29,6 +29,9 @@ func (c *cluster) operate(t *testing.T) {
 		done := strings.Contains(c.field(load, "status"), "Complete")
 		if c.objects[widget] != nil && (c.field(widget, "status", "loaded") != "true" || !done) {
 			t.Errorf("after %s, the operator loads the dump again:\n%s", write, c)
+		}
+		if done && c.field(load, "spec", "ttlSecondsAfterFinished") != "<nil>" {
+			t.Errorf("after %s, the Job expires", write)
 		}
 		if c.objects[load] != nil && !done && c.field(load, "spec", "suspend") != "true" {
 			t.Errorf("after %s, the Job runs", write)
@@ -106,12 +109,38 @@ func TestWhatAnOperatorWouldRepeatIsRefused(t *testing.T) {
 			t.Errorf("without %s: %v, %v", lacks, c.writes, err)
 		}
 		_, err := run("other", "wd")
-		if err != nil || c.field(widget, "status") != "<nil>" || c.field(claim, "metadata", "ownerReferences") != "<nil>" {
-			t.Errorf("want no status, and a claim to adopt: %v\n%s", err, c)
+		if err != nil || c.objects[load] != nil || c.field(widget, "status") != "<nil>" || c.field(claim, "metadata", "ownerReferences") != "<nil>" {
+			t.Errorf("want no Job, no status, and a claim to adopt: %v\n%s", err, c)
 		}
 		c = afterDeletion(t)
 		if p, err := run("wd", "typo"); err != nil || c.objects[widget] != nil || !slices.Equal(p.Warnings, []string{"typo matches nothing in this plan"}) {
 			t.Errorf("left out: %+v, %v", p, err)
+		}
+	}
+}
+
+func TestAStoppedOperatorFindsTheStatus(t *testing.T) {
+	lines := strings.Replace(operated, "spec: {names", "spec: {conversion: {strategy: Webhook}, names", 1)
+	for _, interruptAt := range []string{"", "POST w"} {
+		c := afterDeletion(t)
+		run := func(stopped string) error {
+			_, err := c.undelete(t, lines, "ns/shop", func(s *session) { s.OperatorStopped = []stored.Selector{{Type: stopped}} })
+			return err
+		}
+		c.after = func(write string) {
+			if write == interruptAt {
+				c.interrupt()
+			}
+		}
+		if interruptAt != "" && run("wd") == nil {
+			t.Fatal("it was not interrupted")
+		}
+		if err := run("other"); !strings.Contains(exitcode.HintOf(err), "--operator-stopped widgets.example.com; --without ") {
+			t.Errorf("for another type: %v", err)
+		}
+		err := run("wd")
+		if err != nil || !strings.Contains(c.field(widget, "status"), "loaded:true observedGeneration:1") || slices.Contains(c.writes, "PATCH widgets.example.com") {
+			t.Errorf("interrupted at %q: %v, %v\n%s", interruptAt, err, c.writes, c)
 		}
 	}
 }

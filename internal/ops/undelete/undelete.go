@@ -30,6 +30,8 @@ type Options struct {
 	Without   []stored.Selector // objects to leave out
 	// WithoutStatus are custom resources that their operators shall take for new.
 	WithoutStatus []stored.Selector
+	// OperatorStopped are custom resources that may briefly exist without their status, since nothing acts on them.
+	OperatorStopped []stored.Selector
 	// Wait is how long to wait for a deletion to end, and for each object that is refused for a passing reason.
 	Wait time.Duration
 	// Preserve makes a full backup; nil: this is a dry run. It is called if only etcd has the objects, which it
@@ -95,7 +97,7 @@ func (s *session) run(ctx context.Context) (*Plan, error) {
 		return nil, exitcode.Errorf(exitcode.Refused, "%s has %s, but what may be newer cannot be read: %s", s.found.Source, s.found.Target, s.found.Doubt.Error()).
 			WithHint("the same command again; or choose a backup yourself: hactl backup ls, then --from NAME")
 	}
-	s.Without, s.WithoutStatus = s.resolved(s.Without), s.resolved(s.WithoutStatus)
+	s.Without, s.WithoutStatus, s.OperatorStopped = s.resolved(s.Without), s.resolved(s.WithoutStatus), s.resolved(s.OperatorStopped)
 	steps, err := s.planAfterDeletion(ctx)
 	if err != nil {
 		return nil, err
@@ -220,7 +222,7 @@ func (s *session) warnings(steps []*Step) (all []string) {
 	if s.found.Earlier > 0 {
 		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too", s.found.Earlier, s.found.EarlierRevision))
 	}
-	for _, sel := range slices.Concat(s.Without, s.WithoutStatus) {
+	for _, sel := range slices.Concat(s.Without, s.WithoutStatus, s.OperatorStopped) {
 		if !slices.ContainsFunc(steps, func(step *Step) bool { return sel.Matches(step.old.Key) }) {
 			all = append(all, sel.String()+" matches nothing in this plan")
 		}

@@ -147,12 +147,15 @@ func (s *session) create(ctx context.Context, step *Step) error {
 	if step.Action == Update {
 		return s.completeAccount(ctx, step, o)
 	}
-	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o) || step.temporary
+	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o) || step.temporary || step.late
 	o.SetAPIVersion(step.version.String())
 	renew(step.old.Key, o, step.old == s.found.Target)
 	restartGenerations(o.Object["status"], old.GetGeneration())
 	if s.anew(step.old.Key) {
 		delete(o.Object, "status")
+	}
+	if s.operatorsJob(step.old) && step.finished { // by its old times, Kubernetes would delete it at once
+		unstructured.RemoveNestedField(o.Object, "spec", "ttlSecondsAfterFinished")
 	}
 	for path, value := range step.spec {
 		_ = unstructured.SetNestedField(o.Object, value, strings.Split("spec."+path, ".")...) // the API server has validated the spec
@@ -232,7 +235,8 @@ func (s *session) completeAccount(ctx context.Context, step *Step, old *unstruct
 }
 
 // settle does for an object that create has marked what cannot wait for its owners. A finished Job, which was created
-// suspended, gets its status. A custom resource gets its field managers, so that none names the temporary version.
+// suspended, gets its status. A custom resource gets a late status, and its field managers, so that none
+// names the temporary version.
 func (s *session) settle(ctx context.Context, step *Step) error {
 	record := step.finished && s.operatorsJob(step.old)
 	if !record && !custom(step.old.Key) {
@@ -247,10 +251,19 @@ func (s *session) settle(ctx context.Context, step *Step) error {
 	case err != nil:
 		return err
 	case record:
-		patch := map[string]any{"metadata": map[string]any{"resourceVersion": live.GetResourceVersion()}, "status": finalStatus(old)}
-		return s.api.Write(ctx, http.MethodPatch, step.in.Named(step.old.Name)+"/status", patch, nil)
+		return s.writeStatus(ctx, step, live, finalStatus(old))
+	case step.late:
+		restartGenerations(old.Object["status"], old.GetGeneration())
+		if err := s.writeStatus(ctx, step, live, old.Object["status"]); err != nil {
+			return err
+		}
 	}
 	return s.api.Patch(ctx, step.in, step.old.Name, map[string]any{"metadata": map[string]any{"uid": live.GetUID(), "managedFields": managersOf(old)}})
+}
+
+func (s *session) writeStatus(ctx context.Context, step *Step, live *unstructured.Unstructured, status any) error {
+	patch := map[string]any{"metadata": map[string]any{"resourceVersion": live.GetResourceVersion()}, "status": status}
+	return s.api.Write(ctx, http.MethodPatch, step.in.Named(step.old.Name)+"/status", patch, nil)
 }
 
 // finish gives an object that create has marked its owners, by their new UIDs, and its field managers.
