@@ -20,6 +20,7 @@ func TestABreakAndARebootHarmNoWorkload(t *testing.T) {
 	s.walk([]step{
 		{"the README's file and its images", j.readme},
 		{"a desk", j.desk},
+		{"the hosts' keys", site.trust},
 		{"a cluster", j.apply},
 		{"the guestbook", j.guestbook},
 		{"workloads", func(s site) {
