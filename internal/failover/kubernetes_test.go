@@ -161,7 +161,7 @@ func (s *simulation) machine() {
 func (s *simulation) masters() {
 	if !s.silent("n1") {
 		for a, p := range s.onN1 {
-			p.ready = p.ready || s.stage != config.FailoverOff && p.runs && !s.noRestore
+			p.ready = p.ready || s.stage != config.FailoverOff && p.runs && s.now < notReadyAfter && !s.noRestore
 			if Released(p.Pod.Pod) && s.admitted(a) {
 				p.Pod.Pod = Readopt(p.Pod.Pod)
 			}

@@ -73,5 +73,5 @@ func (s site) breakFor(d time.Duration) {
 	}
 	back()
 	s.t.Log(s.says("m1", "hactl events --unit node/m3", "work/strict"))
-	s.must("m1", "! "+kubectl+"get pods -A -l hactl/released -o name | grep .")
+	s.must("m1", "! "+kubectl+"get pods -A -l hactl/released --no-headers 2>/dev/null | grep Running")
 }

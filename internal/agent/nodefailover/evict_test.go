@@ -78,6 +78,14 @@ func TestAReleasedPodReturnsWithItsNode(t *testing.T) {
 	c.after(0, failover.Verdict{}, healthy)
 }
 
+func TestAPodThatKubernetesMayEvictDisplacesNoReplacement(t *testing.T) {
+	c := released(t)
+	c.with(func() {
+		c.node.Spec.Taints = append(c.node.Spec.Taints, corev1.Taint{Key: corev1.TaintNodeUnreachable, Value: "theirs"})
+	})
+	c.after(0, heard, "theirs web:unready db:unready only")
+}
+
 func TestPodsThatAreLeftToKubernetes(t *testing.T) {
 	for why, change := range map[failover.Obstacle]func(*cluster){
 		failover.NoRollout: func(c *cluster) { c.strategy["rollingUpdate"] = object{"maxSurge": "0%"} },

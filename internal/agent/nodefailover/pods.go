@@ -93,6 +93,9 @@ func (in *incident) unready(ctx context.Context, silent func(node string) bool) 
 
 // restore undoes unready for the pods that have run all along, which Kubernetes alone would have left ready.
 func (in *incident) restore(ctx context.Context, n *corev1.Node) error {
+	if slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Key == corev1.TaintNodeUnreachable }) {
+		return nil // Kubernetes may be about to evict them, so a ReplicaSet should keep a ready replacement instead
+	}
 	brief := in.now().Sub(failover.MarkedAt(n.Spec.Taints)) < restoreWithin
 	var alive corev1.PodList
 	if !brief {
