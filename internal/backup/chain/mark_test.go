@@ -54,11 +54,10 @@ func TestPruningPassesNoDeleteMarkers(t *testing.T) {
 			}
 		}
 	}
-	f.locked = 41
-	if _, err := removeBefore(t.Context(), f, 75, false); err == nil {
+	locked := &withMarkers{Folder: f.Folder, locked: 41} // its other deletions may outlive the call
+	if _, err := removeBefore(t.Context(), locked, 75, false); err == nil {
 		t.Fatal("a failure is not reported")
 	}
-	f.locked = 0
 	_, err := removeBefore(t.Context(), f, 75, false)
 	s.ok(err)
 	if left, err := List(t.Context(), f, 0); err != nil || len(left) != 1 {
