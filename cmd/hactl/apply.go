@@ -131,6 +131,10 @@ func runApply(c *cli.Context, e *env) error {
 		}
 		cfg.Addons.Incomplete = isCopy(e.machine, file, cluster)
 	}
+	cfg.Addons.Timeout = addonTimeout
+	if c.IsSet("timeout") {
+		cfg.Addons.Timeout = c.Duration("timeout")
+	}
 	if c.IsSet("restore") {
 		dir, err := os.MkdirTemp("", "hactl-restore-")
 		if err != nil {
@@ -166,9 +170,7 @@ func readAddons(c *cli.Context, cluster *config.Cluster, dir string) (apply.Addo
 		}
 	}
 	all, err := apply.ReadAddons(cluster, dir)
-	if all.TakeOver, all.Recreate, all.Timeout = c.StringSlice("take-over"), c.StringSlice("recreate"), addonTimeout; c.IsSet("timeout") {
-		all.Timeout = c.Duration("timeout")
-	}
+	all.TakeOver, all.Recreate = c.StringSlice("take-over"), c.StringSlice("recreate")
 	return all, err
 }
 
@@ -343,7 +345,9 @@ func printApplied(e *env, r *apply.Result) {
 		fmt.Fprintln(e.stdout, "dry run: nothing was changed")
 	}
 	fmt.Fprint(e.stdout, r.Config)
-	if r.Health != "" {
+	if r.Health == status.Healthy && r.Unready > 0 {
+		fmt.Fprintf(e.stdout, "the control plane of %s is healthy, but not all workloads are ready: see the notes\n", r.Cluster)
+	} else if r.Health != "" {
 		fmt.Fprintf(e.stdout, "%s is %s\n", r.Cluster, r.Health)
 	}
 	printKubeconfig(e, r)

@@ -42,6 +42,7 @@ func TestApplier(t *testing.T) {
 		"a fight":               fight,
 		"exempt fields":         exemptFields,
 		"like kubectl":          likeKubectl,
+		"MetalLB's key":         memberlistKey,
 		"a Helm hook":           helmHook,
 		"waiting is right":      waitingIsRight,
 	} {

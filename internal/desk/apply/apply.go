@@ -127,10 +127,10 @@ func (r *run) apply(ctx context.Context) (err error) {
 		return err
 	}
 	r.result.MachinesDone = true
-	if err = r.applyAddons(ctx); err == nil && len(r.result.Addons) > 0 && !r.DryRun {
-		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
+	if err := r.applyAddons(ctx); err != nil {
+		return err
 	}
-	return err
+	return r.finish(ctx)
 }
 
 // look fills the Input.

@@ -31,6 +31,8 @@ type Result struct {
 	Lead string `json:"-"` // a master that runs; empty: none is known
 	// MachinesDone says that only add-ons can be the cause of an error.
 	MachinesDone bool `json:"-"`
+	// Unready counts the workloads and addresses that the notes name as not ready.
+	Unready int `json:"-"`
 
 	mu sync.Mutex
 }

@@ -26,6 +26,14 @@ type logs interface {
 	lastLine(p *corev1.Pod, c corev1.ContainerStatus) string
 }
 
+// ProblemOf returns what the status of a pod on any node shows.
+func ProblemOf(p *corev1.Pod) Problem { return problemOf(p, noLogs{}) }
+
+type noLogs struct{}
+
+func (noLogs) sandboxError(*corev1.Pod) string                     { return "" }
+func (noLogs) lastLine(*corev1.Pod, corev1.ContainerStatus) string { return "" }
+
 // problemOf returns the zero Problem for a pod that runs, or is only starting.
 func problemOf(p *corev1.Pod, l logs) Problem {
 	name, describe := "pod "+p.Name, fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)

@@ -5,5 +5,6 @@
 // Nothing is stored unless every object has passed the review, so a broken manifest changes nothing. Once it is
 // stored, the change no longer depends on the command: an interrupted wait loses nothing.
 //
-// sync.go takes the same steps for hactl apply, for an add-on in cluster.yaml.
+// sync.go takes the same steps for hactl apply, for an add-on in cluster.yaml. ready.go is its wait for all of them:
+// obstacle.go decides whether waiting helps, and ingress.go asks for a page.
 package addon

@@ -67,6 +67,7 @@ type session struct {
 	regenerated []string
 	// prepared says that cluster.yaml enables the network, so that nodes get what it needs.
 	prepared bool
+	onNode   bool               // the masters are nodes
 	builtIns *settings.Settings // nil: this machine is no master
 	dryRun   func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error)
 	live     func(context.Context, []*unstructured.Unstructured) ([]*unstructured.Unstructured, error)
@@ -93,7 +94,7 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled, kubeadmsProxy: kubeadmsProxy}
+	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled, onNode: cluster.MastersAreNodes(), kubeadmsProxy: kubeadmsProxy}
 	for name := range collect.Locals(cluster, o.Layout) {
 		s.builtIns = settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: cluster})
 	}

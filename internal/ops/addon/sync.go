@@ -37,6 +37,9 @@ type Request struct {
 	Name    string        `json:"-"` // the command's argument
 	Timeout time.Duration `json:"timeout"`
 
+	All      bool `json:"all,omitempty"`      // wait for all enabled add-ons and for the ingress, whatever Name is
+	Restored bool `json:"restored,omitempty"` // with All: the user's add-ons may lack their volumes and images, and are only named
+
 	// Renderings are the manifests, several times if they differ each time.
 	Renderings [][]manifest.Source `json:"renderings,omitempty"`
 	Passwords  []string            `json:"passwords,omitempty"` // see generated.Input
@@ -55,6 +58,7 @@ type Reply struct {
 	Differs  bool     `json:"differs"` // from what is stored
 	Question string   `json:"question,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
+	Unready  *int     `json:"unready,omitempty"` // how many notes name what is not ready; nil: the release does not know All
 }
 
 // Sync answers a Request on a master.
@@ -96,6 +100,8 @@ func (s *session) sync(ctx context.Context, q Request) (*Reply, error) {
 	reply := &Reply{Result: Result{Name: s.Name, DryRun: s.DryRun, Changes: []Change{}}}
 	before, err := s.get(ctx)
 	switch {
+	case q.Step == Wait && (q.All || before.Wanted()):
+		return reply, s.ready(ctx, q, reply)
 	case err != nil:
 		return nil, err
 	case (q.Remove || q.Step == Wait) && !known(before):

@@ -194,7 +194,7 @@ spec:
             - {name: metallb-excludel2, mountPath: /etc/metallb, readOnly: true}
             - {name: memberlist-config, mountPath: /etc/metallb/memberlist, readOnly: true}
       volumes:
-        - {name: memberlist, secret: {secretName: memberlist}} # the controller creates it
+        - {name: memberlist, secret: {secretName: memberlist}} # the applier creates it first
         - {name: metallb-excludel2, configMap: {name: metallb-excludel2}}
         - {name: memberlist-config, configMap: {name: metallb-memberlist-config}}
 {{- if .Ranges}}

@@ -1,0 +1,30 @@
+package apply
+
+import (
+	"context"
+	"strings"
+
+	"github.com/hactl/hactl/internal/ops/addon"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// finish waits for all enabled add-ons and for the ingress, also if the run has changed nothing, and then takes the
+// cluster's health. No pod runs in a practice copy, and an adoption changes none.
+func (r *run) finish(ctx context.Context) error {
+	if r.DryRun || r.Adopt != "" || r.Cluster.IsPractice() || r.result.Health == status.Down {
+		return nil
+	}
+	reply, err := r.syncAddon(ctx, addon.Wait, addon.Request{Name: "all", All: true, Restored: r.Backup != nil})
+	switch {
+	case err != nil && !strings.Contains(err.Error(), "is too old for") && !strings.Contains(err.Error(), `command "addon"`):
+		return err
+	case err != nil || reply.Unready == nil:
+		r.note("the hactl on %s is too old to wait for the built-in add-ons", r.leadName())
+	default:
+		r.result.Notes, r.result.Unready = append(r.result.Notes, reply.Notes...), *reply.Unready
+	}
+	if r.result.Changed || r.result.Health != status.Healthy {
+		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
+	}
+	return nil
+}
