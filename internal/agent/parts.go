@@ -81,6 +81,9 @@ func (a *Agent) list() []supervise.Part {
 		add("witness", a.failover.Witness)
 	}
 	add("telemetry", a.telemetry.Run)
+	if _, chosen := c.APIServer.ExtraArgs["audit-log-maxbackup"]; !chosen {
+		add("limit-audit-logs", kubetasks.AuditLimit{Dir: l.Logs(), Logger: log}.Run)
+	}
 	if c.PodAccess() != config.PodsStock {
 		add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.self, Layout: l, Balancer: a.balancer, Logger: log}.Run)
 	}

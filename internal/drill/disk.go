@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
 // spared is how much space a full disk keeps: enough for etcd's next log file (64 MB), and for what else
@@ -31,7 +32,7 @@ func fillDisk(dir string) (*ballast, error) {
 	}
 	size := give(free, 0)
 	if size < spared {
-		return nil, fmt.Errorf("the disk of %s has only %d MiB free, which is too little for this drill", dir, free>>20)
+		return nil, fmt.Errorf("the disk of %s has only %d MiB to spare, which is too little for this drill", dir, free>>20)
 	}
 	f, err := os.CreateTemp(dir, ".drill-*")
 	if err != nil {
@@ -79,11 +80,11 @@ func (b *ballast) drop() {
 // give returns how large a ballast of this size may be if that much space is free beside it. It is pure.
 func give(free, size int64) int64 { return max(0, size+free-spared) }
 
-// room returns how much space any process can still use on dir's disk.
+// room returns how much space any process can still use on dir's disk, without making a kubelet evict pods.
 func room(dir string) (int64, error) {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
 		return 0, fmt.Errorf("the disk of %s: %w", dir, err)
 	}
-	return int64(fs.Bavail) * int64(fs.Bsize), nil
+	return max(0, int64(fs.Bavail)*int64(fs.Bsize)-eviction.Reserve(dir)), nil
 }

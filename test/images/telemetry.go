@@ -23,7 +23,7 @@ func telemetry() map[string]Image {
 		// conda-forge's, a major version older. Debian's is built without Kubernetes' service discovery.
 		"quay.io/prometheus/prometheus": {
 			Programs:   map[string]Source{"/bin/prometheus": prometheus},
-			Entrypoint: []string{"/bin/prometheus"}, User: "nobody", WorkingDir: "/prometheus",
+			Entrypoint: []string{"/bin/prometheus"}, User: "nobody", WorkingDir: "/prometheus", Shell: true,
 		},
 	}
 }

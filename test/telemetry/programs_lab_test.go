@@ -128,12 +128,13 @@ type store struct {
 	lines   func() ([]line, error)
 }
 
-// victoriaLogs runs with the add-on's arguments.
-func victoriaLogs(t *testing.T) store {
+// victoriaLogs runs with the add-on's arguments, after the flags.
+func victoriaLogs(t *testing.T, flags ...string) store {
 	address := freeAddress(t)
 	pod, _ := workload(t, config.AddonLogging, "", "store")
-	argv := append([]string{program(t, programs.VictoriaLogs, "victoria-logs")}, pod.Containers[0].Args...)
-	serve(t, address, nil, append(argv, "-httpListenAddr="+address, "-storageDataPath="+t.TempDir())...)
+	c := pod.Containers[0]
+	argv := append(append([]string{program(t, programs.VictoriaLogs, "victoria-logs")}, flags...), c.Args...)
+	serve(t, address, []string{c.Env[0].Name + "=" + c.Env[0].Value}, append(argv, "-httpListenAddr="+address, "-storageDataPath="+t.TempDir())...)
 	return store{address, func() (all []line, err error) {
 		text, err := get("http://" + address + "/select/logsql/query?query=*")
 		for dec := json.NewDecoder(strings.NewReader(text)); err == nil && dec.More(); {

@@ -83,7 +83,7 @@ func TestTheLabsVictoriaLogsIsLikeUpstreams(t *testing.T) {
 	read, version := source(t, "../images/victorialogs", "github.com/VictoriaMetrics/VictoriaLogs")
 	lab, err := images.Upstream(ours.Image)
 	ok(t, err)
-	mentions(t, "its Dockerfile", read("app/victoria-logs/multiarch/Dockerfile"), `ENTRYPOINT ["`+lab[0].Entrypoint[0]+`"]`, "EXPOSE 9428")
+	mentions(t, "its Dockerfile", read("app/victoria-logs/multiarch/Dockerfile"), `ENTRYPOINT ["`+lab[0].Entrypoint[0]+`"]`, "EXPOSE 9428", builtin.LogStore().Capped(1)[0])
 	if minor(version) != minor(ours.Image) || ours.Command != nil {
 		t.Errorf("the lab runs %s, the add-on %s %v", version, ours.Image, ours.Command)
 	}
@@ -97,7 +97,7 @@ func TestOurPrometheusAgreesWithUpstreams(t *testing.T) {
 	read, _ := source(t, "", "github.com/prometheus/prometheus@v0.3"+tag) // v3.13.2 is the module's v0.313.2
 	lab, err := images.Upstream(ours.Image)
 	ok(t, err)
-	mentions(t, "its Dockerfile", read("Dockerfile"), `ENTRYPOINT [ "`+lab[0].Entrypoint[0]+`" ]`, ours.Args[0], ours.Args[1], "9090")
+	mentions(t, "its Dockerfile", read("Dockerfile"), `ENTRYPOINT [ "`+lab[0].Entrypoint[0]+`" ]`, ours.Args[0], ours.Args[1], "9090", "FROM quay.io/prometheus/busybox")
 	for _, arg := range ours.Args {
 		flag, _, _ := strings.Cut(arg, "=")
 		mentions(t, "its list of flags", read("docs/command-line/prometheus.md"), ">"+flag+"<")

@@ -23,7 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// keepEvery is the pause between two checks of a Secret that was in order.
+// keepEvery is the pause between two checks of an object that was in order.
 const keepEvery = time.Minute
 
 // secret is a Secret with a pod's certificate and key, and a CA.
@@ -44,19 +44,24 @@ var (
 
 // keeper returns the task that keeps the Secret valid.
 func (s secret) keeper(l layout.Layout) func(context.Context, func(error)) {
+	return periodic(l, checkEvery, func(ctx context.Context, api *apiclient.Client) error { return s.keep(ctx, api, l.PKI()) })
+}
+
+// periodic returns a task that calls check again and again; after a failure, it pauses for retry.
+func periodic(l layout.Layout, retry time.Duration, check func(context.Context, *apiclient.Client) error) func(context.Context, func(error)) {
 	return func(ctx context.Context, report func(error)) {
 		for pause := time.Duration(0); sleep.For(ctx, pause); {
 			api, err := kube.API(l.Kubeconfig("super-admin"))
 			if err == nil {
-				err = s.keep(ctx, api, l.PKI())
+				err = check(ctx, api)
 				api.Close()
 			}
 			if ctx.Err() != nil {
 				return
 			}
-			report(apiclient.Ignore(err, http.StatusNotFound)) // in an upgrade the Secret comes last
+			report(apiclient.Ignore(err, http.StatusNotFound)) // in an upgrade the object may come later
 			if pause = keepEvery; err != nil {
-				pause = checkEvery
+				pause = retry
 			}
 		}
 	}

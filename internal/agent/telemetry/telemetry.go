@@ -13,11 +13,13 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/agent/logship"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -61,8 +63,16 @@ func (t *Telemetry) Run(ctx context.Context) error {
 		{config.AddonLogging, "ship this master's logs", t.ship},
 		{config.AddonMonitoring, "renew Prometheus' certificate", readerSecret.keeper(t.Layout)},
 		{config.AddonMetrics, "renew metrics-server's certificate", metricsSecret.keeper(t.Layout)},
+		{config.AddonLogging, "give the log store room", t.guard(builtin.LogStore(), t.Cluster.Addons.Logging.Storage)},
+		{config.AddonMonitoring, "give Prometheus room", t.guard(builtin.MetricsStore(), t.Cluster.Addons.Monitoring.Storage)},
 	})
 	return nil
+}
+
+// guard returns the task that keeps a store from filling its node's disk.
+func (t *Telemetry) guard(s builtin.Store, place config.Storage) func(context.Context, func(error)) {
+	onNode := place.Class == "" || place.Class == "local-path"
+	return periodic(t.Layout, keepEvery, func(ctx context.Context, api *apiclient.Client) error { return checkRoom(ctx, api, s, onNode) })
 }
 
 // follow runs each task while its add-on is enabled. While etcd is down nothing changes: the logs

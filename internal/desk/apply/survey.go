@@ -66,7 +66,7 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 		f.Runtime = "containerd://" + words[2]
 	}
 	kibibytes, _ := strconv.ParseInt(said["free"], 10, 64) // an unparsable value counts as no free space
-	f.Free = kibibytes << 10
+	f.Free, f.Room = kibibytes<<10, own.Room
 	for _, name := range []string{plan.Hactl, plan.Kube, plan.Node} {
 		if v := said["package-"+name]; v != "" {
 			f.Installed[name] = plan.Version(v)

@@ -82,11 +82,27 @@ func Reserve(dir string) int64 {
 	if !isNode || unix.Statfs(dir, &fs) != nil {
 		return 0
 	}
-	capacity, threshold := fs.Blocks*uint64(fs.Bsize), uint64(0)
+	var signals []string
 	for signal, watched := range map[string]string{"nodefs.available": nodeDir, "imagefs.available": ImageDir("")} {
 		if device(watched) == device(dir) {
-			threshold = max(threshold, s.Hard(signal, capacity), s.Bytes("evictionSoft", signal, capacity))
+			signals = append(signals, signal)
 		}
+	}
+	return s.Reserve(fs.Blocks*uint64(fs.Bsize), signals...)
+}
+
+// Room returns how many bytes are free on dir's disk beyond its Reserve, if it has one.
+func Room(dir string) (room int64, watched bool) {
+	var fs unix.Statfs_t
+	reserve, err := Reserve(dir), unix.Statfs(dir, &fs)
+	return int64(fs.Bavail)*int64(fs.Bsize) - reserve, err == nil && reserve > 0
+}
+
+// Reserve returns how many bytes must stay free on a disk to which the signals refer.
+func (s Settings) Reserve(capacity uint64, signals ...string) int64 {
+	var threshold uint64
+	for _, signal := range signals {
+		threshold = max(threshold, s.Hard(signal, capacity), s.Bytes("evictionSoft", signal, capacity))
 	}
 	if threshold == 0 {
 		return 0

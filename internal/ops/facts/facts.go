@@ -44,6 +44,8 @@ type Facts struct {
 	// Emulation is the version that its API server is told to emulate, which may be its own. An upgrade sets this
 	// first, and Emulated only when all of the master's programs are new.
 	Emulation string `json:"emulation,omitempty"`
+	// Room is how many bytes uploads and packages can take before its kubelet evicts pods; nil: no kubelet minds.
+	Room *int64 `json:"room,omitempty"`
 }
 
 // Records are the files in the state directory from which the Facts follow.
@@ -54,6 +56,7 @@ type Evidence struct {
 	Records  map[string][]byte // those that exist, by name
 	Adopting bool
 	Changed  bool // hactl or a file with settings is newer than the last bootstrap or join
+	Room     *int64
 
 	// These are a master's.
 	Config           []byte
@@ -88,7 +91,7 @@ func Of(e Evidence) Facts {
 	}
 	runs := config.Kubernetes{Version: kube.Version, Emulation: kube.Emulation}
 	f := Facts{
-		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns,
+		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns, Room: e.Room,
 		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer,
 		OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}

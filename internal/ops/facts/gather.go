@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/eviction"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
@@ -31,6 +32,11 @@ func Gather(ctx context.Context, l layout.Layout, units worker.Units) (e Evidenc
 	}
 	_, err = os.Stat(l.AdoptionFile())
 	e.Adopting = err == nil
+	for _, dir := range []string{"/var/cache", "/usr"} {
+		if room, watched := eviction.Room(l.Under(dir)); watched && (e.Room == nil || room < *e.Room) {
+			e.Room = &room
+		}
+	}
 	inputs, _ := filepath.Glob(filepath.Join(l.AppliedFiles(), "[^.]*")) // the pattern is valid
 	if hactl, err := exec.LookPath("hactl"); err == nil {
 		inputs = append(inputs, hactl)

@@ -119,9 +119,11 @@ spec:
             - -storageDataPath=/victoria-logs-data
             - -retentionPeriod={{.Store.Hours}}
             - -retention.maxDiskSpaceUsageBytes={{.Store.Bytes}}
-            - -storage.minFreeDiskSpaceBytes={{if .Store.Class}}100MiB{{else}}2GiB{{end}}
+            - -envflag.enable
             - -memory.allowedBytes=256MiB
             - -enableTCP6
+          env: # unlike an argument, this yields to the command that the agents set on a short disk
+            - {name: storage_minFreeDiskSpaceBytes, value: {{if .Store.Class}}100MiB{{else}}2GiB{{end}}}
           ports:
             - {name: http, containerPort: 9428, protocol: TCP}
           readinessProbe:

@@ -85,6 +85,7 @@ type Facts struct {
 	Format    string            // of packages: deb, rpm, or empty
 	Systemd   bool              // is running
 	Free      int64             // bytes, on the fuller of the disks for uploads and for programs
+	Room      *int64            // of those, the bytes above a kubelet's eviction threshold; nil: there is none
 	Installed map[string]string // the versions of hactl's packages
 	Hactl     bool              // it has one, from a package or not
 	Kubelet   bool              // the same

@@ -238,6 +238,7 @@ func TestRefusals(t *testing.T) {
 		"m3: ssh leads to the same machine":             on("m3", func(f *Facts) { f.BootID = "m1" }),
 		"m3: this master does not answer":               on("m3", func(f *Facts) { *f = Facts{Down: true} }),
 		"m1: a restore was interrupted":                 on("m1", func(f *Facts) { f.Unfinished = "restore" }),
+		"above the kubelet's eviction threshold":        on("w1", func(f *Facts) { *f = bare("w1"); f.Room = new(int64(-1)) }),
 		"w1: its disk has":                              on("w1", func(f *Facts) { *f = bare("w1"); f.Free = 0 }),
 		"none of the masters in the file":               func(w *Input) { w.erase("m1", "m2", "m3") },
 		"m3: it is in the cluster, and not in the file": func(w *Input) { w.Cluster.Masters[2].Name = "m4"; w.erase("m4") },

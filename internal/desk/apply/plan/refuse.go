@@ -103,7 +103,7 @@ func (p *planner) refuseBusyMasters(joins bool) {
 const unpacked = 5
 
 func (p *planner) refuseFullDisks() {
-	needs := map[string]int64{}
+	needs, restores := map[string]int64{}, false
 	for _, t := range p.Tasks() {
 		for _, pkg := range t.Packages {
 			needs[t.Machine] += pkg.Size * unpacked
@@ -113,11 +113,16 @@ func (p *planner) refuseFullDisks() {
 		}
 		if t.Action == Restore {
 			needs[t.Machine] += p.Backup.Size
+			restores = true // that is worth an eviction
 		}
 	}
 	for _, m := range p.machines {
-		if free := p.Machines[m.Name].Free; free < needs[m.Name] {
-			p.refuse(m.Name, "make room there: df -h /var/cache /usr", "its disk has %v free, and needs %v", config.Size(free>>20<<20), config.Size((needs[m.Name]>>20+1)<<20))
+		free, where := p.Machines[m.Name].Free, ""
+		if room := p.Machines[m.Name].Room; room != nil && *room < free && !restores {
+			free, where = max(0, *room), " above the kubelet's eviction threshold"
+		}
+		if free < needs[m.Name] {
+			p.refuse(m.Name, "make room there: df -h /var/cache /usr", "its disk has %v free%s, and needs %v", config.Size(free>>20<<20), where, config.Size((needs[m.Name]>>20+1)<<20))
 		}
 	}
 }

@@ -1,0 +1,43 @@
+package telemetry
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/addons/builtin"
+)
+
+func TestWhenAStoreIsCapped(t *testing.T) {
+	const image, gib = "quay.io/prometheus/prometheus:v3", 1 << 30
+	for name, c := range map[string]struct {
+		free, reserve        int64
+		image, command, mark string
+		want                 string // in the patch; empty: there is none
+	}{
+		"enough room":              {free: 8, reserve: 5, image: image},
+		"near the threshold":       {free: 6, reserve: 5, image: image, want: `"command":["/bin/sh"`},
+		"eviction is off":          {free: 1, image: image},
+		"a little room again":      {free: 8, reserve: 5, image: image, command: "/bin/sh", mark: "true"},
+		"much room again":          {free: 9, reserve: 5, image: image, command: "/bin/sh", mark: "true", want: `capped":null`},
+		"a user's command":         {free: 9, reserve: 5, image: image, command: "theirs"},
+		"an image without a shell": {free: 6, reserve: 5, image: image + "-distroless"},
+		"a user's image":           {free: 6, reserve: 5, image: "example.com/theirs:1"},
+		"it comes while capped":    {free: 6, reserve: 5, image: "example.com/theirs:1", command: "/bin/sh", mark: "true", want: `capped":null`},
+	} {
+		container := corev1.Container{Name: "prometheus", Image: c.image}
+		if c.command != "" {
+			container.Command = []string{c.command}
+		}
+		var d appsv1.Deployment
+		d.Annotations, d.Spec.Template.Spec.Containers = map[string]string{cappedAnnotation: c.mark}, []corev1.Container{{Name: "sidecar"}, container}
+		patch := capPatch(&d, builtin.MetricsStore(), isShort(c.free*gib, c.reserve*gib, c.mark != ""), c.reserve*gib)
+		text, err := json.Marshal(patch)
+		if err != nil || (patch == nil) != (c.want == "") || !strings.Contains(string(text), c.want) {
+			t.Errorf("%s: %s, %v", name, text, err)
+		}
+	}
+}
