@@ -289,7 +289,7 @@ bench-idle: ## 50,000 idle connections through each load balancer, in a virtual 
 	@bench/lb/vm $(BENCH)
 
 .PHONY: packages
-packages: ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, podmaster and hactl-lb, for amd64 and arm64, and hactl for macOS; PACKAGES='-arch amd64 -only hactl'
+packages: build ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-node, podmaster and hactl-lb, for amd64 and arm64, and hactl for macOS; PACKAGES='-arch amd64 -only hactl'
 	$(GO) test -C deploy/packages .
 	$(GO) run -C deploy/packages . $(PACKAGES)
 

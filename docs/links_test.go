@@ -19,7 +19,6 @@ var (
 	made     = regexp.MustCompile("`(?:[A-Z_]+=\\S+ )*make ([a-z][a-z0-9-]*)")
 	testName = regexp.MustCompile(`(-run '?)?\b(Test[A-Z]\w+)([*…]?)`)
 	testFunc = regexp.MustCompile(`(?m)^func (Test\w+)\(`)
-	fenced   = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
 	dropped  = regexp.MustCompile(`[^\p{L}\p{N} _-]`)
 )
 
@@ -131,27 +130,5 @@ func TestNamedTestsExist(t *testing.T) {
 	}
 	if seen < 50 {
 		t.Errorf("only %d tests are named: the pattern is wrong", seen)
-	}
-}
-
-// make journey runs the README's file and first commands. Whatever else it shows must be the manual's, which is run, too.
-func TestTheREADMEsClusterIsTheManuals(t *testing.T) {
-	pages := read(t, `^\.\./(README|docs/(install|apply|disaster))\.md$`)
-	_, section, _ := strings.Cut(pages["../README.md"], "\n## On real machines\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	manual := pages["../docs/install.md"] + pages["../docs/apply.md"] + pages["../docs/disaster.md"]
-	journeys := func(block string) bool { return strings.Contains(block, "guestbook") }
-	seen := 0
-	for _, block := range fenced.FindAllStringSubmatch(section, -1) {
-		for line := range strings.Lines(block[1]) {
-			seen++
-			line, _, _ = strings.Cut(line, " #")
-			if line = strings.TrimSpace(line); !journeys(block[1]) && !strings.Contains(manual, line+"\n") {
-				t.Errorf("README.md has %q, but the manual does not", line)
-			}
-		}
-	}
-	if seen < 10 {
-		t.Errorf("only %d lines were found: the pattern is wrong", seen)
 	}
 }

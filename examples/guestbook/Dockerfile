@@ -1,7 +1,8 @@
-FROM docker.io/library/golang:1.26 AS build
+FROM --platform=$BUILDPLATFORM docker.io/library/golang:1.26 AS build
+ARG TARGETARCH
 WORKDIR /guestbook
 COPY *.go ./
-RUN go mod init guestbook && CGO_ENABLED=0 go build
+RUN go mod init guestbook && CGO_ENABLED=0 GOARCH=$TARGETARCH go build
 
 FROM scratch
 ARG VERSION=1

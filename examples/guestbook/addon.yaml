@@ -1,4 +1,4 @@
-# The whole guestbook as one add-on, for a cluster with storage and ingress: see hactl's README.
+# The whole guestbook as one add-on, for a cluster with storage and ingress: see docs/applications.md.
 apiVersion: v1
 kind: Secret
 metadata: {name: store}

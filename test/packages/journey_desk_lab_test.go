@@ -78,7 +78,7 @@ func (j *journey) mistakes(s site) {
 		nft add rule inet filter input udp dport 8472 drop`)
 	s.must("m3", `set -e; sed 's/^Package: containerd$/Package: other/' /var/lib/dpkg/status >/run/status; mkdir -p /run/lists/partial /run/sources
 		echo 'Dir::State {status "/run/status"; lists "/run/lists";}; Dir::Etc {sourcelist "/dev/null"; sourceparts "/run/sources";};' >/etc/apt/apt.conf.d/zz`)
-	refused(j.manual.apply, "m2: Firewall: m1, m3 cannot reach its 2380/tcp (rejected), 8472/udp (no answer)\n", "udp dport { 7472, 8472 } accept",
+	refused(j.manual.apply, "m2: Firewall: m1, m3 cannot reach its 2380/tcp (rejected), 8472/udp (no answer)\n", "udp dport { 8472 } accept",
 		"m3: Packages: the packages cannot be installed: hactl-node : Depends: containerd", "/etc/apt/sources.list.d/docker.list")
 	s.must("m2", "systemctl stop nftables")
 	s.must("m3", "rm /etc/apt/apt.conf.d/zz")
@@ -157,7 +157,7 @@ func (s site) refuses(script string, words ...string) {
 
 // Empty machines become the masters, by one command.
 func (j *journey) applyRestore(s site) {
-	s.admit(j.masters)
+	j.admit(s, j.masters)
 	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
 	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
 	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster

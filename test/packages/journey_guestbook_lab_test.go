@@ -20,7 +20,6 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
-	"github.com/hactl/hactl/test/whole"
 )
 
 const (
@@ -29,18 +28,22 @@ const (
 	inGuestbook    = kubectl + "-n guestbook "
 )
 
-// inLab replaces the README's addresses for Services by free ones in the lab's network.
+// inLab replaces the manual's addresses for Services by free ones in the lab's network.
 var inLab = strings.NewReplacer("10.0.0.50", ingressAddress, "10.0.0.60", "10.245.1.60").Replace
 
-// readme makes the README's cluster.yaml that of the journey, with the manual's line for SSH, and serves its images.
-func (j *journey) readme(s site) {
-	file := inLab(regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindStringSubmatch(readFile(s.t, "README.md"))[1])
-	j.manual.apply = j.manual.firstApply
-	later := regexp.MustCompile(`(?m)^(mastersAsNodes|etcd): .*\n`) // later steps write these, with the same effect and a bucket
-	j.manual.file = "cat > cluster.yaml <<'END'\n" + later.ReplaceAllString(file, "") + regexp.MustCompile(`(?m)^ssh: .*\n`).FindString(j.manual.file) + "END\n"
-	all, err := whole.Images(file, nginx())
-	s.ok(err)
-	s.serve(all...)
+// guestbookLines returns what docs/applications.md adds to the README's add-ons.
+func guestbookLines(s site) (lines string) {
+	for _, m := range regexp.MustCompile(`(?m)^   (  (loadBalancer|guestbook): \{.*\n)`).FindAllStringSubmatch(readFile(s.t, "docs/applications.md"), -1) {
+		lines += inLab(m[1])
+	}
+	return lines
+}
+
+// addGuestbook prepares the manual's next hactl apply. From then on, the desk is its own jump host.
+func (j *journey) addGuestbook(s site) {
+	login := strings.Replace(regexp.MustCompile(`(?m)^ssh: .*\n`).FindString(j.manual.file), "bastion.example.com", s.Host(5).Address().String(), 1)
+	s.must("desk", atDesk("cat >>cluster.yaml <<'END'\n"+guestbookLines(s)+login+"END\n"))
+	j.manual.apply = j.manual.applyGuestbook
 
 	built, err := images.Build(s.t.Context(), images.Guestbook("1"))
 	s.ok(err)
@@ -71,10 +74,10 @@ func (j *journey) volume(s site) (node, dir string) {
 	return node, dir
 }
 
-// No command has run since the first hactl apply.
+// The page answers as soon as hactl apply has ended.
 func (j *journey) guestbook(s site) {
-	j.shows(s, "<h1>Guestbook")
-	s.t.Logf("measure: from the first command to the guestbook's page: %.1fs", time.Since(j.began).Seconds())
+	s.must("desk", atDesk(j.manual.apply))
+	s.must("desk", inLab(j.manual.open)+" -sS -m 60 | grep '<h1>Guestbook'")
 	j.sign(s, "hello")
 	node, dir := j.volume(s)
 	s.must(node, "grep -x hello "+dir+"/entries")
@@ -133,7 +136,7 @@ func (j *journey) visitDuring(s site, lost, other *hosts.Host) {
 	visit := func() {
 		began := time.Now()
 		resp, err := client.Get("http://guestbook.example.com")
-		ok := err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+		ok := err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK && resp.Header.Get("Last-Modified") == "" // that would be the README's page
 		mu.Lock()
 		defer mu.Unlock()
 		if visits++; ok {

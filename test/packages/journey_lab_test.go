@@ -28,6 +28,7 @@ type journey struct {
 	manual  manual
 	masters []*hosts.Host
 	worker  *hosts.Host
+	online  bool // the machines need no mirror in cluster.yaml
 
 	began               time.Time // of the first command
 	backup, recoveryKey []byte
@@ -40,11 +41,12 @@ func TestJourney(t *testing.T) {
 	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: []hosts.Bind{bucket.Program(t)}})
 	continuous := &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
 	s.walk([]step{
-		{"the README's file and its images", j.readme},
-		{"a desk", j.desk},
+		{"the README's file", j.readme},
 		{"mistakes change nothing", j.mistakes},
-		{"a bucket", continuous.configure},
 		{"a cluster", j.apply},
+		{"its page", func(s site) { j.hello(s, j.masters...) }},
+		{"the guestbook's lines and image", j.addGuestbook},
+		{"a bucket", continuous.configure},
 		{"the guestbook", j.guestbook},
 		{"an application", j.application},
 		{"a worker", j.applyWorker},

@@ -20,13 +20,13 @@ type continuousBackup struct {
 	s3 bucket.Server
 }
 
-// configure comes before the cluster is created. The lab needs bucket.Program.
+// configure replaces the section etcd of the README's file. The lab needs bucket.Program.
 func (c *continuousBackup) configure(s site) {
 	for _, h := range c.masters {
 		c.s3.Equip(s.t, h)
 	}
 	setting := strings.Replace(c.s3.Setting(), "to: [", `continuous: true, to: ["dir:///var/backups/hactl", `, 1)
-	s.must("desk", atDesk("cat >>cluster.yaml <<'END'\n"+setting+"END\n"))
+	s.must("desk", atDesk("sed -i '/^etcd:/,/^$/d' cluster.yaml; cat >>cluster.yaml <<'END'\n"+setting+"END\n"))
 }
 
 // writer notes each write that was acknowledged, with the time. It goes on after one that was not.

@@ -2,6 +2,7 @@ package packages
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -12,15 +13,15 @@ import (
 
 // manual holds the commands that the lab's tests run, as the pages have them.
 type manual struct {
-	installMaster, configure, bootstrap, useKubectl  string
-	installWorker, workerToken, join, deploy         string
-	save, verify, restore, afterRestore              string
-	file, apply, applyRestore, useKubeconfig         string
-	firstApply, open                                 string
-	makeUp, makeUpSource, useDev, dashboard          string
-	makePackages, makeBuild, copyFiles               string
-	dnf, tar, kubeGet, kubeGetArchive, kubeLs        string
-	remove, purge, leave, reset, resetLast, purgeAll string
+	installMaster, configure, bootstrap, useKubectl     string
+	installWorker, workerToken, join, deploy            string
+	save, verify, restore, afterRestore                 string
+	file, apply, applyRestore, useKubeconfig            string
+	configInit, firstApply, hello, applyGuestbook, open string
+	makeUp, makeUpSource, useDev, dashboard             string
+	makePackages, makeBuild, copyFiles                  string
+	dnf, tar, kubeGet, kubeGetArchive, kubeLs           string
+	remove, purge, leave, reset, resetLast, purgeAll    string
 }
 
 func readManual(t *testing.T) manual {
@@ -48,8 +49,11 @@ func readManual(t *testing.T) manual {
 		dashboard:      command(t, "README.md", "^hactl dashboard"),
 		makePackages:   command(t, "README.md", "make packages"),
 		useKubeconfig:  command(t, "README.md", "KUBECONFIG=.*prod"),
-		firstApply:     block(t, "README.md", "hactl apply"),
-		open:           command(t, "README.md", "^curl "),
+		configInit:     command(t, "README.md", "hactl config init"),
+		firstApply:     command(t, "README.md", "hactl apply"),
+		hello:          command(t, "README.md", "^curl "),
+		applyGuestbook: block(t, "docs/applications.md", "--images"),
+		open:           command(t, "docs/applications.md", "^curl "),
 		makeBuild:      command(t, "docs/install.md", "^make build"),
 		copyFiles:      block(t, "docs/install.md", "scp "),
 		dnf:            command(t, "docs/install.md", "^dnf install"),
@@ -156,5 +160,13 @@ func TestCommandsOf(t *testing.T) {
 	const page = "Run `A=b make x` or `hactl\nstatus`, with `name: prod` and `--from DIR` in `dist`.\n```sh\nls -l # all\n```\n```text\n`no command`\n```\n| a | `apt purge x` |\n"
 	if got, want := commandsOf(page), []string{"ls -l", "A=b make x", "hactl status", "apt purge x"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The README's reader may begin with make packages, and then types bin/hactl.
+func TestMakePackagesBuildsHactl(t *testing.T) {
+	out, err := exec.CommandContext(t.Context(), "make", "-n", "-C", "../..", "packages").CombinedOutput()
+	if err != nil || !strings.Contains(string(out), "-o bin/ ./cmd/hactl") {
+		t.Errorf("%v\n%s", err, out)
 	}
 }

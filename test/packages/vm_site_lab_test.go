@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -140,17 +139,9 @@ func (v *vmSite) firstBoot(s site) {
 	s.must("desk", fmt.Sprintf("ssh-keyscan -T 60 -t ed25519 %s >>/root/.ssh/known_hosts", vm.Address()))
 }
 
-var (
-	yamlBlock   = regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$")
-	otherMaster = regexp.MustCompile(`(?m)^.*name: m[23],.*\n`)
-)
-
-// writeFile writes the README's cluster.yaml with one master, the default settings, the lab's mirror, and more lines.
+// writeFile writes a cluster.yaml with one master, the default settings, the lab's mirror, and more lines.
 func (v *vmSite) writeFile(s site, master fmt.Stringer, more ...string) {
-	readme, err := os.ReadFile(filepath.Join(clone(s.t), "README.md"))
-	s.ok(err)
-	file, _, _ := strings.Cut(otherMaster.ReplaceAllString(string(yamlBlock.FindSubmatch(readme)[1]), ""), "mastersAsNodes:")
-	file = strings.Replace(file, "10.0.0.11", master.String(), 1) + fmt.Sprintf("images: {mirror: %q}\n", images.Mirror)
+	file := fmt.Sprintf("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters:\n  - {name: m1, address: %s}\nimages: {mirror: %q}\n", master, images.Mirror)
 	for _, line := range more {
 		file += line + "\n"
 	}

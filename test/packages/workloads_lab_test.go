@@ -14,15 +14,14 @@ import (
 	"github.com/hactl/hactl/test/whole"
 )
 
-// The cluster is the README's, with nodeFailover: evict.
+// The cluster is the README's, with nodeFailover: evict. Its page answers whichever machine is off.
 func TestABreakAndARebootHarmNoWorkload(t *testing.T) {
 	j, s := setOut(t)
 	s.walk([]step{
-		{"the README's file and its images", j.readme},
-		{"a desk", j.desk},
+		{"the README's file", j.readme},
 		{"the hosts' keys", site.trust},
 		{"a cluster", j.apply},
-		{"the guestbook", j.guestbook},
+		{"each machine is off in turn", j.eachIsOff},
 		{"workloads", func(s site) {
 			s.must("m1", apply(whole.Workloads("m3")))
 			s.says("m1", workPods("", "")+" | grep -c ' m3 .* True'", fmt.Sprint(whole.WorkloadPods))
@@ -35,7 +34,7 @@ func TestABreakAndARebootHarmNoWorkload(t *testing.T) {
 			s.says("m3", "wc -l </var/lib/keep/starts", "2")
 			back()
 			s.on(j.masters[:2], "! ls -d /var/lib/keep /var/lib/nas 2>/dev/null | grep .")
-			j.shows(s, "hello")
+			j.hello(s, j.masters[:2]...)
 		}},
 	})
 }

@@ -16,15 +16,23 @@ import (
 //go:embed cluster.yaml.tmpl
 var source string
 
+// Example is a small application, which File expects beside cluster.yaml as ExampleName.
+//
+//go:embed hello.yaml
+var Example []byte
+
+// ExampleName is the name of its file.
+const ExampleName = "hello.yaml"
+
 type machine struct{ Name, Address string }
 
 // File returns a valid file, and what it says. The first three addresses are masters; of fewer, only the first is.
-func File(name string, addresses []string) ([]byte, *config.Cluster, error) {
+func File(name string, addresses []string, example bool) ([]byte, *config.Cluster, error) {
 	values := struct {
-		Name             string
-		Masters, Workers []machine
-		OtherRanges      bool
-	}{Name: name}
+		Name                 string
+		Masters, Workers     []machine
+		OtherRanges, Example bool
+	}{Name: name, Example: example}
 	defaults := config.Default().Kubernetes
 	for i, text := range addresses {
 		a, err := netip.ParseAddr(text)
