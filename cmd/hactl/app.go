@@ -37,7 +37,7 @@ func commandGroups(e *env) []group {
 			logsCommand(e), supportCommand(e), versionCommand(e),
 		}},
 		{"Maintain", []*cli.Command{
-			addonCommand(e), upgradeCommand(e), backupCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
+			addonCommand(e), upgradeCommand(e), backupCommand(e), volumeCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
 			maintenanceCommand(e), rebootCommand(e), leaveCommand(e), resetCommand(e),
 		}},
 		{"Recover", []*cli.Command{undeleteCommand(e), recoverCommand(e), restoreCommand(e)}},
@@ -48,7 +48,7 @@ func commandGroups(e *env) []group {
 
 func newApp(e *env) *cli.App {
 	groups := commandGroups(e)
-	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e), factsCommand(e), fenceCommand(e)}
+	commands := []*cli.Command{completeCommand(e), kubeconfigPluginCommand(e), factsCommand(e), fenceCommand(e), volumeAgentCommand(e)}
 	for _, g := range groups {
 		commands = append(commands, g.commands...)
 	}

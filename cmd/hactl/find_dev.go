@@ -16,7 +16,7 @@ import (
 // they set up or dismantle the machine on which they are typed, or a supervisor runs them.
 var forThisMachine = []string{
 	"adopt", "agent", "backup copy", "bootstrap", "config fetch", "config render-units", "config validate", "dev", "egress", "etcd run", "fence", "join", "kube",
-	"lb pods", "lb run", "leave", "preflight", "recover", "reset", "restore", "token create", "upgrade apply", "upgrade finalize", "upgrade rollback", "upgrade work", "vip",
+	"lb pods", "lb run", "leave", "preflight", "recover", "reset", "restore", "token create", "upgrade apply", "upgrade finalize", "upgrade rollback", "upgrade work", "vip", "volume-agent",
 }
 
 // targetFlags say where the cluster or its key is, so that there is nothing to find.

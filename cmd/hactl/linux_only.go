@@ -13,7 +13,7 @@ import (
 var onlyOnLinux = []string{
 	"agent", "bootstrap", "cert ls", "cert renew", "cert revoke-node", "cert rotate-ca", "cert rotate-sa",
 	"dev", "egress", "etcd", "facts", "fence", "image import", "join", "lb", "leave", "preflight", "recover", "reset",
-	"restore", "secrets", "singleton", "support", "token ls", "token revoke", "token rotate", "vip", "watchdog",
+	"restore", "secrets", "singleton", "support", "token ls", "token revoke", "token rotate", "vip", "volume-agent", "watchdog",
 }
 
 // among reports whether path is one of the commands, or a subcommand of one.

@@ -20,7 +20,7 @@ var looking = []string{
 	"config init", "config migrate", "config print-defaults", "config render-monitoring", "config render-units", "config show", "config validate", "dashboard",
 	"dev dashboard", "dev drill list", "dev drill report", "dev events", "dev logs", "dev status", "dev supervise", "drill list", "drill report", "etcd alarm list", "etcd env", "etcd member list", "etcd run",
 	"etcd snapshot save", "etcd usage", "events", "facts", "fence", "image bundle", "image import", "image ls", "kube get", "kube ls", "kubeconfig", "lb pods", "lb run", "lb status", "logs", "preflight",
-	"singleton ls", "status", "support", "token ls", "upgrade plan", "upgrade status", "upgrade work", "version", "vip", "watchdog status",
+	"singleton ls", "status", "support", "token ls", "upgrade plan", "upgrade status", "upgrade work", "version", "vip", "volume ls", "volume-agent", "watchdog status",
 }
 
 // Every new command must say whether it is recorded as an event.

@@ -24,7 +24,7 @@ import (
 
 var (
 	// relayed are the commands, with their subcommands, that run on a master when they are typed on the administrator's machine.
-	relayed = []string{"addon", "backup", "cert renew-ca", "cert rotate-all", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade"}
+	relayed = []string{"addon", "backup", "cert renew-ca", "cert rotate-all", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade", "volume"}
 	// notRelayed are those among them that agents run, or that need no cluster.
 	notRelayed = []string{"addon sync", "backup copy", "backup stream", "drill list", "upgrade work"}
 )

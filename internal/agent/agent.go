@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
+	"github.com/hactl/hactl/internal/agent/storage"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
@@ -78,6 +79,7 @@ type Agent struct {
 	nodes       *kubetasks.Nodes
 	failover    *nodefailover.Controller // nil: nodeFailover is off, or this machine is a spare
 	cache       *kubetasks.CacheCheck
+	storage     *storage.Controller
 	telemetry   *telemetry.Telemetry
 	failures    *report.PartFailures
 }

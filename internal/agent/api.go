@@ -60,7 +60,7 @@ func (a *Agent) node() report.Node {
 		Self: a.self, Layout: a.Layout, Manager: a.Manager, Lone: len(a.Cluster.Masters) == 1,
 		Peers: a.gossip.Report, Rendezvous: a.rendezvous.Report, Blocked: a.ports.Blocked,
 		Watchdog: a.watchdog.Report, Quarantined: a.quarantine.Reason,
-		Member: a.rejoiner.Report, SyncTime: a.upkeep.SyncTime, FullIn: a.upkeep.FullIn, Cache: a.cache.Report,
+		Member: a.rejoiner.Report, SyncTime: a.upkeep.SyncTime, FullIn: a.upkeep.FullIn, Cache: a.cache.Report, Volumes: a.storage.Report,
 		Notices: []func() []status.WatchNotice{a.upkeep.Notices, a.rotations.Notices, a.troubles.Notices, a.upgrade.Notices, a.telemetry.Notices, a.failures.Notices},
 	}
 	if a.isSpare {

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
+	"github.com/hactl/hactl/internal/agent/storage"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/agent/upgrades"
@@ -108,12 +109,20 @@ func wire(s *shared) (*Agent, error) {
 		standby:    s.newStandby(book, rejoiner, rendezvous),
 		rotations:  s.newRotations(safety, nodes),
 		upgrade:    s.newUpgrade(),
+		storage:    s.newStorage(),
 		drills:     s.newDrills(),
 		ports:      &peers.Ports{Cluster: c, Self: s.self, Layout: l, APIServerTLS: s.probes.TLS, Logger: log},
 		cache:      &kubetasks.CacheCheck{Cluster: c, Self: s.self, Layout: l, Manager: s.Manager, Member: s.etcd.Own(), Record: record, Logger: log},
 		telemetry:  &telemetry.Telemetry{Cluster: c, Self: s.self, Layout: l, Journal: s.underSystemd, Addons: telemetry.AddonsIn(s.etcd.Own()), Logger: log},
 		failures:   report.NewPartFailures(group, record, s.registry),
 	}, nil
+}
+
+func (s *shared) newStorage() *storage.Controller {
+	return &storage.Controller{
+		Cluster: s.Cluster, Layout: s.Layout, Record: s.events.Record, Logger: s.Logger,
+		Leads: func(ctx context.Context) bool { return etcdconn.Leads(ctx, s.etcd.Own()) },
+	}
 }
 
 // newFailover returns nil if this machine takes no part in nodeFailover.

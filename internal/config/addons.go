@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"path"
 	"strings"
+	"time"
 )
 
 // The names of the built-in add-ons, which are also their keys below addons.
@@ -53,12 +54,20 @@ type Addon struct {
 type LocalStorage struct {
 	Addon
 	Path string `yaml:"path,omitdefault"` // see Dir
+	// KeepDeleted is how long a volume outlasts its claim; 0: it does not.
+	KeepDeleted time.Duration `yaml:"keepDeleted,omitdefault"`
 }
+
+// Tended reports whether hactl looks after the volumes, besides the provisioner.
+func (s LocalStorage) Tended() bool { return s.KeepDeleted > 0 }
 
 // Dir returns the directory on each node in which new volumes are made.
 func (s LocalStorage) Dir() string { return path.Clean(cmp.Or(s.Path, "/opt/local-path-provisioner")) }
 
 func (k *checker) localStorage(s LocalStorage) {
+	if s.KeepDeleted < 0 {
+		k.bad("addons.storage.keepDeleted", s.KeepDeleted, "must be a duration such as 7d")
+	}
 	const at = "addons.storage.path"
 	if dir := s.Dir(); !path.IsAbs(dir) || dir == "/" || !plainPath.MatchString(dir) {
 		k.bad(at, s.Path, "must be the absolute path of a directory below /, of letters, digits and - _ .")

@@ -89,6 +89,7 @@ masters:
 #-   storage:                     # local-path-provisioner: volumes on the nodes' disks, as the default class
 #-     enabled: true
 #-     path: /opt/local-path-provisioner
+#-     keepDeleted: 7d            # for hactl undelete; default: a volume is deleted with its claim
 #-   loadBalancer:                # MetalLB: addresses for Services of the type LoadBalancer
 #-     enabled: true              # the default if there are addresses
 #-     addresses: [10.245.1.50-10.245.1.60]

@@ -59,6 +59,7 @@ func Judge(r *Report) {
 	j.masters()
 	j.maintenance()
 	j.backups()
+	j.storage()
 	j.unknown()
 	j.nodes()
 	j.addons() // last: they hide nothing about the control plane

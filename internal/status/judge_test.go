@@ -342,6 +342,10 @@ var rules = []struct {
 	{"add-ons without a quorum", 3, func(r *Report) { withAddons(Addon{Name: "a", State: "failed"})(r); r.Etcd.Quorum = No }, Down, []string{"etcd-no-quorum etcd"}},
 	{"nobody has the key", 3, saved(func(b *Backups) { b.KeyKept = false }), Healthy, []string{"backup-key backup"}},
 	{"backups on own disks", 3, saved(func(b *Backups) { b.Destinations = b.Destinations[:1] }), Healthy, []string{"backup-own-disks backup"}},
+	{"a volume was given up", 3, func(r *Report) {
+		r.Volumes = &Volumes{Problems: []VolumeProblem{{Code: CodeVolumeGivenUp, Claim: "a/b", Node: "w1"}}}
+	}, Healthy, []string{"volume-given-up volume/a/b"}},
+	{"volumes cannot be held", 3, func(r *Report) { r.Volumes = &Volumes{Error: "denied"} }, Healthy, []string{"volumes-unprotected volumes"}},
 	{"backups of a trial cluster", 3, func(r *Report) {
 		r.Dev = true
 		saved(func(b *Backups) { b.KeyKept, b.Destinations = false, b.Destinations[:1] })(r)

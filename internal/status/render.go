@@ -108,6 +108,7 @@ func headline(b *strings.Builder, r *Report) {
 	if len(r.Addons) > 0 {
 		fmt.Fprintf(b, "\n%s", plain.Text(addonsLine(r)))
 	}
+	volumeLines(b, r)
 	if k := r.Backups; k != nil && !k.Made.IsZero() {
 		fmt.Fprintf(b, "\nlast backup: %s ago", age(r.Time.Sub(k.Made)))
 		if t := k.TestRestore; t != nil && t.Error == "" {

@@ -50,6 +50,8 @@ type Report struct {
 	Balancers  []Balancer  `json:"balancers"`
 	// Backups is nil if none are configured, or nobody answered.
 	Backups *Backups `json:"backups,omitempty"`
+	// Volumes is nil if addons.storage does not protect them, or no agent answered.
+	Volumes *Volumes `json:"volumes,omitempty"`
 	// Addons are those that are not disabled.
 	Addons []Addon `json:"addons,omitempty"`
 	// Failover is nil if nodeFailover is off, the cluster has no nodes, or no agent answered.
@@ -270,6 +272,7 @@ type Node struct {
 	Watchdog     *Watchdog     `json:"watchdog,omitempty"`
 	Rendezvous   *Rendezvous   `json:"rendezvous,omitempty"`
 	Outside      string        `json:"outside,omitempty"` // see Master
+	Volumes      *Volumes      `json:"volumes,omitempty"`
 	OwnEtcd      *OwnEtcd      `json:"ownEtcd,omitempty"`
 	Cache        *Cache        `json:"apiServerCache,omitempty"` // see Master
 	Failover     *Failover     `json:"nodeFailover,omitempty"`   // see Report

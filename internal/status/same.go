@@ -24,7 +24,7 @@ func Same(a, b *Report) bool {
 			})
 		}) &&
 		slices.EqualFunc(a.Addons, b.Addons, func(x, y Addon) bool { return x.Name == y.Name && x.Words() == y.Words() }) &&
-		reflect.DeepEqual(a.Failover, b.Failover) && slices.EqualFunc(a.Masters, b.Masters, sameMaster)
+		reflect.DeepEqual(a.Volumes, b.Volumes) && reflect.DeepEqual(a.Failover, b.Failover) && slices.EqualFunc(a.Masters, b.Masters, sameMaster)
 }
 
 func sameSingleton(a, b Singleton) bool {

@@ -39,6 +39,7 @@ func TestApplier(t *testing.T) {
 		"an enlarged claim":     enlargedClaim,
 		"a controller's fields": controllersFields,
 		"an adopted webhook":    adoptedWebhook,
+		"a kept volume":         keptVolume,
 		"a fight":               fight,
 		"exempt fields":         exemptFields,
 		"like kubectl":          likeKubectl,
@@ -331,4 +332,26 @@ func lead(w *world) {
 	w.wantAs("c", func(s *addons.Spec) { s.Enabled = false })
 	reaches("c:disabled")
 	check(w.T, <-ended)
+}
+
+func keptVolume(w *world) {
+	const (
+		space  = "{apiVersion: v1, kind: Namespace, metadata: {name: NS-2}}"
+		claim  = "{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: data, namespace: NS-2}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1}}}}"
+		volume = `{apiVersion: v1, kind: PersistentVolume, metadata: {name: NS, annotations: {pv.kubernetes.io/provisioned-by: hactl.dev/keep-deleted}}, spec: {
+			accessModes: [ReadWriteOnce], capacity: {storage: 1}, hostPath: {path: /data}, persistentVolumeReclaimPolicy: Delete, claimRef: {namespace: NS-2, name: data, uid: old}}}`
+	)
+	w.want("x", configMap("a", "b"))
+	w.expect("x", addons.Ready)
+	w.create(volume)
+	w.want("x", space, claim)
+	w.expect("x", addons.Failed, "hactl undelete namespace/", "hactl volume discard")
+	w.create("{apiVersion: v1, kind: Namespace, metadata: {name: NS-2, annotations: {hactl.dev/undeleting: old}}}")
+	w.expect("x", addons.Failed, "pvc/data")
+	w.patch(volume, `{"spec": {"claimRef": {"uid": null}}}`)
+	w.expect("x", addons.Failed, "has finished")
+	w.equal("the claim is missing", w.live(claim) == nil, true)
+	w.patch(space, `{"metadata": {"annotations": null}}`)
+	w.pass("x")
+	w.equal("the claim is missing in the end", w.live(claim) == nil, false)
 }

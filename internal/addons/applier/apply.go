@@ -102,6 +102,9 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 	if err := p.provideMemberlistKey(ctx, it); err != nil {
 		return err
 	}
+	if err := p.awaitUndelete(ctx, it); err != nil {
+		return err
+	}
 	before, opts := it.live, ssa.ApplyOptions{Cleanup: it.cleanup()}
 	opts.Cleanup.FieldManagers = slices.Concat(opts.Cleanup.FieldManagers, []ssa.FieldManager{{Name: updateManager, OperationType: metav1.ManagedFieldsOperationUpdate}})
 	change, err := p.manager(it).Apply(ctx, p.body(it), opts)

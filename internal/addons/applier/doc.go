@@ -19,6 +19,7 @@
 //     without errors. An add-on that cannot be read deletes nothing.
 //   - CRDs, namespaces, volumes, claims and their owners are deleted only on request. Such a request, like one
 //     to recreate or adopt, holds for the objects that the user has seen, and ends once it is carried out.
+//   - A deleted namespace or claim is not created again while keepDeleted keeps its volume.
 //   - Nothing of an add-on is written while one of its objects is somebody else's.
 //
 // This is the only package that imports fluxcd/pkg/ssa and controller-runtime.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
@@ -33,6 +34,7 @@ type pass struct {
 	claims    claims                                          // nil: not read yet
 	defines   map[schema.GroupKind]*unstructured.Unstructured // the add-on's CRDs
 	owned     map[string]map[types.UID]loss                   // by namespace and owner; read when needed
+	held      []*corev1.ObjectReference                       // nil: not read yet
 
 	repairs       []addons.Repair
 	drifted, kept []addons.Ref

@@ -29,6 +29,7 @@ type Node struct {
 	Spare       func() *status.Spare    // nil: this machine is none
 	Failover    func() *status.Failover // nil: it takes no part in nodeFailover
 	Cache       func() *status.Cache
+	Volumes     func() *status.Volumes
 	Rendezvous  func() *status.Rendezvous
 	Blocked     func() []status.Blocked
 	Lone        bool // the configuration has no other master
@@ -47,6 +48,7 @@ func (n Node) Gather(ctx context.Context) (*status.Node, error) {
 		sources.OwnEtcd.Spare = n.Spare()
 	}
 	node := collect.Gather(ctx, sources)
+	node.Volumes = n.Volumes()
 	node.Cache, node.Rendezvous, node.Blocked = n.Cache(), n.Rendezvous(), n.Blocked()
 	if n.Failover != nil {
 		node.Failover = n.Failover()

@@ -35,6 +35,8 @@ type Settings struct {
 	Pods    []netip.Prefix `json:"pods,omitempty"`
 	// Volumes is addons.storage.path.
 	Volumes string `json:"volumes,omitempty"`
+	// VolumeAgent says that nodes run hactl-volumes.
+	VolumeAgent bool `json:"volumeAgent,omitempty"`
 	// ShutdownGrace is kubernetes.shutdownGracePeriod. Graceful says that it is set, which is all that 0.4.0 reads and records.
 	ShutdownGrace time.Duration `json:"shutdownGrace,omitempty"`
 	Graceful      bool          `json:"graceful,omitempty"`
@@ -75,7 +77,7 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
 	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" && k.ShutdownGracePeriod == 0 &&
-		!k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer && c.Failover() != config.FailoverFence {
+		!c.Addons.Storage.Tended() && !k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer && c.Failover() != config.FailoverFence {
 		return nil
 	}
 	s := &Settings{
@@ -84,7 +86,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 		Mirrors: c.Images.Mirrors, NoFallback: c.Images.NoFallback, Proxy: c.ProxyConfig(),
 		CAFile: config.OnMachine(c.Images.CAFile), CredentialsFile: config.OnMachine(c.Images.CredentialsFile),
 	}
-	s.Volumes = c.Addons.Storage.Path
+	s.Volumes, s.VolumeAgent = c.Addons.Storage.Path, c.Addons.Storage.Tended()
 	s.ShutdownGrace, s.Graceful = k.ShutdownGracePeriod, k.ShutdownGracePeriod > 0
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&

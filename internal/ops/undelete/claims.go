@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"strings"
 
-	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
@@ -115,7 +114,7 @@ func (s *session) checkClaims(ctx context.Context, step *Step) error {
 	replicas, _, _ := unstructured.NestedInt64(set.Object, "spec", "replicas")
 	for _, v := range s.volumes {
 		ref := v.Spec.ClaimRef
-		if ref == nil || ref.UID == "" || v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
+		if ref == nil || ref.UID == "" || !outlasts(&v) {
 			continue
 		}
 		k := claimKey(ref.Namespace, ref.Name)

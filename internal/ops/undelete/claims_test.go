@@ -72,3 +72,20 @@ func TestAnEmptyClaimBesideARetainedVolumeIsRefused(t *testing.T) {
 		t.Errorf("the claim is back: %v", err)
 	}
 }
+
+// An add-on waits for the namespace's mark to go, so that must come last, also after an interruption.
+func TestAKeptVolumeComesBack(t *testing.T) {
+	for failAt := range 5 {
+		c := afterDeletion(t)
+		c.put(t, pv, "metadata: {annotations: {pv.kubernetes.io/provisioned-by: hactl.dev/keep-deleted}}, "+strings.Replace(retained, "Retain", "Delete", 1))
+		lines := strings.Replace(before, "Retain", "Delete", 1)
+		c.failAt = 3 * failAt
+		_, _ = c.undelete(t, lines, "ns/shop")
+		c.failAt = 0
+		_, err := c.undelete(t, lines, "ns/shop")
+		_, after, marked := strings.Cut(strings.Join(c.writes, ", "), "PATCH shop")
+		if err != nil || c.field(claim, "spec", "volumeName") != "pv" || !marked || strings.Contains(after, "POST") {
+			t.Errorf("%v, %v\n%s", err, c.writes, c)
+		}
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
+	local "github.com/hactl/hactl/internal/volumes"
 )
 
 // reusable returns the volume that old is today, or nil if it has to be created. It returns an error if old's
@@ -37,10 +38,23 @@ func reusable(old *corev1.PersistentVolume, live []corev1.PersistentVolume) (*co
 		return nil, fmt.Errorf("volume %s now belongs to the claim %s/%s", v.Name, ref.Namespace, ref.Name)
 	case v.DeletionTimestamp != nil:
 		return nil, fmt.Errorf("volume %s is being deleted", v.Name)
-	case v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain && ref != nil && ref.UID != "":
+	case !outlasts(v) && ref != nil && ref.UID != "":
 		return nil, fmt.Errorf("volume %s is being deleted with its data, unless you set its reclaim policy to Retain in time", v.Name)
 	}
 	return v, nil
+}
+
+// outlasts reports whether v stays when its claim is deleted.
+func outlasts(v *corev1.PersistentVolume) bool {
+	return v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain || (*local.Volume)(v).Held()
+}
+
+// guards reports whether the step's object is a namespace that stays marked as unfinished to the end. Meanwhile, add-ons
+// create nothing in it.
+func (s *session) guards(step *Step) bool {
+	return step.old.Type() == "namespaces" && (step.Action == Update || slices.ContainsFunc(s.volumes, func(v corev1.PersistentVolume) bool {
+		return (*local.Volume)(&v).Held() && v.Spec.ClaimRef != nil && v.Spec.ClaimRef.Namespace == step.old.Name
+	}))
 }
 
 func sameStorage(a, b *corev1.PersistentVolume) bool {
@@ -152,7 +166,7 @@ func (s *session) rescue(ctx context.Context) string {
 	live, _ := apiclient.List[corev1.PersistentVolume](ctx, s.api, apiclient.Volumes, nil) // it is only advice
 	var names []string
 	for _, v := range live {
-		if ref := v.Spec.ClaimRef; ref != nil && s.taken[s.byUID[ref.UID]] && v.Spec.PersistentVolumeReclaimPolicy != corev1.PersistentVolumeReclaimRetain {
+		if ref := v.Spec.ClaimRef; ref != nil && s.taken[s.byUID[ref.UID]] && !outlasts(&v) {
 			names = append(names, plain.Word(v.Name))
 		}
 	}

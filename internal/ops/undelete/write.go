@@ -20,11 +20,12 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
+	local "github.com/hactl/hactl/internal/volumes"
 )
 
 // unfinished is the annotation of an object that was created, and has yet to get its owners and field managers back.
 // Its value is the old UID, since controllers copy annotations.
-const unfinished = "hactl.dev/undeleting"
+const unfinished = local.Undeleting
 
 // write carries out the steps. It leaves no temporary version, also after a failure or an interrupt.
 func (s *session) write(ctx context.Context, plan []*Step) error {
@@ -60,6 +61,9 @@ func (s *session) writeObjects(ctx context.Context, plan []*Step) error {
 	for last, step := range plan {
 		for _, owner := range s.owners(step.old) {
 			last = max(last, place[owner])
+		}
+		if s.guards(step) {
+			last = len(plan) - 1
 		}
 		due[last] = append(due[last], step)
 	}
@@ -147,7 +151,7 @@ func (s *session) create(ctx context.Context, step *Step) error {
 	if step.Action == Update {
 		return s.completeAccount(ctx, step, o)
 	}
-	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o) || step.temporary || step.late
+	old, more := o.DeepCopy(), len(step.old.Owners) > 0 || applied(o) || step.temporary || step.late || s.guards(step)
 	o.SetAPIVersion(step.version.String())
 	renew(step.old.Key, o, step.old == s.found.Target)
 	restartGenerations(o.Object["status"], old.GetGeneration())

@@ -140,6 +140,9 @@ func (r *run) follow(ctx context.Context) error {
 	if err := r.servePods(ctx); err != nil {
 		return err
 	}
+	if err := r.keepVolumeAgent(ctx); err != nil {
+		return err
+	}
 	if err := r.keepFencer(ctx); err != nil {
 		return err
 	}

@@ -198,7 +198,7 @@ func (r *run) stopBalancer(ctx context.Context) (string, error) {
 	if err := r.cfg.Host.Disable(ctx, names...); err != nil {
 		return "", err
 	}
-	for _, name := range []string{tunnelUnit, podsUnit} {
+	for _, name := range []string{tunnelUnit, podsUnit, volumesUnit} {
 		if err := r.removeUnit(ctx, name); err != nil {
 			return "", err
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/lb/pods"
 	"github.com/hactl/hactl/internal/units"
+	volumenode "github.com/hactl/hactl/internal/volumes/node"
 )
 
 // podsName is the unit that leads pods through the node's balancer (package lb/pods).
@@ -50,6 +51,17 @@ func podsFault(ctx context.Context, r Record, all Units) string {
 		return podsUnit + ": " + why
 	}
 	return ""
+}
+
+const volumesUnit = volumenode.Unit
+
+// keepVolumeAgent starts that unit if the cluster wants it, and else removes it.
+func (r *run) keepVolumeAgent(ctx context.Context) error {
+	if r.settings == nil || !r.settings.VolumeAgent {
+		return r.removeUnit(ctx, volumesUnit)
+	}
+	files := map[string][]byte{volumesUnit: volumenode.UnitFile(r.cfg.Hactl, r.record.Node, version.String())}
+	return r.keepFiles(ctx, volumesUnit, files, func() error { return r.cfg.Host.Restart(ctx, volumesUnit, false) })
 }
 
 // keepUnit installs and starts a unit, or restarts it if it is out of date.

@@ -176,6 +176,9 @@ func fill(r *status.Report, i int, m config.Master, t masterFacts) {
 		master.Processes, master.Certificates = n.Processes, n.Certificates
 		master.Peers, master.Watchdog, master.Rendezvous, master.Outside = n.Peers, n.Watchdog, n.Rendezvous, n.Outside
 		master.OwnEtcd, master.Blocked, master.Cache = n.OwnEtcd, n.Blocked, n.Cache
+		if n.Volumes != nil && (r.Volumes == nil || m.Name == r.Etcd.Leader) {
+			r.Volumes = n.Volumes
+		}
 		if n.Failover != nil && (r.Failover == nil || m.Name == r.Etcd.Leader) { // the leader's agent acts
 			r.Failover = n.Failover
 		}

@@ -1,0 +1,156 @@
+package storage
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"log/slog"
+	"net/http"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/volumes"
+)
+
+const (
+	minPause, maxPause = 500 * time.Millisecond, 15 * time.Second // between two passes
+	passTime           = time.Minute
+	reconnectEvery     = 5 * time.Minute // certificates are renewed
+)
+
+// Controller keeps deleted volumes, and tells the nodes of theirs.
+type Controller struct {
+	Cluster *config.Cluster
+	Layout  layout.Layout
+	Leads   func(context.Context) bool // only one master writes, because their configurations differ during a change
+	Record  func(event.Event)
+	Logger  *slog.Logger
+
+	summary atomic.Pointer[status.Volumes]
+}
+
+// Report returns the volumes' part of the status; nil: there is none.
+func (c *Controller) Report() *status.Volumes { return c.summary.Load() }
+
+// Run works until ctx ends. Without its settings, it only takes back what it has done before, and then rests.
+func (c *Controller) Run(ctx context.Context) error {
+	on, changed := c.Cluster.Addons.Storage.Tended(), make(chan struct{}, 1)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if on {
+		watching.Go(func() { c.watch(ctx, func() { latest.Wake(changed) }) })
+	}
+	for said := ""; sleep.For(ctx, minPause); {
+		switch traces, err := c.pass(ctx); {
+		case err == nil && !on && !traces:
+			<-ctx.Done()
+		case err == nil || !on || ctx.Err() != nil:
+			said = ""
+		case err.Error() != said:
+			said = err.Error()
+			c.Logger.Warn("cannot look after the volumes", "err", err)
+		}
+		select {
+		case <-ctx.Done():
+		case <-changed:
+		case <-time.After(maxPause):
+		}
+	}
+	return nil
+}
+
+func (c *Controller) connect() (*apiclient.Client, error) {
+	return kube.API(c.Layout.Kubeconfig("super-admin"))
+}
+
+// watch calls wake when a volume changes, so that a new one is held at once.
+func (c *Controller) watch(ctx context.Context, wake func()) {
+	for sleep.For(ctx, minPause) {
+		api, err := c.connect()
+		if err != nil { // pass reports it
+			continue
+		}
+		term, cancel := context.WithTimeout(ctx, reconnectEvery)
+		_ = api.Watch(term, apiclient.Volumes.With("watch=1"), func(string, json.RawMessage) error { wake(); return nil })
+		cancel()
+		api.Close()
+	}
+}
+
+// pass reports whether the cluster has anything that a Controller has written.
+func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, passTime)
+	defer cancel()
+	api, err := c.connect()
+	if err != nil {
+		return false, err
+	}
+	defer api.Close()
+	w := view{LocalStorage: c.Cluster.Addons.Storage, now: time.Now()}
+	if w.volumes, err = volumes.List(ctx, api); err != nil {
+		return false, err
+	}
+	if w.reports, err = volumes.Reports(ctx, api); err != nil {
+		return false, err
+	}
+	summary := w.summary()
+	if traces = w.traces(); (traces || w.Tended()) && c.Leads(ctx) {
+		err = errors.Join(c.hold(ctx, api, w), publish(ctx, api, w))
+	}
+	if err != nil {
+		summary.Error = err.Error()
+	}
+	if w.Tended() {
+		c.summary.Store(summary)
+	}
+	return traces, err
+}
+
+// hold gives each volume its deleter.
+func (c *Controller) hold(ctx context.Context, api *apiclient.Client, w view) (first error) {
+	for _, v := range w.volumes {
+		who, why := w.deleter(v)
+		if who == v.Annotations[volumes.ProvisionedBy] {
+			continue
+		}
+		err := v.Annotate(ctx, api, volumes.ProvisionedBy, who)
+		if err == nil && v.Kept() {
+			c.Record(event.Event{Source: "agent", Unit: "volume/" + v.Claim(), Action: "delete", Reason: why, Result: "ok"})
+		}
+		first = cmp.Or(first, apiclient.Ignore(err, http.StatusConflict, http.StatusNotFound)) // that change causes another pass
+	}
+	return first
+}
+
+// publish writes the specs that have changed.
+func publish(ctx context.Context, api *apiclient.Client, w view) error {
+	have, err := volumes.Specs(ctx, api)
+	if err != nil {
+		return err
+	}
+	want := w.specs()
+	for node, spec := range want {
+		if _, reports := w.reports[node]; !reports || !reflect.DeepEqual(spec, have[node]) {
+			err = cmp.Or(err, volumes.Publish(ctx, api, node, spec))
+		}
+	}
+	for node := range have {
+		if _, wanted := want[node]; !wanted {
+			err = cmp.Or(err, volumes.Withdraw(ctx, api, node))
+		}
+	}
+	return err
+}

@@ -1,0 +1,10 @@
+// Package volumes is what masters, nodes and commands share about the volumes of the add-on storage.
+//
+//	agent/storage ── Spec, in a Secret ──▶ volumes/node (hactl-volumes) ── Report, in a ConfigMap ──▶ agent/storage
+//
+// A node can read only its own Spec, and write only its own Report.
+//
+// Kubernetes leaves the deletion of a released volume to the provisioner that its annotation names. With keepDeleted,
+// the agent puts its own name there, and the provisioner's again when the time is over. So the reclaim policy stays the
+// user's, and it is always the provisioner that deletes a volume's data.
+package volumes

@@ -1,0 +1,45 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/volumes"
+)
+
+func TestAShortDiskGivesUpTheOldest(t *testing.T) {
+	spec := volumes.Spec{Volumes: []volumes.Entry{
+		{Name: "c", Claim: "c", Path: "/short/c", Deleted: time.Unix(4, 0)},
+		{Name: "a", Claim: "a", Path: "/short/a", Deleted: time.Unix(2, 0)},
+		{Name: "b", Claim: "b", Path: "/short/b", Deleted: time.Unix(3, 0)},
+		{Name: "elsewhere", Path: "/roomy/e", Deleted: time.Unix(1, 0)},
+		{Name: "undeleted", Path: "/short/u"},
+	}}
+	last := volumes.Report{Volumes: map[string]volumes.State{"a": {Bytes: 10}, "b": {Bytes: 10}, "c": {Bytes: 10}, "elsewhere": {Bytes: 99}, "undeleted": {Bytes: 10, GiveUp: true}}}
+	for spare, want := range map[int64]string{0: "", -10: "a", -11: "ab", -999: "cab"} {
+		disks := func(dir string) disk { return map[string]disk{"/short": {1, spare}, "/roomy": {2, 1}}[dir] }
+		r := survey(spec, survey(spec, last, disks, time.Now()), disks, time.Now()) // the deletion takes its time
+		got := ""
+		for _, v := range spec.Volumes {
+			if r.Volumes[v.Name].GiveUp {
+				got += v.Name
+			}
+		}
+		if got != want || (r.GivenUp == "") != (want == "") {
+			t.Errorf("with %d to spare: gives up %q and names %q, want %q", spare, got, r.GivenUp, want)
+		}
+	}
+}
+
+func TestADeletedVolumeIsMeasured(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "data"), make([]byte, 1<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	r := survey(volumes.Spec{Volumes: []volumes.Entry{{Name: "a", Path: dir, Deleted: time.Now()}}}, volumes.Report{}, diskOf, time.Now())
+	if got := r.Volumes["a"].Bytes; got>>20 != 1 {
+		t.Errorf("%d bytes", got)
+	}
+}
