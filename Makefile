@@ -165,7 +165,7 @@ alerts: build kube ## a real Prometheus sees each alert fire for its fault, and 
 	$(GO) test -tags e2e,alerts -count=1 -timeout 40m -run '^Test(Alerts|FullOfHistory|DamageIsRepaired)$$' ./test/e2e
 
 .PHONY: charts
-charts: build kube ## add-ons in cluster.yaml, with a real helm and a dev cluster (a minute; micromamba); HACTL_CILIUM_CHART=DIR also tries that recipe
+charts: build kube ## add-ons in cluster.yaml, with Helm 3 and 4 and a dev cluster (a few minutes; micromamba); HACTL_CILIUM_CHART=DIR also tries that recipe
 	$(GO) test -tags e2e -count=1 -run '^TestAddonsOfTheFile$$' ./internal/desk/apply
 
 .PHONY: fuzz

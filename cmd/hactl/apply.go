@@ -64,7 +64,7 @@ func applyCommand(e *env) *cli.Command {
 			yes("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			yes("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
-			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, or an add-on from hactl addon apply (repeatable)"},
+			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, a Helm release, or an add-on from hactl addon apply (repeatable)"},
 			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes (repeatable)"},
 			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
 			yes("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),

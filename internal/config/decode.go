@@ -192,14 +192,14 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 				return
 			}
 			msg := "unknown field"
-			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "chart") {
+			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "helm" || key.Value == "chart") {
 				msg = name + " is built in: give your own add-on another name"
 			} else if near := nearest(key.Value, names); near != "" {
 				msg += "; did you mean " + near + "?"
 			} else if places := placesOf(sub); len(places) > 0 && len(places) <= 3 {
 				msg += "; did you mean " + strings.Join(places, " or ") + "?"
 			} else if v.Type() == reflect.TypeFor[OwnAddon]() && key.Value == "repo" {
-				msg += "; run helm repo add, and write chart: REPO/NAME"
+				msg += "; run helm repo add, and write helm: REPO/NAME"
 			} else {
 				msg += "; known here: " + strings.Join(names, ", ")
 			}
@@ -236,7 +236,11 @@ func (d *decoder) pairs(n *yaml.Node, path string, f func(key, val *yaml.Node, s
 
 // list decodes a sequence, which replaces the previous value.
 func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
-	if n.Kind == yaml.ScalarNode && path == "proxy.noProxy" { // the value of NO_PROXY
+	switch isValues := strings.HasSuffix(path, ".values"); {
+	case n.Kind != yaml.ScalarNode:
+	case isValues && n.Value == "":
+		n = &yaml.Node{Kind: yaml.SequenceNode}
+	case isValues, path == "proxy.noProxy": // one file, or the value of NO_PROXY
 		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
 	}
 	if n.Kind != yaml.SequenceNode {
@@ -366,8 +370,8 @@ func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	switch {
 	case want == "a text" && strings.HasSuffix(path, "].patch"):
 		want += " (write patch: | and the patch on the lines below)"
-	case want == "a text" && strings.HasSuffix(path, ".values"):
-		want += " (the path of a file with the values)"
+	case want == "a list" && strings.HasSuffix(path, ".values"):
+		want = valuesFiles
 	case want == "a text" && strings.HasSuffix(path, "CIDR"):
 		want += " (two ranges have a comma between them)"
 	case want == "a text" && strings.Contains(path, ".taints["):

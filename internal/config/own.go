@@ -2,6 +2,7 @@ package config
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,9 +15,10 @@ import (
 type OwnAddon struct {
 	Name      string   `yaml:"-"`
 	Files     []string `yaml:"files"`     // manifests, or directories of them
-	Chart     string   `yaml:"chart"`     // a path, or a chart that helm downloads
-	Version   string   `yaml:"version"`   // of that chart
-	Values    string   `yaml:"values"`    // a file for the chart
+	Helm      string   `yaml:"helm"`      // the chart of a Helm release: a path, or what helm downloads
+	Chart     string   `yaml:"chart"`     // the same for a chart that is only rendered
+	Version   string   `yaml:"version"`   // of either
+	Values    []string `yaml:"values"`    // files for either; later ones win
 	Namespace string   `yaml:"namespace"` // for objects that name none, and created if it is missing; empty: default
 }
 
@@ -29,13 +31,13 @@ func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, pat
 		a.Own = slices.Delete(a.Own, i, i+1)
 		return true
 	case i >= 0:
-	case nearest(key.Value, builtIn) != "" && valueOf(val, "files") == nil && valueOf(val, "chart") == nil:
+	case nearest(key.Value, builtIn) != "" && valueOf(val, "files") == nil && valueOf(val, "helm") == nil && valueOf(val, "chart") == nil:
 		return false
 	case val.Kind != yaml.MappingNode && val.ShortTag() != "!!null" && len(placesOf(path)) > 0:
 		d.fault(key, path, "", errors.New("unknown field; indent it below the name of its add-on"))
 		return true
 	case val.Kind != yaml.MappingNode || valueOf(val, "enabled") != nil && len(val.Content) == 2:
-		d.fault(key, path, "", errors.New("unknown field; built in are "+strings.Join(builtIn, ", ")+"; for an add-on of your own, write {files: [PATH]} or {chart: PATH}"))
+		d.fault(key, path, "", errors.New("unknown field; built in are "+strings.Join(builtIn, ", ")+"; for an add-on of your own, write {files: [PATH]} or {helm: CHART}"))
 		return true
 	default:
 		i, a.Own = len(a.Own), append(a.Own, OwnAddon{Name: key.Value})
@@ -44,19 +46,36 @@ func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, pat
 	return true
 }
 
+const (
+	maxReleaseName = 53 // Helm's limit
+	valuesFiles    = "the path of a file with the values, or a list of such paths"
+)
+
+// isNoPath reports whether a text is empty, or is YAML itself.
+func isNoPath(text string) bool {
+	return text == "" || strings.Contains(text, "\n") || strings.Contains(text, ": ")
+}
+
 func (k *checker) ownAddons(all []OwnAddon) {
 	for _, a := range all {
 		path := "addons." + a.Name
 		k.label(path, a.Name, "the add-on's name")
-		switch {
-		case len(a.Files) == 0 && a.Chart == "":
-			k.bad(path, "", "an add-on of your own needs files or a chart")
+		switch chart := a.Helm + a.Chart; {
+		case len(a.Files) == 0 && chart == "":
+			k.bad(path, "", "an add-on of your own needs files or a chart: write {files: [PATH]} or {helm: CHART}")
 		case len(a.Files) > 0 && a.Chart != "":
 			k.bad(path+".chart", a.Chart, "an add-on has files or a chart, not both: make it two")
-		case a.Chart == "" && a.Values != "":
-			k.bad(path+".values", a.Values, "only a chart has values")
-		case a.Chart == "" && a.Version != "":
+		case a.Helm != "" && (len(a.Files) > 0 || a.Chart != ""):
+			k.bad(path+".helm", "", "an add-on has only one of helm, files and chart")
+		case a.Helm != "" && len(a.Name) > maxReleaseName:
+			k.bad(path, "", fmt.Sprintf("the name of a Helm release has at most %d characters", maxReleaseName))
+		case chart == "" && len(a.Values) > 0:
+			k.bad(path+".values", "", "only a chart has values")
+		case chart == "" && a.Version != "":
 			k.bad(path+".version", a.Version, "only a chart has a version")
+		}
+		if slices.ContainsFunc(a.Values, isNoPath) { // it may have a password, so it is not quoted
+			k.bad(path+".values", "", "must be "+valuesFiles)
 		}
 		if slices.Contains(a.Files, "") {
 			k.bad(path+".files", "", "has an empty path")

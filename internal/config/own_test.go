@@ -9,12 +9,12 @@ import (
 
 func TestOwnAddonsKeepTheirOrderAndStayAtTheDesk(t *testing.T) {
 	c, err := merged(t,
-		newFormat+"addons:\n  shop: {files: [./shop]}\n  dns: {replicas: 3}\n  old: {files: [a]}\n  db: {chart: ./pg, values: a.yaml}\n  metric: {files: [m]}\n",
+		newFormat+"addons:\n  shop: {files: [./shop], values: ''}\n  dns: {replicas: 3}\n  old: {files: [a]}\n  db: {chart: ./pg, values: a.yaml}\n  metric: {helm: m, values: [a, b]}\n",
 		"addons: {db: {values: b.yaml, namespace: db}, old: }")
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := []OwnAddon{{Name: "shop", Files: []string{"./shop"}}, {Name: "db", Chart: "./pg", Values: "b.yaml", Namespace: "db"}, {Name: "metric", Files: []string{"m"}}}
+	want := []OwnAddon{{Name: "shop", Files: []string{"./shop"}}, {Name: "db", Chart: "./pg", Values: []string{"b.yaml"}, Namespace: "db"}, {Name: "metric", Helm: "m", Values: []string{"a", "b"}}}
 	if !reflect.DeepEqual(c.Addons.Own, want) {
 		t.Errorf("got %+v", c.Addons.Own)
 	}
@@ -40,8 +40,8 @@ func TestMistakesAmongAddons(t *testing.T) {
 		"enabled: true":                          "addons.enabled: unknown field; indent it below the name of its add-on",
 		"storage: true":                          "such as {enabled: true}",
 		"shop: {chart: a, repo: b}":              "run helm repo add",
-		"shop: ./shop":                           "write {files: [PATH]} or {chart: PATH}",
-		"shop:":                                  "write {files: [PATH]} or {chart: PATH}",
+		"shop: ./shop":                           "write {files: [PATH]} or {helm: CHART}",
+		"shop:":                                  "write {files: [PATH]} or {helm: CHART}",
 		"shop: {file: [a]}":                      "addons.shop.file: unknown field; did you mean files?",
 		"shop: {files: a}":                       `addons.shop.files: "a": must be a list`,
 		"shop: {files: ['']}":                    "addons.shop.files: has an empty path",
@@ -51,7 +51,11 @@ func TestMistakesAmongAddons(t *testing.T) {
 		"shop: {files: [a], values: b}":          "only a chart has values",
 		"shop: {files: [a], version: 1}":         "only a chart has a version",
 		"shop: {files: [a], namespace: -n}":      "addons.shop.namespace",
-		"db: {chart: a, values: {replicas: 2}}":  "addons.db.values: must be a text (the path of a file with the values)",
+		"db: {chart: a, values: {replicas: 2}}":  "addons.db.values: must be the path of a file with the values",
+		"db: {helm: a, values: 'password: tea'}": "addons.db.values: must be the path of a file with the values",
+		"db: {helm: a, chart: a}":                "only one of helm, files and chart",
+		"dns: {helm: a}":                         "dns is built in",
+		strings.Repeat("a", 54) + ": {helm: a}":  "at most 53",
 		"db: {chart: a}\n  db: {files: [twice]}": "given twice",
 	} {
 		if _, err := merged(t, newFormat+"addons:\n  "+entry+"\n"); err == nil || !strings.Contains(err.Error(), want) {

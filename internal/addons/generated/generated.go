@@ -26,8 +26,10 @@ type Input struct {
 	Now        time.Time
 }
 
-// Report says which previous values Keep has not kept. It quotes none.
+// Report says which previous values Keep has kept, and which not. It quotes none.
 type Report struct {
+	// Kept are the fields that do not get what the chart has rendered.
+	Kept []string
 	// Replaced are the fields whose fresh values may take the place of some that are in use.
 	Replaced []string
 	Renewed  bool // the certificates, because of their age
@@ -94,6 +96,11 @@ func Keep(in Input) (Report, error) {
 	if !sameSettings(first, previous) {
 		k.renewChecksums()
 		k.write()
+	}
+	for _, f := range k.fields {
+		if slices.ContainsFunc(f.parts(), func(p *part) bool { return p.value != "" }) {
+			k.report.Kept = append(k.report.Kept, f.String())
+		}
 	}
 	return k.report, nil
 }
@@ -171,6 +178,10 @@ func (k *keeper) walk(o *unstructured.Unstructured, path string, versions []any,
 	if !slices.ContainsFunc(versions, func(v any) bool { return !reflect.DeepEqual(v, versions[0]) }) {
 		return
 	}
+	keep := func() {
+		set(old)
+		k.report.Kept = append(k.report.Kept, (&field{object: o, path: path}).String())
+	}
 	if all, ok := each[map[string]any](versions); ok {
 		before, _ := old.(map[string]any)
 		for _, key := range slices.Sorted(maps.Keys(all[0])) {
@@ -179,6 +190,10 @@ func (k *keeper) walk(o *unstructured.Unstructured, path string, versions []any,
 				below = append(below, m[key])
 			}
 			k.walk(o, path+"."+key, below, before[key], func(v any) { all[0][key] = v })
+		}
+	} else if _, isList := versions[0].([]any); isList && reordered(versions...) {
+		if reordered(versions[0], old) {
+			keep()
 		}
 	} else if all, ok := each[[]any](versions); ok && !slices.ContainsFunc(all, func(l []any) bool { return len(l) != len(all[0]) }) {
 		before, _ := old.([]any)
@@ -189,8 +204,29 @@ func (k *keeper) walk(o *unstructured.Unstructured, path string, versions []any,
 		before, _ := old.(string)
 		k.text(&field{object: o, path: path, write: func(text string) { set(text) }}, all, before)
 	} else if old != nil {
-		set(old)
+		keep()
 	}
+}
+
+// reordered reports whether texts or lists differ only in the order of their lines or items, and of the words in each.
+// Helm lists a map that way, and nothing in it is generated.
+func reordered[T any](versions ...T) bool {
+	var sorted []string
+	for _, v := range versions {
+		items := strings.Split(fmt.Sprint(v), "\n")
+		if list, ok := any(v).([]any); ok {
+			items = nil
+			for _, item := range list {
+				items = append(items, fmt.Sprint(item))
+			}
+		}
+		for i, item := range items {
+			items[i] = fmt.Sprint(slices.Sorted(slices.Values(wordOrSign.FindAllString(item, -1))))
+		}
+		slices.Sort(items)
+		sorted = append(sorted, fmt.Sprint(items))
+	}
+	return alike(sorted)
 }
 
 func each[T any](values []any) (all []T, ok bool) {
@@ -248,6 +284,13 @@ func (k *keeper) text(f *field, renderings []string, previous string) {
 		f.write = func(text string) { write(base64.StdEncoding.EncodeToString([]byte(text))) }
 		old, _ := base64.StdEncoding.DecodeString(previous)
 		renderings, previous = plain, string(old)
+	}
+	if reordered(renderings...) {
+		if reordered(renderings[0], previous) {
+			f.write(previous)
+			k.report.Kept = append(k.report.Kept, f.String())
+		}
+		return
 	}
 	isWhole := !utf8.ValidString(strings.Join(renderings, ""))
 	if f.lines = whole(renderings); !isWhole {

@@ -79,8 +79,12 @@ func (r *release) render(chart string) []*unstructured.Unstructured {
 			h := r.text("0123456789abcdef", 31)
 			return h[:8] + "-" + h[8:12] + "-4" + h[12:15] + "-" + h[15:19] + "-" + h[19:]
 		},
-		"int":  func() int { return 30000 + r.random.IntN(30000) },
-		"now":  func() string { r.now = r.now.Add(time.Second); return r.now.Format(time.RFC3339) },
+		"int": func() int { return 30000 + r.random.IntN(30000) },
+		"now": func() string { r.now = r.now.Add(time.Second); return r.now.Format(time.RFC3339) },
+		"unordered": func(words ...string) string {
+			r.random.Shuffle(len(words), func(i, j int) { words[i], words[j] = words[j], words[i] })
+			return strings.Join(words, ",")
+		},
 		"b64":  b64,
 		"json": func(s string) (string, error) { b, err := json.Marshal(s); return string(b), err },
 		"pair": r.pair,
@@ -321,5 +325,18 @@ func TestAnyTextsAreSplitWithoutLoss(t *testing.T) {
 				l.candidates(i, gone, other)
 			}
 		}
+	}
+}
+
+func TestAChangeOfAnUnorderedListArrives(t *testing.T) {
+	const admins = `{{unordered "ada" "bob" "cyd" "dan" "eve" "leaver"}}`
+	r := newRelease(t, 1)
+	chart := secret + "stringData: {password: '{{alnum 12}}', admins: '" + admins + "'}\ntext: " + admins + "\nlist: [" + admins + "]"
+	if first := r.apply(chart); r.apply(chart) != first {
+		t.Error("the order alone is a change")
+	}
+	got := r.apply(strings.ReplaceAll(chart, "leaver", "joiner"))
+	if strings.Contains(got, "leaver") || fmt.Sprint(r.report.Kept) != "[Secret db: data.password]" {
+		t.Errorf("%s%+v", got, r.report)
 	}
 }

@@ -25,6 +25,7 @@ var (
 	lineOrBlock = regexp.MustCompile(`(?s)[^\n]*?-----BEGIN [^\n]*\n.*?-----END [^\n]*\n?|[^\n]*\n|[^\n]+`)
 	pemBlock    = regexp.MustCompile(`(?s)-----BEGIN .*?-----END [A-Z0-9 ]+-----`)
 	timestamp   = regexp.MustCompile(`\d{4}-\d\d-\d\d[T _-]\d\d[:-]\d\d[:-]\d\d(\.\d+)?( [+-]\d{4} \w+ m=\+[\d.]+)?`)
+	wordOrSign  = regexp.MustCompile(`[A-Za-z0-9]+|.`)
 	word        = regexp.MustCompile(`[A-Za-z0-9]+`)
 )
 

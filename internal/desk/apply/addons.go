@@ -45,6 +45,9 @@ func (r *run) checkAddons(ctx context.Context) error {
 		apis, _ = r.servedAPIs(ctx)
 	}
 	err := r.Addons.render(ctx, r.plan.Kubernetes, apis)
+	if err == nil {
+		err = r.fetchCharts(ctx, r.Addons.own...)
+	}
 	if err != nil && ctx.Err() == nil && r.input.Lead() != "" && (apis == nil || r.input.Status.Verdict != status.Healthy) {
 		fmt.Fprintf(r.Progress, "warning: %v\nThe cluster is not healthy, so the machines come first, and the chart is then rendered again.\n", err)
 		return nil
@@ -57,18 +60,30 @@ func (r *run) applyAddons(ctx context.Context) error {
 	if !r.withAddons() {
 		if r.Backup != nil && !r.DryRun { // the file may be the backup's own, which has no entries
 			r.departedAddons(ctx, "is not in the file: add it before you use --prune")
+			return r.pruneReleases(ctx)
 		}
 		return nil
 	}
 	isNew := r.input.Lead() == ""
 	if isNew && r.DryRun {
 		for _, o := range r.Addons.own {
+			if o.release != nil {
+				r.showRelease(o.release.Outline())
+				continue
+			}
 			r.show(&addon.Reply{Result: addon.Result{Name: o.Name, DryRun: true, Changes: o.creations}, Differs: true})
 		}
 		return nil
 	}
 	var pending []string
 	for _, o := range r.Addons.own {
+		if o.release != nil {
+			if err := r.applyRelease(ctx, o, pending); err != nil {
+				return err
+			}
+			pending = nil
+			continue
+		}
 		reply, err := r.reviewAddon(ctx, o)
 		if r.DryRun && err != nil && (r.result.Changed || len(r.plan.Stages) > 0) && ctx.Err() == nil {
 			r.note("add-on %s may depend on the changes before it; without them: %v", o.Name, err)
@@ -94,7 +109,10 @@ func (r *run) applyAddons(ctx context.Context) error {
 	if err := r.waitForAddons(ctx, pending); err != nil || isNew {
 		return err
 	}
-	return r.pruneAddons(ctx)
+	if err := r.pruneAddons(ctx); err != nil {
+		return err
+	}
+	return r.pruneReleases(ctx)
 }
 
 func (r *run) reviewAddon(ctx context.Context, o *ownAddon) (*addon.Reply, error) {
@@ -108,7 +126,11 @@ func (r *run) reviewAddon(ctx context.Context, o *ownAddon) (*addon.Reply, error
 		}
 	}
 	o.Prune, o.TakeOver, o.Recreate = r.Prune, slices.Contains(r.Addons.TakeOver, o.Name), slices.Contains(r.Addons.Recreate, o.Name)
-	return r.syncAddon(ctx, addon.Review, o.Request)
+	reply, err := r.syncAddon(ctx, addon.Review, o.Request)
+	if o.chart != nil && err == nil && reply.Differs {
+		reply.Notes = append(reply.Notes, "add-on "+o.Name+onlyRendered)
+	}
+	return reply, o.pointToHelm(err)
 }
 
 // storeAddon shows a review, asks its question, and stores the add-on.

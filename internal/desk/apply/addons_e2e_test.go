@@ -3,6 +3,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/json"
@@ -22,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/devcluster"
-	"github.com/hactl/hactl/test/programs"
 )
 
 // devMaster is a Host whose commands reach the first master of a dev cluster.
@@ -52,6 +52,10 @@ type workplace struct {
 	devMaster
 	dir, entries string
 	said, asked  string // in the last run
+
+	namespace string          // of the release
+	ctx       context.Context // of the next runs; nil: that of the test
+	timeout   time.Duration   // 0: long enough
 }
 
 func (w *workplace) check(err error) {
@@ -75,17 +79,20 @@ func (w *workplace) apply(flags ...string) (*Result, error) {
 		Host:    func(config.Machine) Host { return w.devMaster }, DryRun: set("--dry-run"), Verbose: true, Progress: &said,
 		Confirm: func(question string) (bool, error) { w.asked += question; return set("--yes"), nil },
 	}
-	var err error
+	dev, err := config.LoadFiles(filepath.Join(w.Dir, "m1", layout.Layout{}.ConfigFile()))
+	w.check(err)
+	cfg.Cluster.Masters, cfg.Kubeconfigs = dev.Masters, []string{w.Kubeconfig()}
 	cfg.Addons, err = ReadAddons(cfg.Cluster, w.dir)
 	w.check(err)
-	if w.asked, cfg.Addons.Timeout = "", 3*time.Minute; set("--take-over") {
+	if w.asked, cfg.Addons.Timeout = "", cmp.Or(w.timeout, 3*time.Minute); set("--take-over") {
 		cfg.Addons.TakeOver = []string{"mine"}
 	} else if set("--recreate") {
 		cfg.Addons.Recreate = []string{"mine"}
 	}
 	r := running(cfg, status.Healthy)
+	defer r.releases.close()
 	if err = r.checkAddons(w.Context()); err == nil {
-		err = r.applyAddons(w.Context())
+		err = r.applyAddons(cmp.Or(w.ctx, w.Context()))
 	}
 	w.said = said.String() + strings.Join(r.result.Notes, "\n")
 	w.Logf("apply %s: %v\n%.3000s", flags, err, w.said)
@@ -139,10 +146,7 @@ func (w *workplace) differs(before map[string]string, want ...string) map[string
 }
 
 func TestAddonsOfTheFile(t *testing.T) {
-	w := &workplace{T: t, dir: t.TempDir()}
-	helm, err := programs.Conda(t.Context(), "kubernetes-helm", "4.2.0")
-	w.check(err)
-	t.Setenv("PATH", filepath.Join(helm, "bin")+":"+os.Getenv("PATH"))
+	w := &workplace{T: t}
 	bin, err := filepath.Abs("../../../bin")
 	w.check(err)
 	dir, err := os.MkdirTemp("", "hactl-e2e-") // short, because it has sockets
@@ -152,10 +156,17 @@ func TestAddonsOfTheFile(t *testing.T) {
 	w.Masters = 1
 	_, err = w.Up(t.Context())
 	w.check(err)
+	t.Run("helm", w.releases)
+	t.Run("files and chart", w.rendered)
+}
+
+func (w *workplace) rendered(t *testing.T) {
+	w = &workplace{T: t, devMaster: w.devMaster, dir: t.TempDir()}
+	w.useHelm("4.2.0")
 	w.check(os.CopyFS(w.dir, os.DirFS("testdata/addons")))
 	w.write("a,b.yaml", "adminPassword: first-word\n")
 	w.write("mine.yaml", "{apiVersion: v1, kind: ConfigMap, metadata: {name: mine}, immutable: true}")
-	_, err = w.Hactl(t.Context(), "addon", "apply", "mine", filepath.Join(w.dir, "mine.yaml"))
+	_, err := w.Hactl(t.Context(), "addon", "apply", "mine", filepath.Join(w.dir, "mine.yaml"))
 	w.check(err)
 	const shop, db = "shop: {files: [./shop], namespace: shop}, ", "db: {chart: ./db, values: 'a,b.yaml', namespace: db}, "
 	w.entries = shop + db
@@ -174,6 +185,10 @@ func TestAddonsOfTheFile(t *testing.T) {
 	}
 	first, printed := w.secret(), w.said
 	w.changes(false)
+	w.wantIn(printed, onlyRendered)
+	w.wantIn(w.said, "Secret db: data.password", useHelm)
+	w.limits()
+	w.entries = shop + db
 
 	w.write("a,b.yaml", "adminPassword: first-word\nhost: second\n")
 	w.changes(true)

@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -16,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/helm"
 	"github.com/hactl/hactl/internal/ops/addon"
 )
 
@@ -27,6 +29,7 @@ type Addons struct {
 	// Incomplete says that the file is a master's or a backup's, and so lacks entries that the user still has.
 	Incomplete bool
 
+	dir     string // of cluster.yaml
 	own     []*ownAddon
 	builtIn []string // the APIs that built-in add-ons bring
 }
@@ -34,7 +37,8 @@ type Addons struct {
 // ownAddon is one of them.
 type ownAddon struct {
 	addon.Request
-	chart     *helmRelease   // as it was last rendered; nil: the add-on has files
+	release   *helm.Spec     // with helm:
+	chart     *renderedChart // with chart:, as it was last rendered
 	defines   []string       // the APIs of its CRDs
 	first     []string       // those in a chart's crds, which Helm would install before it renders the rest
 	creations []addon.Change // what it does in a new cluster
@@ -42,6 +46,7 @@ type ownAddon struct {
 
 // ReadAddons reads and checks the manifests of c's add-ons, and finds their charts. Relative paths begin at dir.
 func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
+	all.dir = dir
 	for _, entry := range c.Addons.Own {
 		o, err := readAddon(entry, dir)
 		if err != nil {
@@ -49,7 +54,7 @@ func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
 		}
 		all.own = append(all.own, o)
 	}
-	if slices.ContainsFunc(all.own, func(o *ownAddon) bool { return o.chart != nil }) {
+	if slices.ContainsFunc(all.own, func(o *ownAddon) bool { return o.chart != nil || o.release != nil }) {
 		for _, name := range c.Addons.Enabled() {
 			objects, _ := builtin.Render(name, c) // the masters' checks report a fault
 			for _, object := range objects {
@@ -73,18 +78,30 @@ func CheckAddons(c *config.Cluster, dir string) (faults []*config.FieldError) {
 
 func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 	o := &ownAddon{Request: addon.Request{Name: entry.Name, Namespace: entry.Namespace}}
-	if entry.Chart == "" {
+	if entry.Chart == "" && entry.Helm == "" {
 		return o, o.readFiles(entry.Files, dir)
 	}
-	chart, err := findChart(entry.Chart, entry.Version, dir)
+	field := "chart"
+	if entry.Helm != "" {
+		field = "helm"
+	}
+	chart, err := findChart(field, cmp.Or(entry.Helm, entry.Chart), entry.Version, dir)
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("correct the entry; a relative path begins at %s", dir)
 	}
-	o.chart = &helmRelease{Name: entry.Name, Namespace: entry.Namespace, Chart: chart, Version: entry.Version, Values: atDesk(entry.Values, dir)}
-	err = checkValues(o.chart.Values)
-	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
+	var values []string
+	for _, file := range entry.Values {
+		values = append(values, atDesk(file, dir))
+		_, err = helm.ReadValues(atDesk(file, dir))
+		if err != nil {
+			return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
+		}
 	}
+	if entry.Helm != "" {
+		o.release = &helm.Spec{ID: releaseOf(entry), Chart: chart, Version: entry.Version, Values: values}
+		return o, nil
+	}
+	o.chart = &renderedChart{Name: entry.Name, Namespace: entry.Namespace, Chart: chart, Version: entry.Version, Values: values}
 	o.Passwords = o.chart.Passwords()
 	return o, nil
 }
@@ -102,7 +119,7 @@ func (o *ownAddon) readFiles(files []string, dir string) error {
 	set, err := manifest.Read(paths, nil)
 	if err != nil {
 		return exitcode.Errorf(exitcode.Usage, "the manifests are refused:\n%w", err).
-			WithHint("correct them; a relative path begins at %s, and a Helm chart needs chart: instead of files:", dir)
+			WithHint("correct them; a relative path begins at %s, and a Helm chart needs helm: instead of files:", dir)
 	}
 	o.Renderings = [][]manifest.Source{set.Sources}
 	return o.check()
@@ -138,7 +155,7 @@ func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis
 	}
 	if err != nil {
 		o.Renderings = nil
-		return fmt.Errorf("addons.%s: %w", o.Name, err)
+		return fmt.Errorf("addons.%s: %w", o.Name, o.pointToHelm(err))
 	}
 	*o.chart = release
 	return a.renderOne(ctx, o, version, apis) // only now are its own CRDs known

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
@@ -28,7 +29,11 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 		"{chart: db, version: 9.0.0}":          "has its own",
 		"{chart: db, values: production.yaml}": "addons.a: values: open testdata/addons/production.yaml",
 
-		"{chart: db, values: encrypted/values.yaml}":             "encrypted/values.yaml: SOPS has encrypted",
+		"{chart: db, values: encrypted/values.yaml}":                  "encrypted/values.yaml: SOPS has encrypted",
+		"{helm: db, values: [db/values.yaml, encrypted/values.yaml]}": "encrypted/values.yaml: SOPS has encrypted",
+		"{helm: encrypted}":         "addons.a: helm: testdata/addons/encrypted/values.yaml: SOPS has encrypted",
+		"{helm: 'oci://r.test/db'}": "needs its version",
+
 		"{chart: encrypted}":                                     "encrypted/values.yaml: SOPS has encrypted",
 		"{chart: db, values: shop}":                              "is a directory",
 		"{chart: db, version: 1.0.0}":                            "<nil>",
@@ -146,4 +151,49 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 			t.Errorf("%s: %s", name, notes)
 		}
 	}
+}
+
+func TestOnlyPruneWithTheUsersFileUninstalls(t *testing.T) {
+	for note, edit := range map[string]func(*Config){
+		"is no longer in the file":           func(c *Config) { c.Prune = false },
+		"stays, because this file is a copy": func(c *Config) { c.Addons.Incomplete = true },
+		"is not in the file":                 func(c *Config) { c.Backup = &plan.Backup{} },
+	} {
+		master := answers(func(c remote.Command) string {
+			if slices.Contains(c.Args, "secrets") {
+				return "db.v1  hactl.dev/digest=d,status=deployed,version=1\n"
+			}
+			return "configmap/hactl-helm.shop.db\n"
+		})
+		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster), Prune: true}, Progress: io.Discard, Host: func(config.Machine) Host { return master }}
+		edit(&cfg)
+		r := running(cfg, status.Healthy)
+		if err := r.applyAddons(t.Context()); err != nil || !strings.Contains(fmt.Sprint(r.result.Notes), "release shop/db "+note) {
+			t.Errorf("%s: %v, %q", note, err, r.result.Notes)
+		}
+	}
+}
+
+func TestAReleaseWaitsForTheCRDsOfBuiltInAddons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {ingress: {enabled: true}, db: {helm: db}}")}}
+		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
+		asked := 0
+		master := answers(func(c remote.Command) string {
+			if slices.Contains(c.Args, "api-versions") {
+				asked++
+			}
+			if asked < 3 {
+				return "v1"
+			}
+			return strings.Join(cfg.Addons.builtIn, "\n")
+		})
+		cfg.Host = func(config.Machine) Host { return master }
+		r := running(cfg, status.Healthy)
+		r.plan.Stages = []plan.Stage{{}}
+		r.awaitBuiltInAPIs(t.Context())
+		if asked != 3 {
+			t.Errorf("it has asked %d times", asked)
+		}
+	})
 }

@@ -64,6 +64,7 @@ type run struct {
 	plan     *plan.Plan
 	board    *board
 	result   *Result
+	releases releases
 
 	rosterBefore roster.Roster // at the survey
 	masterToken  func() ([]byte, error)
@@ -78,6 +79,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 		Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
 		copies: map[string][]string{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
+	defer r.releases.close()
 	return r.result, r.result.fail(r.apply(ctx))
 }
 

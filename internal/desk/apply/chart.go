@@ -11,6 +11,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/internal/desk/helm"
 )
 
 // The ways in which helm names charts and versions.
@@ -24,31 +25,31 @@ var (
 	versionOrRange  = regexp.MustCompile(`^[v=<>~^! ]*[\dxX*]`)
 )
 
-// findChart returns helm's argument for a chart: its path on this machine, or what helm downloads.
-func findChart(chart, version, dir string) (string, error) {
+// findChart returns helm's argument for a chart: its path on this machine, or what helm downloads. Errors begin with field.
+func findChart(field, chart, version, dir string) (string, error) {
 	path := atDesk(chart, dir)
 	switch info, err := os.Stat(path); {
 	case err == nil:
-		return path, checkLocalChart(path, version, info.IsDir())
+		return path, checkLocalChart(field, path, version, info.IsDir())
 	case chartPath.MatchString(chart):
-		return "", fmt.Errorf("chart: %w", err)
+		return "", fmt.Errorf("%s: %w", field, err)
 	case version == "" && !strings.Contains(chart, ":"):
-		return "", fmt.Errorf("chart: %w; to download a chart, write REPO/NAME or oci://REGISTRY/NAME, and set version", err)
+		return "", fmt.Errorf("%s: %w; to download a chart, write REPO/NAME or oci://REGISTRY/NAME, and set version", field, err)
 	}
-	return chart, checkRemoteChart(chart, version)
+	return chart, checkRemoteChart(field, chart, version)
 }
 
-func checkLocalChart(path, version string, isDir bool) error {
+func checkLocalChart(field, path, version string, isDir bool) error {
 	var own struct{ Version string }
 	if isDir {
 		text, err := os.ReadFile(filepath.Join(path, "Chart.yaml"))
 		if err != nil {
-			return fmt.Errorf("chart: %w; for plain manifests, write files: instead of chart:, with a list", err)
+			return fmt.Errorf("%s: %w; for plain manifests, write files: instead, with a list", field, err)
 		}
 		_ = yaml.Unmarshal(text, &own) // helm says what else is wrong with a chart
-		err = checkValues(filepath.Join(path, "values.yaml"))
+		_, err = helm.ReadValues(filepath.Join(path, "values.yaml"))
 		if errors.Is(err, manifest.ErrEncrypted) {
-			return fmt.Errorf("chart: %w", err)
+			return fmt.Errorf("%s: %w", field, err)
 		}
 	}
 	if version != "" && version != own.Version && !strings.HasSuffix(path, "-"+version+".tgz") {
@@ -58,45 +59,25 @@ func checkLocalChart(path, version string, isDir bool) error {
 }
 
 // checkRemoteChart refuses what helm could not download, or not in that version. It does not quote a URL, which may have a password.
-func checkRemoteChart(chart, version string) error {
+func checkRemoteChart(field, chart, version string) error {
 	const (
 		forms = "write a path, oci://REGISTRY/NAME in lower case, the URL of a .tgz, or REPO/NAME after helm repo add REPO URL"
-		other = "version: it is %s, but chart names %s: leave version out, or make them the same"
+		other = "version: it is %s, but the chart names %s: leave version out, or make them the same"
 	)
 	scheme, _, isURL := strings.Cut(chart, "://")
 	oci, archive := chartInRegistry.FindStringSubmatch(chart), chartArchive.FindStringSubmatch(chart)
 	switch web := scheme == "http" || scheme == "https"; {
 	case scheme == "oci" && oci == nil, scheme == "file", !isURL && !chartInRepo.MatchString(chart):
-		return errors.New("chart: helm would not find it: " + forms)
+		return errors.New(field + ": helm would not find it: " + forms)
 	case oci != nil && oci[1] != "" && version != "" && oci[1] != version:
 		return fmt.Errorf(other, version, oci[1])
 	case web && archive != nil && exactVersion.MatchString(version) && !strings.HasPrefix(strings.TrimPrefix(version, "v"), archive[1]): // helm would ignore it
 		return fmt.Errorf(other, version, archive[1])
 	case oci != nil && (oci[2] != "" || versionOrRange.MatchString(oci[1])), isURL && archive != nil:
 	case web && !downloadURL.MatchString(chart) && (version == "" || !strings.Contains(chart, version)):
-		return errors.New("chart: this URL is that of a repository or a web page: " + forms)
+		return errors.New(field + ": this URL is that of a repository or a web page: " + forms)
 	case !versionOrRange.MatchString(version):
 		return errors.New("version: a chart that is downloaded needs its version, such as 1.2.3, so that every run gets the same one")
-	}
-	return nil
-}
-
-// checkValues refuses a file of values that helm could not read, or would misread. An empty name is no file.
-func checkValues(file string) error {
-	if file == "" {
-		return nil
-	}
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return err
-	}
-	var values map[string]any
-	err = yaml.Unmarshal(text, &values)
-	switch {
-	case err != nil:
-		return fmt.Errorf("%s is no YAML mapping: %w", file, err)
-	case manifest.Encrypted(values):
-		return fmt.Errorf("%s: %w", file, manifest.ErrEncrypted)
 	}
 	return nil
 }

@@ -4,34 +4,30 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"os"
-	"os/exec"
+	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/hactl/hactl/internal/addons/manifest"
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/desk/helm"
 )
 
-// helmRelease is a chart with all that its rendering depends on. The user's own helm renders it, without access to a cluster.
-type helmRelease struct {
+// renderedChart is a chart with all that its rendering depends on. The user's own helm renders it, without access to a cluster.
+type renderedChart struct {
 	Name, Namespace string
 	Chart, Version  string   // a path; or what helm downloads, and its version
-	Values          string   // a file; may be empty
+	Values          []string // files
 	Kubernetes      string   // the cluster's version
 	APIs            []string // the cluster's, as GROUP/VERSION and GROUP/VERSION/KIND
 }
 
 // Render returns the manifests with the chart's CRDs and without its tests: once if a second rendering is the same,
 // and otherwise three times, which shows what the chart generates.
-func (r helmRelease) Render(ctx context.Context) (renderings [][]manifest.Source, err error) {
+func (r renderedChart) Render(ctx context.Context) (renderings [][]manifest.Source, err error) {
 	for range 3 {
 		out, err := r.template(ctx)
 		if err != nil {
@@ -47,27 +43,43 @@ func (r helmRelease) Render(ctx context.Context) (renderings [][]manifest.Source
 	return renderings, nil
 }
 
-func (r helmRelease) template(ctx context.Context) ([]byte, error) {
+func (r renderedChart) template(ctx context.Context) ([]byte, error) {
 	args := []string{"template", "--include-crds", "--skip-tests", "--namespace=" + cmp.Or(r.Namespace, "default"), "--kube-version=" + r.Kubernetes}
 	for _, api := range r.APIs {
 		args = append(args, "--api-versions="+api)
 	}
-	if r.Values != "" { // helm reads this flag as CSV
-		args = append(args, `--values="`+strings.ReplaceAll(r.Values, `"`, `""`)+`"`)
-	}
+	args = append(args, helm.ValuesFlags(r.Values)...)
 	if r.Version != "" {
 		args = append(args, "--version="+r.Version)
 	}
-	out, err := exec.CommandContext(ctx, "helm", append(args, "--", r.Name, r.Chart)...).Output()
-	switch exit, failed := errors.AsType[*exec.ExitError](err); {
-	case err != nil && ctx.Err() != nil:
-		return nil, context.Cause(ctx)
-	case errors.Is(err, exec.ErrNotFound):
-		return nil, exitcode.Errorf(exitcode.Usage, "a chart needs helm on this machine").WithHint("install Helm 3 or 4, so that helm is in PATH")
-	case failed:
-		return nil, exitcode.Errorf(exitcode.Usage, "helm template has failed:\n%s", cmp.Or(string(bytes.TrimSpace(exit.Stderr)), exit.Error()))
+	return helm.Run(ctx, nil, append(args, "--", r.Name, r.Chart)...)
+}
+
+const (
+	useHelm      = "for a real release, write helm: instead of chart:"
+	onlyRendered = " is only rendered: lookup finds nothing, the chart may see APIs that the cluster lacks, and install and upgrade hooks both run whenever they change; " + useHelm
+)
+
+// limitsOfRendering pairs words of an error with what may be its cause.
+var limitsOfRendering = [][2]string{
+	{"execution error at", "lookup finds nothing"},
+	{"nil pointer evaluating", "lookup finds nothing"},
+	{"is defined differently", "an object cannot also be a hook"},
+	{"is also defined", "an object cannot also be a hook"},
+	{"it belongs to add-on", "two charts cannot share a CRD, whereas Helm skips one that exists"},
+	{"is its CRD missing", "a chart also sees APIs that Kubernetes has removed"},
+	{"each time it is rendered", "hactl must tell generated values from others"},
+	{"which value it had", "hactl must tell generated values from others"},
+}
+
+// pointToHelm explains an error that a release might not have had.
+func (o *ownAddon) pointToHelm(err error) error {
+	for _, limit := range limitsOfRendering {
+		if o.chart != nil && err != nil && strings.Contains(err.Error(), limit[0]) {
+			return fmt.Errorf("%w\nWith chart:, %s; %s", err, limit[1], useHelm)
+		}
 	}
-	return out, err
+	return err
 }
 
 var sourceLine = regexp.MustCompile(`(?m)^---\r?\n# Source: (.*)\n`)
@@ -88,7 +100,7 @@ func helmSources(out []byte, chart string) []manifest.Source {
 }
 
 // Passwords returns the user's values whose keys have "pass" in them.
-func (r helmRelease) Passwords() (all []string) {
+func (r renderedChart) Passwords() (all []string) {
 	var walk func(key string, value any)
 	walk = func(key string, value any) {
 		switch v := value.(type) {
@@ -106,9 +118,11 @@ func (r helmRelease) Passwords() (all []string) {
 			}
 		}
 	}
-	var values any
-	if text, err := os.ReadFile(r.Values); err == nil && yaml.Unmarshal(text, &values) == nil { // otherwise Render says what is wrong
-		walk("", values)
+	for _, file := range r.Values {
+		docs, _ := helm.ReadValues(file) // it was read a moment ago
+		for _, values := range docs {
+			walk("", values)
+		}
 	}
 	slices.Sort(all)
 	return all

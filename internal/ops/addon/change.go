@@ -23,7 +23,17 @@ type Result struct {
 	DryRun   bool             `json:"dryRun"`
 	Changes  []Change         `json:"changes"` // as the review foresaw them
 	Warnings []manifest.Fault `json:"warnings,omitempty"`
-	Addon    *Info            `json:"addon,omitempty"` // after the change; nil if none was made, or the add-on is gone
+	Addon    *Info            `json:"addon,omitempty"`   // after the change; nil if none was made, or the add-on is gone
+	Release  *Release         `json:"release,omitempty"` // only from hactl apply, for an entry with helm
+}
+
+// Release is what happens to a Helm release.
+type Release struct {
+	Namespace string   `json:"namespace"`
+	Action    string   `json:"action"` // install, upgrade or uninstall
+	Chart     string   `json:"chart,omitempty"`
+	Revision  int      `json:"revision,omitempty"`
+	Risks     []string `json:"risks,omitempty"` // what the user must confirm
 }
 
 // A wish is what a command wants of an add-on.

@@ -78,7 +78,7 @@ func (s *session) review(ctx context.Context, stored addons.Record, spec addons.
 	for _, c := range changes {
 		change := Change{Ref: c.Ref, Action: c.Action, Reason: c.Reason, Claims: c.Claims, strips: c.Strips}
 		if s.DryRun && change.Writes() {
-			change.Diff = unified(c.Before, c.After)
+			change.Diff = Unified(c.Before, c.After)
 		}
 		r.Changes = append(r.Changes, change)
 	}
@@ -97,8 +97,8 @@ func (s *session) keepTalking(what string) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// unified returns the hunks of a diff, without a header.
-func unified(before, after string) string {
+// Unified returns the hunks of a diff, without a header.
+func Unified(before, after string) string {
 	text := string(diff.Diff("", []byte(before), "", []byte(after)))
 	return text[strings.Index(text, "\n@@")+1:]
 }

@@ -172,6 +172,10 @@ func (s *session) withGenerated(ctx context.Context, q Request, stored []*unstru
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Refused, "%w", err)
 	}
+	if len(report.Kept) > 0 {
+		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s keeps the cluster's values, even if yours have changed, where its chart renders others each time (%s); "+
+			"for a real release, write helm: instead of chart:", s.Name, strings.Join(report.Kept, ", ")))
+	}
 	if s.regenerated = report.Replaced; report.Renewed {
 		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s gets new certificates from its chart, because of their age", s.Name))
 	}

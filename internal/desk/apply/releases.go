@@ -1,0 +1,244 @@
+package apply
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/helm"
+	"github.com/hactl/hactl/internal/desk/kubeconfig"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/ops/addon"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/status"
+)
+
+// releases is what a run needs for its Helm releases. Each part is made when it is first used.
+type releases struct {
+	client     *helm.Client
+	dir        string // has the charts, and helm's kubeconfig
+	disconnect func()
+}
+
+func (s *releases) makeDir() (err error) {
+	if s.dir == "" {
+		s.dir, err = os.MkdirTemp("", "hactl-helm-")
+	}
+	return err
+}
+
+func (s *releases) close() {
+	if s.disconnect != nil {
+		s.disconnect()
+	}
+	os.RemoveAll(s.dir)
+}
+
+func (r *run) helm(ctx context.Context) *helm.Client {
+	if r.releases.client == nil {
+		r.releases.client = &helm.Client{
+			Kubectl: r.kubectlWith, Timeout: r.Addons.Timeout, UsersKubeconfig: cmp.Or(r.Kubeconfigs...),
+			Kubeconfig: sync.OnceValues(func() (string, error) { return r.connectHelm(ctx) }),
+		}
+	}
+	return r.releases.client
+}
+
+// connectHelm returns a kubeconfig for this run alone: the user's may not exist yet, or have another context.
+func (r *run) connectHelm(ctx context.Context) (path string, err error) {
+	o := kubeconfig.Options{Cluster: r.Cluster, ClusterFile: filepath.Join(r.Addons.dir, "cluster.yaml")}
+	o.Admin, err = r.lead().output(ctx, "hactl", "kubeconfig")
+	if err == nil {
+		err = r.releases.makeDir()
+	}
+	if err == nil {
+		path, r.releases.disconnect, err = kubeconfig.Temporary(ctx, o, r.releases.dir)
+	}
+	if err != nil {
+		return "", fmt.Errorf("connect helm to the cluster: %w", err)
+	}
+	return path, nil
+}
+
+func (r *run) kubectlWith(ctx context.Context, stdin []byte, args ...string) ([]byte, error) {
+	var out bytes.Buffer
+	c := remote.Command{Args: append([]string{"env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "--request-timeout=30s"}, args...), Stdout: &out}
+	if stdin != nil {
+		c.Stdin = bytes.NewReader(stdin)
+	}
+	err := r.lead().host.Run(ctx, c)
+	if err != nil {
+		return nil, fmt.Errorf("kubectl %s on %s: %w", args[0], r.leadName(), err)
+	}
+	return out.Bytes(), nil
+}
+
+// fetchCharts gets the charts of the releases among the add-ons.
+func (r *run) fetchCharts(ctx context.Context, all ...*ownAddon) error {
+	for _, o := range all {
+		if o.release == nil {
+			continue
+		}
+		err := r.releases.makeDir()
+		if err == nil {
+			err = o.release.Fetch(ctx, r.releases.dir)
+		}
+		if err != nil {
+			return fmt.Errorf("addons.%s: %w", o.Name, err)
+		}
+	}
+	return nil
+}
+
+// applyRelease installs or upgrades a release, once the earlier add-ons are ready: its hooks and lookups may need them.
+func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) error {
+	err := r.waitForAddons(ctx, earlier)
+	if err == nil {
+		err = r.fetchCharts(ctx, o)
+	}
+	if err != nil {
+		return err
+	}
+	r.awaitBuiltInAPIs(ctx)
+	p, replaces, err := r.planRelease(ctx, o)
+	switch {
+	case err != nil && r.DryRun && r.result.Changed && exitcode.Of(err) != exitcode.Refused && ctx.Err() == nil:
+		r.note("release %s may depend on the changes before it; without them: %v", o.release.ID, err)
+		return nil
+	case err != nil:
+		return fmt.Errorf("addons.%s: %w", o.Name, err)
+	case p == nil:
+		return nil
+	}
+	return r.changeRelease(ctx, p, replaces)
+}
+
+// awaitBuiltInAPIs lets a chart see the CRDs of built-in add-ons that this run has enabled. Their pods may need the release.
+func (r *run) awaitBuiltInAPIs(ctx context.Context) {
+	if r.DryRun || len(r.plan.Stages) == 0 || len(r.Addons.builtIn) == 0 {
+		return
+	}
+	steps.Wait{Every: askAgain, Patience: time.Minute}.For(ctx, func(ctx context.Context) bool { // hactl addon disable may keep them away
+		served, _ := r.servedAPIs(ctx)
+		return !slices.ContainsFunc(r.Addons.builtIn, func(api string) bool { // a kind is only listed in one of its versions
+			return strings.Count(api, "/") == 1 && !slices.Contains(served, api)
+		})
+	})
+}
+
+// planRelease also reports whether the release replaces an add-on that the masters keep applied.
+func (r *run) planRelease(ctx context.Context, o *ownAddon) (p *helm.Plan, replaces bool, err error) {
+	existing, err := r.listAddons(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	takeOver := slices.Contains(r.Addons.TakeOver, o.Name)
+	replaces = slices.ContainsFunc(existing, func(a addon.Info) bool { return a.Name == o.Name })
+	switch {
+	case slices.Contains(r.Addons.Recreate, o.Name):
+		return nil, false, exitcode.Errorf(exitcode.Usage, "--recreate is not for a Helm release").WithHint("delete the object with kubectl, and apply without that flag")
+	case replaces && !takeOver:
+		return nil, false, exitcode.Errorf(exitcode.Refused, "the cluster has an add-on %s that is no Helm release", o.Name).
+			WithHint("--take-over %s --dry-run, which shows whether its passwords would stay", o.Name)
+	}
+	p, err = r.helm(ctx).PlanUpgrade(ctx, o.release, takeOver)
+	if err == nil && p == nil && replaces {
+		err = exitcode.Errorf(exitcode.Refused, "the cluster has both a release and an add-on %s", o.Name).WithHint("hactl addon rm %s --prune none", o.Name)
+	}
+	return p, replaces, err
+}
+
+// changeRelease shows a plan, asks about its risks, and carries it out.
+func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon bool) error {
+	r.showRelease(p)
+	if r.DryRun {
+		return nil
+	}
+	id := helm.ID{Namespace: p.Release.Namespace, Name: p.Name}
+	if len(p.Release.Risks) > 0 {
+		yes, err := r.Confirm(fmt.Sprintf("Go on with the %s of release %s?", p.Release.Action, id))
+		if err != nil || !yes {
+			return cmp.Or[error](err, exitcode.Errorf(exitcode.Refused, "the %s of release %s was not confirmed", p.Release.Action, id))
+		}
+	}
+	r.result.Changed, r.result.Addons[len(r.result.Addons)-1].DryRun = true, false
+	if replacesAddon {
+		err := r.lead().quiet().do(ctx, slices.Concat([]string{"addon", "rm", "--prune=none", "--yes"}, r.Flags.Addon, []string{p.Name})...)
+		if err != nil {
+			return fmt.Errorf("hand the objects of add-on %s over to Helm: %w", p.Name, err)
+		}
+	}
+	fmt.Fprintf(r.Progress, "add-on %s  waiting up to %v for helm\n", p.Name, r.Addons.Timeout)
+	err := r.helm(ctx).Do(ctx, p)
+	switch {
+	case err != nil:
+	case p.Release.Action == helm.Uninstall:
+		fmt.Fprintf(r.Progress, "release %s is uninstalled\n", id)
+	default:
+		fmt.Fprintf(r.Progress, "release %s is ready (revision %d)\n", id, p.Release.Revision)
+	}
+	return err
+}
+
+func (r *run) showRelease(p *helm.Plan) {
+	say := func(text string) { fmt.Fprintf(r.Progress, "add-on %s  %s\n", p.Name, plain.Text(text)) }
+	say(strings.TrimSuffix(fmt.Sprintf("%s release %s/%s: %s", p.Release.Action, p.Release.Namespace, p.Name, p.Release.Chart), ": "))
+	r.show(&addon.Reply{Result: p.Result, Differs: true})
+	for _, remark := range p.Remarks {
+		say(remark)
+	}
+	for _, risk := range p.Release.Risks {
+		say("warning: " + risk)
+	}
+}
+
+// pruneReleases uninstalls hactl's releases that the file no longer has, or only names them.
+func (r *run) pruneReleases(ctx context.Context) error {
+	if r.result.Health == status.Down || r.Addons.Incomplete && !r.Prune {
+		return nil
+	}
+	var listed []helm.ID
+	for _, entry := range r.Cluster.Addons.Own {
+		if entry.Helm != "" {
+			listed = append(listed, releaseOf(entry))
+		}
+	}
+	departed, err := r.helm(ctx).List(ctx, listed)
+	if err != nil && r.Prune {
+		r.note("no release was uninstalled: %v", err)
+	}
+	for _, id := range departed {
+		switch {
+		case !r.withAddons():
+			r.note("release %s is not in the file: add it before you use --prune", id)
+		case r.Addons.Incomplete:
+			r.note("release %s stays, because this file is a copy without your own add-ons", id)
+		case !r.Prune:
+			r.note("release %s is no longer in the file, and stays until --prune", id)
+		default:
+			p, err := r.helm(ctx).PlanUninstall(ctx, id)
+			if err == nil {
+				err = r.changeRelease(ctx, p, false)
+			}
+			if err != nil {
+				return fmt.Errorf("prune release %s: %w", id, err)
+			}
+		}
+	}
+	return nil
+}
+
+func releaseOf(entry config.OwnAddon) helm.ID {
+	return helm.ID{Namespace: cmp.Or(entry.Namespace, "default"), Name: entry.Name}
+}

@@ -1,0 +1,2 @@
+replicas: 0
+color: none
