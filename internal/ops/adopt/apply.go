@@ -220,7 +220,7 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 	}
 	vacate := func(ctx context.Context) error {
 		if exists(pod.File) {
-			if err := s.awaitReady(ctx, s.cluster.APIServerAddress(s.self)); err != nil {
+			if err := s.awaitReady(ctx, s.cluster.APIServerAddress(s.self), master.APIServer); err != nil {
 				return err
 			}
 		}

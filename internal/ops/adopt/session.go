@@ -31,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -117,7 +118,7 @@ func (s *session) alone() bool { return len(s.cluster.Masters) == 1 }
 // until calls try until it returns nil or a refusal, and prints why it waits.
 func (s *session) until(ctx context.Context, try func(context.Context) error) error {
 	return steps.Wait{
-		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused },
+		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused && unitwatch.Passing(err) },
 		Say: s.SayWaiting, Ended: timedOut,
 	}.Retry(ctx, try)
 }
@@ -220,7 +221,13 @@ func (s *session) awaitMembers(ctx context.Context, except string) error {
 	if err != nil || s.alone() && except != "" {
 		return err
 	}
+	watch := unitwatch.New(s.cfg.Host, s.Say)
 	return s.until(ctx, func(ctx context.Context) error {
+		if except == "" { // else this member is about to be replaced
+			if err := watch.Check(ctx, master.Etcd); err != nil {
+				return err
+			}
+		}
 		members, err := admin.Members(ctx)
 		if err != nil {
 			return err
@@ -240,9 +247,15 @@ func unhealthy(masters []config.Master, members []etcdadmin.MemberStatus, except
 	return nil
 }
 
-// awaitReady waits until an API server is ready at host:port.
-func (s *session) awaitReady(ctx context.Context, address string) error {
-	return s.until(ctx, func(ctx context.Context) error { return ready(ctx, s.layout, address) })
+// awaitReady waits until an API server is ready at host:port. It watches the named units, which serve there.
+func (s *session) awaitReady(ctx context.Context, address string, names ...string) error {
+	watch := unitwatch.New(s.cfg.Host, s.Say)
+	return s.until(ctx, func(ctx context.Context) error {
+		if err := watch.Check(ctx, names...); err != nil {
+			return err
+		}
+		return ready(ctx, s.layout, address)
+	})
 }
 
 // ready asks over a new connection whether one of this cluster's API servers is ready at host:port.
@@ -304,7 +317,7 @@ func (s *session) startBridge(ctx context.Context) (string, error) {
 	if err := s.cfg.Host.Start(ctx, name); err != nil {
 		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s", bridgeUnit)
 	}
-	return "an API server is ready at " + c.APIServerAddress(s.self), s.awaitReady(ctx, c.APIServerAddress(s.self))
+	return "an API server is ready at " + c.APIServerAddress(s.self), s.awaitReady(ctx, c.APIServerAddress(s.self), name)
 }
 
 // remove stops and removes the units among names that are installed.

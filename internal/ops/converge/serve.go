@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/bindings"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -45,6 +46,7 @@ func (m *Master) serve(ctx context.Context) (string, error) {
 func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obstacle *apiclient.Obstacle, err error) {
 	var ready time.Time
 	var waits string
+	watch := unitwatch.New(m.Host, m.Say)
 	ended := func(ctx context.Context, reason error) error {
 		if waits == "" { // it serves, and only waited to be used
 			return nil
@@ -65,7 +67,7 @@ func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obsta
 		}
 		if waits != "" {
 			m.SayWaiting(waits)
-			return waits, nil
+			return waits, watch.Check(ctx, m.order...)
 		}
 		if ready = cmp.Or(ready, time.Now()); (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle {
 			return "this master is not in use yet", nil

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -255,11 +256,14 @@ func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 
 // awaitActive waits until every unit is active, and reports each one.
 func (m *Master) awaitActive(ctx context.Context) error {
-	waiting := slices.Clone(m.order)
+	waiting, watch := slices.Clone(m.order), unitwatch.New(m.Host, m.Say)
 	ended := func(ctx context.Context, reason error) error {
 		return TimedOut(ctx, reason.Error(), "journalctl -u "+waiting[0])
 	}
 	return steps.Wait{Every: pauseTime, Adaptive: true, Ended: ended}.Until(ctx, func(ctx context.Context) (last string, _ error) {
+		if err := watch.Check(ctx, m.order...); err != nil {
+			return "", err
+		}
 		for _, name := range slices.Clone(waiting) {
 			s, err := m.Host.State(ctx, name)
 			switch {

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 )
@@ -82,12 +83,13 @@ func (s *session) serve(ctx context.Context, role string) (string, error) {
 	if _, configured := s.cluster.MasterByName(s.Machine); err != nil || s.Force || !configured || role == status.AsWorker {
 		return "", err
 	}
+	watch := &unitwatch.Watcher{Say: s.Say}
 	return "the " + role + " is healthy", s.until(ctx, s.awaitOrForce(), func(ctx context.Context) (string, error) {
 		report, err := s.report(ctx)
 		if err != nil {
 			return "", err
 		}
-		return notBack(report, s.Machine, role), nil
+		return notBack(report, s.Machine, role), watch.CheckReport(ctx, report, s.Machine)
 	})
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -287,7 +288,11 @@ func (c *Candidate) vote(ctx context.Context) (string, error) {
 	}
 	var m etcdadmin.MemberStatus
 	debug := func(why string) { c.Logger.Debug("the member does not vote yet", "err", why) }
-	err = steps.Wait{Every: pauseTime, Say: debug, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
+	watch := unitwatch.New(c.Host, c.Say)
+	err = steps.Wait{Every: pauseTime, Passing: unitwatch.Passing, Say: debug, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
+		if err := watch.Check(ctx, master.Etcd); err != nil {
+			return err
+		}
 		for { // after a promotion, it looks again without a pause
 			if m, err = admin.Member(ctx, own.Intent.MemberID); err != nil || m.Role == etcdadmin.Voter || m.Role == etcdadmin.Leader {
 				return err

@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -446,7 +447,14 @@ func (r *run) start(ctx context.Context) (string, error) {
 	}
 	defer client.Close()
 	ended := func(ctx context.Context, reason error) error { return errors.Join(ctx.Err(), reason) }
-	return "", steps.Wait{Every: servesEvery, Limit: 2 * time.Second, Ended: ended}.Retry(ctx, func(ctx context.Context) error {
+	host, hasStates := r.Manager.(unitwatch.Host)
+	watch := unitwatch.New(host, r.Say)
+	return "", steps.Wait{Every: servesEvery, Limit: 2 * time.Second, Passing: unitwatch.Passing, Ended: ended}.Retry(ctx, func(ctx context.Context) error {
+		if hasStates {
+			if err := watch.Check(ctx, master.Etcd); err != nil {
+				return err
+			}
+		}
 		_, err := client.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
 		return err
 	})

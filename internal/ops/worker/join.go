@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -173,9 +174,10 @@ func (r *run) askRuntime(ctx context.Context) (string, error) {
 	}
 	r.record.Socket = strings.TrimPrefix(r.record.Socket, "unix://")
 	var about cri.Runtime
+	watch := unitwatch.New(r.cfg.Host, r.Say)
 	err = r.until(ctx, "journalctl -u containerd; then run the same command again to continue", func(ctx context.Context) (_ string, err error) {
 		if about, err = cri.Ask(ctx, r.record.Socket); errors.Is(err, cri.ErrStarting) {
-			return err.Error(), nil
+			return err.Error(), watch.Check(ctx, containerdUnit)
 		}
 		return "", err
 	})

@@ -17,8 +17,10 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -77,7 +79,11 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		}
 	}
 	defer disconnect()
+	watch := unitwatch.New(r.cfg.Host, r.Say)
 	err := r.until(ctx, "journalctl -u kubelet; then run the same command again to continue", func(ctx context.Context) (_ string, err error) {
+		if err := watch.Check(ctx, kubeletUnit, master.Balancer); err != nil {
+			return "", err
+		}
 		if api == nil {
 			if api, err = kube.API(l.Kubeconfig("kubelet")); err != nil {
 				return r.kubeletWaits(ctx), nil //nolint:nilerr // the kubelet has not created it yet

@@ -191,7 +191,7 @@ func (m *Manager) state(ctx context.Context, conn *dbus.Conn, unit string) (unit
 
 // Start starts the unit and returns when it is active.
 func (m *Manager) Start(ctx context.Context, unit string) error {
-	return m.job(ctx, "start", unit, func(c *dbus.Conn, ch chan<- string) error {
+	return m.explainedJob(ctx, "start", unit, func(c *dbus.Conn, ch chan<- string) error {
 		_, err := c.StartUnitContext(ctx, FileName(unit), "replace", ch)
 		return err
 	})
@@ -215,7 +215,7 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 // Restart stops the unit, with force by SIGKILL, and starts it. It returns when the unit is
 // active.
 func (m *Manager) Restart(ctx context.Context, unit string, force bool) error {
-	return m.job(ctx, "restart", unit, func(c *dbus.Conn, ch chan<- string) error {
+	return m.explainedJob(ctx, "restart", unit, func(c *dbus.Conn, ch chan<- string) error {
 		_, err := c.RestartUnitContext(ctx, FileName(unit), "replace", ch)
 		if err != nil || !force {
 			return err
@@ -269,6 +269,18 @@ func (m *Manager) forgive(ctx context.Context, unit string) error {
 		return fmt.Errorf("reset %s: %w", unit, err)
 	}
 	return nil
+}
+
+// explainedJob is job with the unit's own error. That takes time, which a podmaster's handover does not have.
+func (m *Manager) explainedJob(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) error) error {
+	err := m.job(ctx, what, unit, queue)
+	if err == nil || errors.Is(err, units.ErrNoUnit) || errors.Is(err, ErrNoSystemd) {
+		return err
+	}
+	if line := LastError(ctx, unit); line != "" {
+		return fmt.Errorf("%w; its log says: %s", err, line)
+	}
+	return err
 }
 
 // job queues a job, and waits for its result.
