@@ -19,7 +19,10 @@ import (
 func deskHints(c *cli.Context, e *env) *relay.Hints {
 	h := &relay.Hints{}
 	if selected, err := contexts.Get(e.getenv, contextName(c, e)); err == nil && !c.IsSet("config") {
-		h.Flags = "--context " + selected.Name
+		h.Flags, h.File = "--context "+selected.Name, selected.File
+		if cluster, err := selected.Cluster(); err == nil {
+			h.Machines = cluster.Machines()
+		}
 	}
 	walk("", c.App.Commands, func(path string, command *cli.Command) {
 		switch {
@@ -48,6 +51,7 @@ func adaptHint(h *relay.Hints, err error) error {
 
 // runWithHints runs job, and adapts its messages. reports says that its output is prose, too, and not data.
 func runWithHints(ctx context.Context, e *env, job relay.Job, on *remote.Host, h *relay.Hints, reports bool) error {
+	h.Via = on.Name()
 	stdout, stderr := h.Writer(e.stdout), h.Writer(e.stderr)
 	if job.Stderr = stderr; reports {
 		job.Stdout = stdout

@@ -117,6 +117,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if result == nil {
 		return err
 	}
+	result.AddWorkloads(c.Context, l)
 	return printRestored(e, result, asJSON(c))
 }
 
@@ -128,6 +129,11 @@ func printRestored(e *env, r *restore.Result, asJSON bool) (err error) {
 		err = writeJSON(e.stdout, r)
 	case r.Start != nil && !r.Unchanged:
 		err = printBootstrap(e, r.Start)
+		if len(r.Start.Starting) > 0 && r.Start.Report != nil { // then the status is not printed
+			for _, w := range r.Start.Report.Workloads.Waiting {
+				fmt.Fprintf(e.stdout, "so far, %s\n  try: %s\n", w.Text, w.Hint)
+			}
+		}
 		fmt.Fprintln(e.stderr, "Next, once all masters are back, on one of them: hactl token rotate")
 	}
 	if len(r.Rotated) > 0 && !r.DryRun {

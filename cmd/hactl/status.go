@@ -58,6 +58,7 @@ func statusCommand(e *env) *cli.Command {
 		Name:  "status",
 		Usage: "show the cluster's health, and what to do about each problem",
 		Description: "Asks every part of the cluster directly, within 3 seconds, or 18 on an overloaded machine.\n" +
+			"It then takes up to as long again to find the workloads that wait for a lost node or a missing volume.\n" +
 			"It needs neither the local agent nor a quorum of etcd. On a worker it reports on that node.\n" +
 			"Exit code 0: healthy; 4: degraded or down; 5: nothing is reachable.",
 		Flags: append(append(statusFlags(), fleetFlags()...), rootFlag(), &cli.StringFlag{
@@ -149,9 +150,9 @@ func runStatus(ctx context.Context, e *env, o statusOptions) error {
 		return err
 	}
 	if o.watch {
-		return status.Watch{Format: o.output, Every: o.every, Terminal: isTerminal(e)}.Run(ctx, e.stdout, col.Report)
+		return status.Watch{Format: o.output, Every: o.every, Terminal: isTerminal(e)}.Run(ctx, e.stdout, col.WithWorkloads())
 	}
-	r := col.Report(ctx)
+	r := col.WithWorkloads()(ctx)
 	if err := ctx.Err(); err != nil {
 		return err // an interrupted report is not the cluster's fault
 	}

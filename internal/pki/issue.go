@@ -110,7 +110,7 @@ func (s *Store) issue(want leaf, key crypto.Signer, whyKey, why string) ([]Chang
 	}
 	if ca.key == nil && whyKey == newKeyWanted {
 		return nil, exitcode.Errorf(exitcode.Refused, "%s keeps its key: the CA's owner would first have to sign a certificate for a new one", certFile).
-			WithHint("on one master at a time: hactl stop there, remove %s, and run hactl bootstrap, which asks for a certificate", keyFile)
+			WithHint("on one master at a time: systemctl stop hactl.target, remove %s, and run hactl bootstrap, which asks for a certificate", keyFile)
 	}
 	usable := key != nil && s.usable(want, certFile, key)
 	var changes []Change

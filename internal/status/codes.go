@@ -91,6 +91,8 @@ const (
 	CodeNodesHeld    = "nodes-held"    // too many nodes are silent, so nothing more is done
 	CodeNodeUnfenced = "node-unfenced" // a node cannot fence itself, and there is no hook
 
+	CodeWorkloadWaits = "workload-waits" // a workload waits for a lost node or a missing volume
+
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned
 	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time
 	CodeAddonStuck    = "addon-stuck"    // nobody applies it, or its objects do not go away

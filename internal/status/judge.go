@@ -62,6 +62,7 @@ func Judge(r *Report) {
 	j.storage()
 	j.unknown()
 	j.nodes()
+	j.workloads()
 	j.addons() // last: they hide nothing about the control plane
 
 	slices.SortStableFunc(j.reasons, func(a, b Reason) int { return cmp.Compare(weight(b.Level), weight(a.Level)) })

@@ -50,7 +50,7 @@ func (j *judge) backupTroubles(b *Backups) {
 		}
 	}
 	if r := b.TestRestore; r != nil && r.Error != "" {
-		j.add(Warning, CodeBackupBroken, "backup", cmp.Or(r.Hint, "on any master, without touching the cluster: hactl backup verify --restore"),
+		j.add(Warning, CodeBackupBroken, "backup", cmp.Or(r.Hint, "without touching the cluster: "+j.hint.anywhere("backup verify --restore")),
 			"%s failed its test restore %s ago: %s", cmp.Or(r.Backup, "the newest backup"), age(j.r.Time.Sub(r.At)), r.Error)
 	}
 }

@@ -134,7 +134,7 @@ func (j *judge) member(m *Member) {
 	e := &j.r.Etcd
 	object := "etcd/" + memberName(m)
 	if m.MovedTo != "" {
-		j.add(LevelDegraded, CodeEtcdMemberAddress, object, fmt.Sprintf("on %s: hactl bootstrap", m.Name),
+		j.add(LevelDegraded, CodeEtcdMemberAddress, object, j.hint.hactl(m.Name, "bootstrap"),
 			"the other members expect %s at %s, but the configuration has it at %s", m.Name, m.PeerURL, m.MovedTo)
 	}
 	if m.Name == "" {

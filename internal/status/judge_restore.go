@@ -26,7 +26,7 @@ func (j *judge) restores() {
 			continue
 		}
 		j.lost[m.Name] = true
-		undo, again, start := j.hint.hactl(m.Name, "restore --undo"), "the same hactl restore again, on every master", "hactl bootstrap, on all masters at the same time"
+		undo, again, start := j.hint.hactl(m.Name, "restore --undo"), "repeat the command that began it, for every master", "at the same time, on every master: hactl bootstrap"
 		if j.r.Dev {
 			again, start = j.hint.devCommand("up"), j.hint.devCommand("up")
 		}
@@ -37,7 +37,7 @@ func (j *judge) restores() {
 			j.add(level, CodeRestoreUnfinished, m.Name, start, "the restore is undone on %s, but its services are not enabled", m.Name)
 		default:
 			if !m.Restore.CanUndo {
-				undo = j.hint.on(m.Name, "hactl reset --force")
+				undo = j.hint.hactl(m.Name, "reset --force")
 			}
 			j.add(level, CodeRestoreUnfinished, m.Name, "unless it still runs, to continue: "+again+"; to undo it: "+undo,
 				"the restore of %s began on %s at %s, and has not finished", cmp.Or(m.Restore.Backup, "a backup"), m.Name, m.Restore.Began.UTC().Format(time.RFC3339))

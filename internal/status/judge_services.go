@@ -1,6 +1,9 @@
 package status
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // Names of the notices about Services.
 const (
@@ -18,17 +21,23 @@ func (j *judge) services(master string, n WatchNotice) {
 	case slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code }): // all agents see the same objects
 		return
 	case n.Code == CodePodAccess:
-		j.add(Warning, n.Code, n.Name, "on such a node: systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
+		node, _, _ := strings.Cut(n.Text, ", ")
+		j.add(Warning, n.Code, n.Name, "on "+node+": systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
 			"pods do not use the balancer, because hactl-pods does not work on nodes such as %s", n.Text)
 		return
 	default:
-		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice NAME", "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
+		name, _, _ := strings.Cut(n.Text, " ")
+		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice "+name, "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
 		return
 	}
 	hint := "check kube-proxy and the pod network; if the masters are not nodes, set apiServer.egress.mode: tunnel, " +
 		"then run hactl bootstrap on each master and hactl join --worker on the workers"
-	if n.Name == WayTunnel {
-		hint = "on a worker: journalctl -u hactl-tunnel (hactl join --worker installs it); check kube-proxy and the pod network"
+	switch first, _, _ := strings.Cut(n.Text, "), "); {
+	case refused(first) && !strings.Contains(first, "dial unix"): // the way there works
+		namespace, _, _ := strings.Cut(first, "/")
+		hint = "see why its pod does not listen: kubectl -n " + namespace + " describe pods"
+	case n.Name == WayTunnel:
+		hint = "on a worker: journalctl -u hactl-tunnel; if that unit is missing, join the worker again; check kube-proxy and the pod network"
 	}
 	j.add(Warning, n.Code, master, hint, "the API server of %s cannot reach the Services of webhooks or aggregated APIs: %s", master, n.Text)
 }

@@ -29,7 +29,7 @@ func (j *judge) spares() {
 		if s.Why != "" {
 			j.add(Warning, CodeSpareNotReady, m.Name, "", "%s is a spare, but could not replace a master now: %s", m.Name, s.Why)
 		}
-		byHand := fmt.Sprintf("if %s is permanently lost, on %s: hactl join --in-place-of %s", s.Lost, m.Name, s.Lost)
+		byHand := fmt.Sprintf("if %s is permanently lost, %s", s.Lost, j.hint.hactl(m.Name, "join --in-place-of "+s.Lost))
 		switch lost := age(s.LostFor.Duration()); {
 		case s.Lost == "":
 		case s.Takes:

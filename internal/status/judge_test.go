@@ -27,6 +27,9 @@ var rules = []struct {
 	{"all well", 3, func(*Report) {}, Healthy, nil},
 	{"one master, as configured", 1, func(*Report) {}, Healthy, nil},
 	{"five masters", 5, func(*Report) {}, Healthy, nil},
+	{"a workload waits", 3, func(r *Report) {
+		r.Workloads = Workloads{Waiting: []Workload{{Name: "Pod a/b", Text: "it waits"}}, Incomplete: "too slow"}
+	}, Healthy, []string{"workload-waits workload:Pod a/b", "workload-waits workloads"}},
 
 	{"a master in maintenance", 3, inMaintenance(ReadyToGo), Degraded, []string{"maintenance m3"}},
 	{"one that should be back", 3, inMaintenance(Ending), Degraded, []string{"apiserver-not-ready m3/kube-apiserver", "process-not-active m3/kube-apiserver", "maintenance m3"}},

@@ -88,6 +88,8 @@ func headline(b *strings.Builder, r *Report) {
 	fmt.Fprintf(b, "%s is %s", cmp.Or(plain.Text(r.Cluster), "cluster"), r.Verdict)
 	if r.Verdict != Healthy && len(r.Reasons) > 0 {
 		fmt.Fprintf(b, ": %s", plain.Text(inOneSentence(Causes(r.Reasons)[0])))
+	} else {
+		b.WriteString(r.Workloads.reservation())
 	}
 	fmt.Fprintf(b, "\n%s", plain.Text(etcdLine(&r.Etcd)))
 	if line := versionsLine(r); line != "" {

@@ -56,6 +56,8 @@ type Report struct {
 	Addons []Addon `json:"addons,omitempty"`
 	// Failover is nil if nodeFailover is off, the cluster has no nodes, or no agent answered.
 	Failover *Failover `json:"nodeFailover,omitempty"`
+	// Workloads are only looked for by hactl status and a restore. JSON has them as reasons.
+	Workloads Workloads `json:"-"`
 	// Maintenance lists the machines that are in maintenance.
 	Maintenance []Maintenance `json:"maintenance,omitempty"`
 	// Dev is true for a `hactl dev` cluster, and DevDir is its directory unless that is the default

@@ -30,7 +30,10 @@ const (
 	servicesEvery = 30 * time.Second
 	reachTimeout  = 5 * time.Second
 	maxProbed     = 32 // Services in one round
-	maxNamed      = 3  // in a notice
+	// startRounds is for how many rounds a Service may refuse. Many webhooks are ready before they listen, because
+	// they wait for the kubelet to mount their certificate.
+	startRounds = 10
+	maxNamed    = 3 // in a notice
 )
 
 // ServiceCheck connects to the Services of webhooks and aggregated APIs the way this master's API server
@@ -43,6 +46,7 @@ type ServiceCheck struct {
 	Logger   *slog.Logger
 
 	unreachable, down findings
+	refusals          map[string]int // the rounds in a row in which a Service has refused
 }
 
 // findings remembers the faults of the last round, by object.
@@ -125,6 +129,7 @@ func (s *ServiceCheck) check(ctx context.Context, api *apiclient.Client, dial di
 		})
 	}
 	all.Wait()
+	s.dropStarting(unreachable)
 	way := status.WayDirect
 	if s.Cluster.Tunnels() {
 		way = status.WayTunnel
@@ -135,6 +140,21 @@ func (s *ServiceCheck) check(ctx context.Context, api *apiclient.Client, dial di
 		err = errors.Join(err, s.checkPodAccess(ctx, api))
 	}
 	return err
+}
+
+// dropStarting removes the Services that have only begun to refuse connections.
+func (s *ServiceCheck) dropStarting(unreachable map[string]string) {
+	refusals := map[string]int{}
+	for name, fault := range unreachable {
+		if !strings.Contains(fault, "connection refused") || strings.Contains(fault, "dial unix") { // that is this master's proxy
+			continue
+		}
+		refusals[name] = s.refusals[name] + 1
+		if refusals[name] < startRounds {
+			delete(unreachable, name)
+		}
+	}
+	s.refusals = refusals
 }
 
 // checkPodAccess reports the nodes that say that hactl-pods does not work.

@@ -70,6 +70,11 @@ func TestServiceCheck(t *testing.T) {
 	round(fails)
 	round(fails, down, "services-unreachable direct: a/policy (no way to 192.0.2.1:8443), b/metrics (no way to [2001:db8::3]:443)")
 	round(works, down)
+	starts := func(context.Context, string) (net.Conn, error) { return nil, errors.New("connection refused") }
+	for range startRounds {
+		round(starts, down)
+	}
+	round(starts, down, "services-unreachable direct: a/policy (connection refused), b/metrics (connection refused)")
 	s.Cluster.APIServer.ExtraArgs = map[string]string{"enable-aggregator-routing": "true"}
 	round(fails, down)
 	round(fails, down)

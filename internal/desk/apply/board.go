@@ -21,17 +21,18 @@ import (
 // board prints the machines' progress: whole lines, each after its machine's name. While it is live, it
 // only prints a summary (board_summary.go), below which a terminal shows what each machine is doing.
 type board struct {
-	mu      sync.Mutex
-	w       io.Writer
-	width   int
-	verbose bool     // it never becomes live
-	screen  *screen  // nil: w is no terminal
-	summary *summary // nil: it is not live
+	mu       sync.Mutex
+	w        io.Writer
+	machines []config.Machine
+	width    int
+	verbose  bool     // it never becomes live
+	screen   *screen  // nil: w is no terminal
+	summary  *summary // nil: it is not live
 }
 
 func newBoard(w io.Writer, c *config.Cluster, verbose bool) *board {
-	b := &board{w: w, screen: screenOf(w), verbose: verbose}
-	for _, m := range c.Machines() {
+	b := &board{w: w, machines: c.Machines(), screen: screenOf(w), verbose: verbose}
+	for _, m := range b.machines {
 		b.width = max(b.width, len(m.Name))
 	}
 	return b
@@ -167,6 +168,9 @@ func (r *row) Write(p []byte) (int, error) {
 			return len(p), nil
 		}
 		text := string(line)
+		if strings.HasPrefix(bare(text), "try: ") {
+			text = fromDesk(r.machines, r.machine, text)
+		}
 		switch r.rest, r.kind = rest, kindOf(text, r.kind); {
 		case r.kind == omitted || r.kind == blank:
 		case r.summary != nil:

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/status"
@@ -34,7 +35,8 @@ type Result struct {
 	// Unready counts the workloads and addresses that the notes name as not ready.
 	Unready int `json:"-"`
 
-	mu sync.Mutex
+	machines []config.Machine
+	mu       sync.Mutex
 }
 
 // Outcome is that of a task.
@@ -56,7 +58,7 @@ type Failure struct {
 const pending = "pending"
 
 func newResult(cfg Config) *Result {
-	return &Result{Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Settings: []plan.Change{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
+	return &Result{machines: cfg.Cluster.Machines(), Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Settings: []plan.Change{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
 }
 
 func (r *Result) planned(p *plan.Plan) {
@@ -100,7 +102,7 @@ func (r *Result) fail(err error) error {
 	var lines []string
 	for _, f := range r.Errors {
 		if lines = append(lines, f.Machine+": "+f.Message); f.Hint != "" {
-			lines = append(lines, "    try: "+f.Hint)
+			lines = append(lines, "    try: "+fromDesk(r.machines, f.Machine, f.Hint))
 		}
 	}
 	return exitcode.Errorf(exitcode.Of(err), "%s\n%s", text, strings.Join(lines, "\n"))

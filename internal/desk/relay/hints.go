@@ -7,14 +7,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
-// Hints adapts the commands that a master suggests to the administrator's machine. Those that say where to type
-// them stay as they are. It may be used concurrently.
+// Hints adapts the commands that a master suggests to the administrator's machine. Those for an unknown machine
+// stay as they are. It may be used concurrently.
 type Hints struct {
 	Flags    string   // select the cluster, such as "--context prod"; empty: none can
 	Relayed  []string // the commands that take them, such as "upgrade apply"
 	OnMaster []string // those that only work on the cluster's machines
+
+	Machines []config.Machine
+	Via      string // the machine that suggests the commands; empty: unknown
+	File     string // cluster.yaml; empty: unknown
 
 	mu     sync.Mutex
 	needed []string
@@ -23,14 +29,14 @@ type Hints struct {
 var (
 	command = regexp.MustCompile(`\bhactl( [a-z][a-z-]*)+`)
 	// A place applies up to the next semicolon if it precedes a command, and to that alone if it follows.
-	placeBefore = regexp.MustCompile(`\bon [^;:]+: [^;]*$`)
+	placeBefore = regexp.MustCompile(`\b(on [^;:]+:|ssh -t) [^;]*$`)
 	placeAfter  = regexp.MustCompile(`^[^;,.]*( there\b| on (it|a|each|every|another|that)\b| --(root|identity|kubeconfig|context|help)\b)`)
 )
 
-// Adapt returns a line with Flags in its relayed commands.
+// Adapt returns a line whose commands can be typed here.
 func (h *Hints) Adapt(line string) string {
 	var b strings.Builder
-	copied := 0
+	line, copied := h.fromHere(line), 0
 	for at := 0; ; {
 		found := command.FindStringIndex(line[at:])
 		if found == nil {

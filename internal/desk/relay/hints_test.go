@@ -4,6 +4,8 @@ import (
 	"io"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/internal/config"
 )
 
 func prodHints() *Hints {
@@ -39,5 +41,22 @@ func TestHintsInPieces(t *testing.T) {
 	}
 	if io.WriteString(w, "cut off"); w.Close() != nil || out.String() != want+"cut off" {
 		t.Errorf("%q", &out)
+	}
+}
+
+func TestHintsForOtherMachines(t *testing.T) {
+	h := prodHints()
+	h.Relayed, h.File, h.Via = append(h.Relayed, "logs"), "my prod.yaml", "m1"
+	h.Machines = []config.Machine{{Name: "m1", Master: true, SSH: config.SSH{Host: "a", User: "root"}}, {Name: "w1", SSH: config.SSH{Host: "b", Jump: "j"}}}
+	for line, want := range map[string]string{
+		"on m1 and w1: journalctl -u kubelet -n 50\n":  "hactl logs --context prod --via m1 kubelet; ssh -t -J j -- b sudo journalctl -u kubelet -n 50\n",
+		"on w1: hactl reset, then hactl status":        "ssh -t -J j -- b sudo hactl reset, then ssh -t -J j -- b sudo hactl status",
+		"try: hactl lb status; on m9: hactl lb status": "try: ssh -t -l root -- a hactl lb status; on m9: hactl lb status",
+		"on m1 and m9: hactl reset":                    "on m1 and m9: hactl reset",
+		"then hactl bootstrap on each master":          "then hactl apply -f 'my prod.yaml'",
+	} {
+		if got := h.Adapt(line); got != want || h.Note() != "" {
+			t.Errorf("got %q and %q, want %q", got, h.Note(), want)
+		}
 	}
 }

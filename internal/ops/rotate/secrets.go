@@ -95,7 +95,7 @@ func beginEncryption(r *session) (rotation.Spec, error) {
 	}
 	known, used, alone, err := kube.ChangeEncryption(now, r.KMS)
 	if err != nil {
-		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).WithHint("hactl only changes a file that it made itself")
+		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).WithHint("edit it by hand, because hactl only changes a file that it made itself")
 	}
 	return rotation.Begin(master.EncryptionFiles(now), master.EncryptionFiles(known), master.EncryptionFiles(used), master.EncryptionFiles(alone)), nil
 }
