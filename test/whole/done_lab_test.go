@@ -31,7 +31,7 @@ func TestDoneIsDone(t *testing.T) {
 `})
 	says := func(script string, words ...string) {
 		t.Helper()
-		out := s.sh("m1", "set +e; ("+script+") 2>&1; echo exit $?")
+		out := s.sh("m1", "set +e; PATH=$PATH:/opt/hactl/bin; ("+script+") 2>&1; echo exit $?")
 		t.Log(out)
 		for _, word := range words {
 			if !strings.Contains(out, word) {
@@ -41,7 +41,7 @@ func TestDoneIsDone(t *testing.T) {
 	}
 	const (
 		dropIn    = "/etc/systemd/system/kube-apiserver.service.d/broken.conf"
-		bootstrap = "HACTL_IGNORE_PREFLIGHT=all hactl bootstrap --timeout 3m"
+		bootstrap = "HACTL_IGNORE_PREFLIGHT=DiskFsync hactl bootstrap --timeout 3m"
 		waitAll   = `echo '{"step": "wait", "all": true, "timeout": 300000000000}' | hactl addon sync all`
 	)
 	runs := func(command string) {
@@ -54,7 +54,7 @@ func TestDoneIsDone(t *testing.T) {
 	s.sh("m1", "rm "+dropIn+"; systemctl daemon-reload")
 	s.ok(s.Bootstrap(t.Context(), "m1"))
 
-	s.sh("m1", "hactl addon apply --no-wait shop - <<'END'\n"+fmt.Sprintf(shopWithAVolume, images.PodworkName)+"END")
+	says("hactl addon apply --no-wait shop - <<'END'\n"+fmt.Sprintf(shopWithAVolume, images.PodworkName)+"END\n", "exit 0")
 	says(waitAll+" && curl -sSf -m 10 http://10.245.1.50", `"unready":0`, "exit 0")
 
 	s.sh("m1", "mv /opt/local-path-provisioner /opt/lost")
@@ -62,7 +62,7 @@ func TestDoneIsDone(t *testing.T) {
 	const waits = "Deployment default/shop waits for the volume of claim data"
 	says(waitAll, waits, "exit 4")
 	testwait.For(t, "the status to name the workload", time.Minute, func() error {
-		if out := s.sh("m1", "hactl status || true"); !strings.Contains(out, waits) || !strings.Contains(out, "delete pvc/data") {
+		if out := s.sh("m1", "/opt/hactl/bin/hactl status || true"); !strings.Contains(out, waits) || !strings.Contains(out, "delete pvc/data") {
 			return fmt.Errorf("it says: %s", out)
 		}
 		return nil

@@ -158,15 +158,14 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 	}
 	var failure string
 	if p.Spec.NodeName != "" && !Serves(p) && condition(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
-		failure = v.lastWarning(ctx, p, "FailedMount", "FailedAttachVolume").Message
+		failure = v.lastWarning(ctx, p, `"`+volume.Name+`"`, "FailedMount", "FailedAttachVolume").Message
 	}
-	fails := strings.Contains(failure, `"`+volume.Name+`"`)
-	if local := volume.Spec.Local; local != nil && (v.notOnDisk(s.Node, local.Path) || fails && strings.Contains(failure, "does not exist")) {
+	if local := volume.Spec.Local; local != nil && (v.notOnDisk(s.Node, local.Path) || strings.Contains(failure, "does not exist")) {
 		s.Gone, s.Missing = true, fmt.Sprintf("%s does not exist on %s", local.Path, s.Node)
 		return s, true
 	}
 	s.Missing = failure
-	return s, fails && overdue
+	return s, failure != "" && overdue
 }
 
 // homeOf returns the only node that can reach a volume; empty: others can, too.

@@ -94,7 +94,7 @@ func (v *View) explain(ctx context.Context, kind string, c controller) (u Unread
 	if worst == nil {
 		u = Unready{Cause: Starting, Text: "it lacks pods", Hint: fmt.Sprintf("kubectl -n %s describe %s %s", namespace, strings.ToLower(kind), name)}
 	} else if u.Cause == Starting {
-		if e := v.lastWarning(ctx, worst, "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox", "Unhealthy"); e.Message != "" {
+		if e := v.lastWarning(ctx, worst, "", "FailedMount", "FailedAttachVolume", "FailedCreatePodSandBox", "Unhealthy"); e.Message != "" {
 			u.Text += fmt.Sprintf("; its last warning: %.300s", e.Message)
 		}
 	}

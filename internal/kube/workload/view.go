@@ -94,12 +94,12 @@ func (v *View) somePods(ctx context.Context, fields string) ([]corev1.Pod, error
 	return list.Items, err
 }
 
-// lastWarning returns a pod's latest warning with one of the reasons, or an empty one.
-func (v *View) lastWarning(ctx context.Context, p *corev1.Pod, reasons ...string) (last corev1.Event) {
+// lastWarning returns a pod's latest warning that has one of the reasons and mentions about, or an empty one.
+func (v *View) lastWarning(ctx context.Context, p *corev1.Pod, about string, reasons ...string) (last corev1.Event) {
 	query := url.Values{"fieldSelector": {"type=Warning,involvedObject.uid=" + string(p.UID)}}
 	all, _ := apiclient.List[corev1.Event](ctx, v.api, events.In(p.Namespace), query) // they only explain
 	for _, e := range all {
-		if slices.Contains(reasons, e.Reason) && !e.LastTimestamp.Before(&last.LastTimestamp) {
+		if slices.Contains(reasons, e.Reason) && strings.Contains(e.Message, about) && !e.LastTimestamp.Before(&last.LastTimestamp) {
 			last = e
 		}
 	}
