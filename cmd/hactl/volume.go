@@ -99,7 +99,7 @@ func volumeAgentCommand(e *env) *cli.Command {
 				return err
 			}
 			if c.String("node") == "" {
-				return exitcode.Errorf(exitcode.Usage, "--node is missing").WithHint("hactl starts this command on the nodes that need it; see docs/volumes.md")
+				return exitcode.Errorf(exitcode.Usage, "--node is missing").WithHint("nothing, because hactl starts this command on the nodes that need it; see docs/volumes.md")
 			}
 			return node.Run(c.Context, layout.Layout{}, c.String("node"), log)
 		},
