@@ -46,7 +46,11 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 	}
 	short := onNode && isShort(free, reserve, capped)
 	if patch := capPatch(&d, s, short, reserve); patch != nil {
-		err = apiclient.Ignore(api.Do(ctx, http.MethodPatch, path, patch, nil), http.StatusConflict) // another master was first
+		var n corev1.Node
+		err = api.Get(ctx, apiclient.Nodes, node, &n)
+		if err == nil && !n.Spec.Unschedulable && (capped || returnsTo(node, pods[0].Spec)) {
+			err = apiclient.Ignore(api.Do(ctx, http.MethodPatch, path, patch, nil), http.StatusConflict) // another master was first
+		}
 	}
 	if err == nil && short {
 		err = fmt.Errorf("the disk of %s is near the kubelet's eviction threshold; free %d MiB there", node, (reserve+2*margin-free)>>20+1)
@@ -57,6 +61,19 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 // isShort has a hysteresis, because each change restarts the store.
 func isShort(free, reserve int64, was bool) bool {
 	return reserve > 0 && (free < reserve+margin || was && free < reserve+2*margin)
+}
+
+// returnsTo reports whether a store's next pod would find its data on the node.
+func returnsTo(node string, pod corev1.PodSpec) bool {
+	if pod.Affinity == nil || pod.Affinity.NodeAffinity == nil {
+		return !slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool { return v.HostPath != nil })
+	}
+	a := pod.Affinity.NodeAffinity
+	return a.RequiredDuringSchedulingIgnoredDuringExecution != nil ||
+		slices.ContainsFunc(a.PreferredDuringSchedulingIgnoredDuringExecution, func(term corev1.PreferredSchedulingTerm) bool {
+			fields := term.Preference.MatchFields
+			return len(fields) == 1 && slices.Equal(fields[0].Values, []string{node})
+		})
 }
 
 // capPatch returns nil if nothing is to change. The manifests set no command, so the add-ons' applier leaves it alone.

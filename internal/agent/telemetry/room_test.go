@@ -41,3 +41,17 @@ func TestWhenAStoreIsCapped(t *testing.T) {
 		}
 	}
 }
+
+func TestNoCapMovesAStoreAwayFromItsData(t *testing.T) {
+	prefers := func(node string) string {
+		return `{"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"preference": {"matchFields": [{"values": ["` + node + `"]}]}}]}}}`
+	}
+	for spec, want := range map[string]bool{
+		prefers("w1"): true, prefers("w2"): false, `{"volumes": [{"hostPath": {}}]}`: false, `{"volumes": [{"persistentVolumeClaim": {}}]}`: true,
+	} {
+		var pod corev1.PodSpec
+		if err := json.Unmarshal([]byte(spec), &pod); err != nil || returnsTo("w1", pod) != want {
+			t.Errorf("%s: want %t; %v", spec, want, err)
+		}
+	}
+}
