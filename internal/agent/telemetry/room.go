@@ -41,7 +41,9 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 	}
 	node := pods[0].Spec.NodeName
 	free, reserve, err := nodeDisk(ctx, api, node)
-	if err != nil {
+	if apiclient.Is(err, http.StatusInternalServerError) {
+		return nil // a kubelet that cannot measure its disk evicts nothing for it
+	} else if err != nil {
 		return fmt.Errorf("ask %s for its free space: %w", node, err)
 	}
 	short := onNode && isShort(free, reserve, capped)
