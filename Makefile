@@ -116,8 +116,8 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 
 .PHONY: faults
 faults: build kube ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
-	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/undelete ./internal/volumes ./internal/backup/stream
+	@deploy/vagrant/lxc/packages nftables restic sqlite3 postgresql e2fsprogs xfsprogs $(if $(HACTL_FAULT_LONG),haproxy)
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/undelete ./internal/volumes/... ./internal/backup/stream
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.
@@ -184,6 +184,7 @@ nightly: build kube ## for a release: packages, virtual machines, conformance, l
 
 .PHONY: journey
 journey: ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
+	@deploy/vagrant/lxc/packages restic
 	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
 	@mkdir -p bin
 	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
@@ -295,6 +296,7 @@ packages: build ## dist/: .deb, .rpm and .tar.gz of hactl, hactl-kube, hactl-nod
 
 .PHONY: packages-lab
 packages-lab: build kube ## go install, completion in zsh and fish, the packages on systemd hosts, and hactl apply on later days (root, Debian packages)
+	@deploy/vagrant/lxc/packages restic
 	$(GO) run ./test/suite $(LAB) ./test/packages
 
 .PHONY: release

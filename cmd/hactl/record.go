@@ -25,7 +25,7 @@ var changing = []string{
 	"etcd alarm disarm", "etcd alarm repair", "etcd defrag", "etcd member add", "etcd member promote", "etcd member remove",
 	"etcd member replace", "etcd move-leader", "join", "lb drain", "lb undrain", "leave", "recover", "reset", "restore",
 	"secrets rotate", "singleton move", "singleton pause", "singleton resume", "singleton rm", "token create", "token revoke",
-	"token rotate", "undelete", "upgrade apply", "upgrade finalize", "upgrade pause", "upgrade rollback", "volume discard", "watchdog pause", "watchdog resume",
+	"token rotate", "undelete", "upgrade apply", "upgrade finalize", "upgrade pause", "upgrade rollback", "volume discard", "volume restore", "watchdog pause", "watchdog resume",
 	"maintenance begin", "maintenance end", "reboot", "adopt apply", "adopt undo", "adopt commit",
 }
 

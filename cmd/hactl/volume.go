@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/ops/connect"
@@ -43,8 +45,54 @@ func volumeCommand(e *env) *cli.Command {
 					return confirmUnlessDry(c, e, "Delete the data of these volumes?")
 				})
 			}),
+		}, {
+			Name: "restore", Usage: "bring back lost volumes from their last copies",
+			Description: "    hactl volume restore --lost w1\n\n" +
+				"It says what is lost, and asks. Without --lost, it restores the volumes whose directories are missing on their\n" +
+				"nodes. It overwrites no data. See docs/volumes.md",
+			Flags: []cli.Flag{
+				&cli.StringSliceFlag{Name: "lost", Usage: "put the volumes of `NODE`, which is gone for good, on another node (repeatable)"},
+				&cli.StringFlag{Name: "to", Usage: "that other `NODE`; by default, the one with the fewest volumes"},
+				&cli.BoolFlag{Name: "all", Usage: "after hactl restore: have each node look for its volumes, and restore those that it lacks"},
+				rootFlag(), jsonFlag("text"), volumeTimeout(24 * time.Hour), dryRunFlag(), yesFlag(),
+			},
+			Action: withAPI(func(ctx context.Context, c *cli.Context, api *apiclient.Client) error {
+				o, err := volumeRestoreOptions(c, e)
+				if err != nil {
+					return err
+				}
+				plan, err := volume.Restore(ctx, api, o)
+				if asJSON(c) {
+					return errors.Join(err, writeJSON(forTerminal(e), map[string]any{"volumes": plan}))
+				}
+				for _, s := range plan {
+					if !s.Planned() {
+						fmt.Fprintln(e.stdout, plain.Text(s.String()))
+					}
+				}
+				return err
+			}),
 		}},
 	}
+}
+
+func volumeRestoreOptions(c *cli.Context, e *env) (o volume.Options, err error) {
+	cluster, err := config.Load(layoutOf(c))
+	if err != nil {
+		return o, err
+	}
+	if !cluster.Addons.Storage.Backup.On() {
+		return o, exitcode.Errorf(exitcode.Refused, "this cluster has no copies of its volumes: addons.storage.backup is not set").WithHint("docs/volumes.md")
+	}
+	return volume.Options{
+		Lost: c.StringSlice("lost"), To: c.String("to"), All: c.Bool("all"), Dir: cluster.Addons.Storage.Dir(), Progress: e.stderr,
+		Confirm: func(plan []*volume.Step) (bool, error) {
+			for _, s := range plan {
+				fmt.Fprintln(e.stderr, plain.Text(s.String()))
+			}
+			return confirmUnlessDry(c, e, "Restore these volumes?")
+		},
+	}, nil
 }
 
 func volumeTimeout(d time.Duration) cli.Flag {
@@ -76,13 +124,16 @@ func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 	if asJSON(c) {
 		return writeJSON(forTerminal(e), map[string]any{"volumes": all})
 	}
-	rows := plain.Rows{{"CLAIM", "VOLUME", "NODE", "DELETED"}}
+	rows := plain.Rows{{"CLAIM", "VOLUME", "NODE", "LAST COPY", "DELETED"}}
 	for _, v := range all {
-		deleted := "-"
+		copied, deleted := "-", "-"
+		if !v.Copied.IsZero() {
+			copied = fmt.Sprintf("%s ago, paused %.2fs", plain.About(time.Since(v.Copied)), v.Paused)
+		}
 		if !v.Deleted.IsZero() {
 			deleted = plain.About(time.Since(v.Deleted)) + " ago, " + etcdBytes(v.Bytes)
 		}
-		rows.Add(v.Claim, v.Name, v.Node, deleted)
+		rows.Add(v.Claim, v.Name, v.Node, copied, deleted)
 	}
 	return plain.Table(e.stdout, rows)
 }

@@ -70,6 +70,7 @@ func (a *Agent) list() []supervise.Part {
 	add("maintenance", a.maintenance.Run)
 	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log}.Run)
 	add("nodes", a.nodes.Run)
+	a.storage.Register(a.registry)
 	add("volumes", a.storage.Run)
 	add("security", kubetasks.Security{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: a.troubles, Logger: log}.Run)
 	if c.Tunnels() {

@@ -58,6 +58,9 @@ func WithLaterKeys(text, file []byte) []byte {
 	return WithFormerKeys(text, later)
 }
 
+// Keys returns the keys in a key file, the current one first.
+func Keys(file []byte) []string { return keyForm.FindAllString(string(file), -1) }
+
 // SameKey reports whether two key files have the same current key.
 func SameKey(a, b []byte) bool { return bytes.Equal(keyForm.Find(a), keyForm.Find(b)) }
 

@@ -56,10 +56,11 @@ type LocalStorage struct {
 	Path string `yaml:"path,omitdefault"` // see Dir
 	// KeepDeleted is how long a volume outlasts its claim; 0: it does not.
 	KeepDeleted time.Duration `yaml:"keepDeleted,omitdefault"`
+	Backup      VolumeBackup  `yaml:"backup,omitdefault"`
 }
 
 // Tended reports whether hactl looks after the volumes, besides the provisioner.
-func (s LocalStorage) Tended() bool { return s.KeepDeleted > 0 }
+func (s LocalStorage) Tended() bool { return s.KeepDeleted > 0 || s.Backup.On() }
 
 // Dir returns the directory on each node in which new volumes are made.
 func (s LocalStorage) Dir() string { return path.Clean(cmp.Or(s.Path, "/opt/local-path-provisioner")) }

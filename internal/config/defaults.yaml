@@ -90,6 +90,18 @@ masters:
 #-     enabled: true
 #-     path: /opt/local-path-provisioner
 #-     keepDeleted: 7d            # for hactl undelete; default: a volume is deleted with its claim
+#-     backup:                    # restic copies the volumes
+#-       to: s3://volumes/prod    # or dir:///directory, on a share that all nodes mount
+#-       every: 15m
+#-       daily: 7
+#-       maxPause: 3s
+#-       s3:                      # as etcd.backup.s3, but with keys of its own
+#-         endpoint: https://s3.example.com:9000
+#-         region: eu-central-1
+#-         caFile: /etc/hactl/s3-ca.crt
+#-         proxy: http://proxy.example.com:3128
+#-         addressing: path
+#-         credentialsFile: /etc/hactl/volumes-credentials
 #-   loadBalancer:                # MetalLB: addresses for Services of the type LoadBalancer
 #-     enabled: true              # the default if there are addresses
 #-     addresses: [10.245.1.50-10.245.1.60]

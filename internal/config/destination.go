@@ -86,14 +86,14 @@ func (k *checker) backupURL(field, to string) {
 	}
 }
 
-func (k *checker) s3Endpoint(text string) {
-	const field = "etcd.backup.s3.endpoint"
+func (k *checker) s3Endpoint(at, text string) {
+	field := at + "endpoint"
 	switch u, err := ParseEndpoint(text); {
 	case text == "":
 	case err != nil:
 		k.badURL(field, text, err)
 	case strings.Trim(u.Path, "/") != "":
-		k.bad(field, text, "must be https://HOST[:PORT]; the bucket goes into etcd.backup.to, as s3://bucket/prefix")
+		k.bad(field, text, "must be https://HOST[:PORT]; the bucket goes into %sto, as s3://bucket/prefix", strings.TrimSuffix(at, "s3."))
 	}
 }
 

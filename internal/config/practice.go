@@ -23,6 +23,7 @@ func (c *Cluster) ForPractice() *Cluster {
 	}
 	d.FrontDoor = FrontDoor{Port: c.FrontDoor.Port, SANs: []string{practiceName}}
 	d.Etcd.Backup.To, d.Etcd.Backup.S3 = []string{"dir:///var/backups/hactl-practice"}, S3{}
+	d.Addons.Storage.Backup = VolumeBackup{}
 	d.Addons.Logging, d.Addons.Monitoring = c.defaults().Addons.Logging, c.defaults().Addons.Monitoring
 	d.APIServer.ExtraArgs = withoutOutwardFlags(c.APIServer.ExtraArgs)
 	// Its API servers find no address of this type, and so cannot dial the original's kubelets, which would trust them.

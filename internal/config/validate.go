@@ -74,6 +74,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.dns(c)
 	k.telemetry(c.Addons)
 	k.localStorage(c.Addons.Storage)
+	k.volumeBackup(c)
 	k.serviceBalancer(c)
 	k.addonPorts(c)
 	k.apiServer(c.APIServer)

@@ -86,19 +86,23 @@ func (k *checker) backupMore(b Backup) {
 	if every, err := b.TestRestoreEvery(); err != nil || every != 0 && every < time.Hour || every == 0 && b.Rehearse != RehearseNever {
 		k.bad("etcd.backup.rehearse", b.Rehearse, "must be a duration of at least 1h, or %s", RehearseNever)
 	}
-	if p := b.S3.Proxy; strings.Contains(p, "@") { // do not print it
-		k.bad("etcd.backup.s3.proxy", "", "must hold no user and password; they belong in etcd.backup.s3.credentialsFile, as proxy_user and proxy_password")
+	k.s3("etcd.backup.s3.", b.S3)
+}
+
+func (k *checker) s3(at string, s S3) {
+	if p := s.Proxy; strings.Contains(p, "@") { // do not print it
+		k.bad(at+"proxy", "", "must hold no user and password; they belong in %scredentialsFile, as proxy_user and proxy_password", at)
 	} else if u, err := url.Parse(p); p != "" && (err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "") {
-		k.bad("etcd.backup.s3.proxy", p, "must be http://HOST:PORT")
+		k.bad(at+"proxy", p, "must be http://HOST:PORT")
 	}
-	k.s3Endpoint(b.S3.Endpoint)
-	for _, f := range []struct{ field, file string }{{"caFile", b.S3.CAFile}, {"credentialsFile", b.S3.CredentialsFile}} {
+	k.s3Endpoint(at, s.Endpoint)
+	for _, f := range []struct{ field, file string }{{"caFile", s.CAFile}, {"credentialsFile", s.CredentialsFile}} {
 		if f.file != "" && !path.IsAbs(f.file) {
-			k.bad("etcd.backup.s3."+f.field, f.file, "must be an absolute path")
+			k.bad(at+f.field, f.file, "must be an absolute path")
 		}
 	}
-	if a := b.S3.Addressing; a != "" && a != S3PathStyle && a != S3HostStyle {
-		k.bad("etcd.backup.s3.addressing", a, "want %s or %s", S3PathStyle, S3HostStyle)
+	if a := s.Addressing; a != "" && a != S3PathStyle && a != S3HostStyle {
+		k.bad(at+"addressing", a, "want %s or %s", S3PathStyle, S3HostStyle)
 	}
 }
 

@@ -132,6 +132,8 @@ func directReferences(c *config.Cluster) []Reference {
 		{a.AuthorizationFile, "apiServer.authorizationFile", true},
 		{s3.CAFile, "etcd.backup.s3.caFile", false},
 		{s3.CredentialsFile, "etcd.backup.s3.credentialsFile", false},
+		{c.Addons.Storage.Backup.S3.CAFile, "addons.storage.backup.s3.caFile", false},
+		{c.Addons.Storage.Backup.S3.CredentialsFile, "addons.storage.backup.s3.credentialsFile", false},
 		{config.OnMachine(c.Images.CAFile), "images.caFile", false},
 		{config.OnMachine(c.Images.CredentialsFile), "images.credentialsFile", false},
 		{config.OnMachine(c.Proxy.CredentialsFile), "proxy.credentialsFile", false},

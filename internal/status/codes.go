@@ -97,8 +97,12 @@ const (
 	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time
 	CodeAddonStuck    = "addon-stuck"    // nobody applies it, or its objects do not go away
 
-	CodeVolumeGivenUp      = "volume-given-up"     // a deleted volume has had to make room
-	CodeVolumesUnprotected = "volumes-unprotected" // the agent cannot do what addons.storage asks for
+	CodeVolumeMissing       = "volume-missing"        // a volume's directory is gone
+	CodeVolumeBackupFailing = "volume-backup-failing" // it cannot be copied
+	CodeVolumeBackupLate    = "volume-backup-late"    // its last copy is too old, for no known reason
+	CodeVolumeBackupBroken  = "volume-backup-broken"  // its copies have failed their test restore, or cannot be pruned
+	CodeVolumeGivenUp       = "volume-given-up"       // a deleted volume has had to make room
+	CodeVolumesUnprotected  = "volumes-unprotected"   // the agent cannot do what addons.storage asks for
 
 	CodeBackupFailing  = "backup-failing"   // backups fail, or a destination does not receive them
 	CodeBackupLate     = "backup-late"      // the newest one is too old, for no known reason

@@ -348,6 +348,12 @@ var rules = []struct {
 	{"a volume was given up", 3, func(r *Report) {
 		r.Volumes = &Volumes{Problems: []VolumeProblem{{Code: CodeVolumeGivenUp, Claim: "a/b", Node: "w1"}}}
 	}, Healthy, []string{"volume-given-up volume/a/b"}},
+	{"volumes at risk", 3, func(r *Report) {
+		r.Volumes = &Volumes{}
+		for _, code := range []string{CodeVolumeBackupBroken, CodeVolumeBackupFailing, CodeVolumeBackupLate, CodeVolumeMissing} {
+			r.Volumes.Problems = append(r.Volumes.Problems, VolumeProblem{Code: code, Claim: "a/b", Node: "w1"})
+		}
+	}, Healthy, []string{"volume-backup-broken volume/a/b", "volume-backup-failing volume/a/b", "volume-backup-late volume/a/b", "volume-missing volume/a/b"}},
 	{"volumes cannot be held", 3, func(r *Report) { r.Volumes = &Volumes{Error: "denied"} }, Healthy, []string{"volumes-unprotected volumes"}},
 	{"backups of a trial cluster", 3, func(r *Report) {
 		r.Dev = true

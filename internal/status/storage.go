@@ -3,12 +3,16 @@ package status
 import (
 	"fmt"
 	"strings"
+	"time"
 )
 
 // Volumes is the state of the built-in volumes.
 type Volumes struct {
-	Kept      int             `json:"kept"`      // deleted ones that hactl undelete can bring back
-	KeptBytes int64           `json:"keptBytes"` // as far as their nodes have measured them
+	Kept      int             `json:"kept"`                // deleted ones that hactl undelete can bring back
+	KeptBytes int64           `json:"keptBytes"`           // as far as their nodes have measured them
+	Protected int             `json:"protected"`           // those that should have copies
+	Copied    int             `json:"copied"`              // those of them that have one
+	Oldest    time.Time       `json:"oldestCopy,omitzero"` // among their last copies
 	Problems  []VolumeProblem `json:"problems,omitempty"`
 	Error     string          `json:"error,omitempty"` // why the agent cannot look after them
 }
@@ -18,6 +22,7 @@ type VolumeProblem struct {
 	Code  string `json:"code"`  // that of its reason
 	Claim string `json:"claim"` // NAMESPACE/NAME
 	Node  string `json:"node"`
+	Why   string `json:"why,omitempty"`
 }
 
 func (j *judge) storage() {
@@ -29,12 +34,28 @@ func (j *judge) storage() {
 		j.add(Warning, CodeVolumesUnprotected, "volumes", j.hint.anywhere("volume ls"), "the volumes may be unprotected: %s", v.Error)
 	}
 	for _, p := range v.Problems {
-		j.add(Warning, p.Code, "volume/"+p.Claim, "free some space on "+p.Node+"; all such volumes are in "+j.hint.anywhere("events"),
-			"the deleted volume of %s was given up early, because the disk of %s ran short", p.Claim, p.Node)
+		hint, text := "on "+p.Node+": journalctl -u hactl-volumes; see docs/volumes.md", "the volume of %s on %s is not being copied%s"
+		switch p.Code {
+		case CodeVolumeGivenUp:
+			hint, text = "free some space on "+p.Node+"; all such volumes are in "+j.hint.anywhere("events"), "the deleted volume of %s was given up early, because the disk of %s ran short%s"
+		case CodeVolumeMissing:
+			hint, text = "mount its disk; or if the data is gone: hactl volume restore", "the volume of %s has no directory on %s%s"
+		case CodeVolumeBackupBroken:
+			text = "the copies of the volume of %s on %s have failed their daily check%s"
+		case CodeVolumeBackupLate:
+			hint, text = j.hint.anywhere("volume ls")+"; if "+p.Node+" is gone for good: hactl volume restore --lost "+p.Node, "the volume of %s on %s has no recent copy%s"
+		}
+		j.add(Warning, p.Code, "volume/"+p.Claim, hint, text, p.Claim, p.Node, because(p.Why))
 	}
 }
 
 func volumeLines(b *strings.Builder, r *Report) {
+	if v := r.Volumes; v != nil && v.Protected > 0 {
+		fmt.Fprintf(b, "\nvolumes: %d of %d have a copy", v.Copied, v.Protected)
+		if v.Copied > 0 {
+			fmt.Fprintf(b, "; the oldest is from %s ago", age(r.Time.Sub(v.Oldest)))
+		}
+	}
 	if v := r.Volumes; v != nil && v.Kept > 0 {
 		fmt.Fprintf(b, "\ndeleted volumes: %d kept, with %s", v.Kept, sizeOf(v.KeptBytes))
 	}

@@ -7,4 +7,7 @@
 // Kubernetes leaves the deletion of a released volume to the provisioner that its annotation names. With keepDeleted,
 // the agent puts its own name there, and the provisioner's again when the time is over. So the reclaim policy stays the
 // user's, and it is always the provisioner that deletes a volume's data.
+//
+// A restore is a Request on the volume, which only hactl volume restore makes. If it names another node, the volume is in
+// that node's Spec from then on, and the agent moves it when the data is there.
 package volumes

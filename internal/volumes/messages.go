@@ -1,10 +1,23 @@
 package volumes
 
-import "time"
+import (
+	"time"
+
+	"github.com/hactl/hactl/internal/volumes/restic"
+)
 
 // Spec is what the masters tell a node.
 type Spec struct {
 	Volumes []Entry `json:"volumes"`
+	Backup  *Backup `json:"backup,omitempty"` // nil: no copies are made or read
+}
+
+// Backup is config.VolumeBackup, with the contents of its files.
+type Backup struct {
+	restic.Store
+	Every    time.Duration `json:"every"`
+	MaxPause time.Duration `json:"maxPause"`
+	Daily    int           `json:"daily"`
 }
 
 // Entry is a volume in a Spec.
@@ -13,11 +26,18 @@ type Entry struct {
 	Claim   string    `json:"claim"`
 	Path    string    `json:"path"`
 	Deleted time.Time `json:"deleted,omitzero"` // as Volume.Deleted
+
+	Copy      bool      `json:"copy,omitempty"`
+	Passwords []string  `json:"passwords,omitempty"` // one for each recovery key, the current one first
+	Restore   string    `json:"restore,omitempty"`   // the ID of a Request
+	Gone      time.Time `json:"gone,omitzero"`       // since when Kubernetes has no such volume
+	Expired   bool      `json:"expired,omitempty"`   // that is so long ago that its copies are to be removed
 }
 
 // Report is what a node tells the masters.
 type Report struct {
-	Volumes map[string]State `json:"volumes,omitempty"` // by name
+	Volumes   map[string]State `json:"volumes,omitempty"`   // by name
+	Restoring bool             `json:"restoring,omitempty"` // it is working on a Request
 	// GivenUp is the claim of the last deleted volume that has had to make room.
 	GivenUp   string    `json:"givenUp,omitempty"`
 	GivenUpAt time.Time `json:"givenUpAt,omitzero"`
@@ -27,4 +47,20 @@ type Report struct {
 type State struct {
 	Bytes  int64 `json:"bytes,omitempty"`  // on the disk; only measured once it is deleted
 	GiveUp bool  `json:"giveUp,omitempty"` // it is deleted, and the disk needs its room
+
+	Missing   bool      `json:"missing,omitempty"`       // its directory is
+	Copied    time.Time `json:"copied,omitzero"`         // the instant of its last copy
+	Paused    float64   `json:"pausedSeconds,omitempty"` // for that copy
+	Error     string    `json:"error,omitempty"`         // of the last attempt
+	Tested    time.Time `json:"tested,omitzero"`
+	TestError string    `json:"testError,omitempty"`
+	Restored  Restored  `json:"restored,omitzero"`
+	Expired   bool      `json:"expired,omitempty"` // the answer to Entry.Expired
+}
+
+// Restored is the answer to a Request.
+type Restored struct {
+	ID    string    `json:"id"`
+	From  time.Time `json:"from,omitzero"` // the instant of the copy; zero: none was restored
+	Error string    `json:"error,omitempty"`
 }

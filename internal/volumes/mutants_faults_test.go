@@ -2,6 +2,12 @@
 
 package volumes
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
-func TestMutantsAreCaught(t *testing.T) { mutants.Catch(t) }
+func TestMutantsAreCaught(t *testing.T) {
+	t.Setenv("GOFLAGS", os.Getenv("GOFLAGS")+" -tags=faults")
+	mutants.Catch(t)
+}

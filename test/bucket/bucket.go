@@ -18,12 +18,10 @@ import (
 // Place is the destination for backups.
 const Place = "s3://backups/größe x"
 
-const (
-	key, secret = "hactl", "a secret/with+signs=="
-	region      = "eu-lab-1"
+// VolumesPlace is the destination for the copies of volumes.
+const VolumesPlace = "s3://volumes/größe x"
 
-	caFile, credentialsFile = "/etc/hactl/s3-ca.crt", "/etc/hactl/s3-credentials"
-)
+const secret, region = "a secret/with+signs==", "eu-lab-1"
 
 // Program returns the bind that a lab needs for Serve.
 func Program(t *testing.T) hosts.Bind {
@@ -35,22 +33,37 @@ func Program(t *testing.T) hosts.Bind {
 
 // Server has the bucket of Place.
 type Server struct {
-	endpoint string
-	ca       []byte
+	name, key string // the name is part of its files' names
+	endpoint  string
+	ca        []byte
 }
 
 // Serve runs a server on h until the test ends.
 func Serve(t *testing.T, lab *hosts.Lab, h *hosts.Host) Server {
 	t.Helper()
-	address := h.Address().String() + ":7070"
-	s := Server{endpoint: "https://" + address, ca: issue(t, h)}
-	_, err := h.Exec(t.Context(), "mkdir", "-p", "/srv/s3/backups", "/srv/sidecar")
+	return Server{name: "s3", key: "hactl"}.serve(t, lab, h, "backups", "7070")
+}
+
+// ServeVolumes runs a second server, with other keys, for VolumesPlace.
+func ServeVolumes(t *testing.T, lab *hosts.Lab, h *hosts.Host) Server {
+	t.Helper()
+	return Server{name: "volumes", key: "nodes"}.serve(t, lab, h, "volumes", "7071")
+}
+
+func (s Server) caFile() string          { return "/etc/hactl/" + s.name + "-ca.crt" }
+func (s Server) credentialsFile() string { return "/etc/hactl/" + s.name + "-credentials" }
+
+func (s Server) serve(t *testing.T, lab *hosts.Lab, h *hosts.Host, bucket, port string) Server {
+	t.Helper()
+	address, keys, data := h.Address().String()+":"+port, "/root/"+s.name, "/srv/"+s.name
+	s.endpoint, s.ca = "https://"+address, issue(t, h, keys)
+	_, err := h.Exec(t.Context(), "mkdir", "-p", data+"/"+bucket, "/srv/sidecar")
 	must(t, err)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(stop)
-	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+key, "ROOT_SECRET_KEY="+secret, "HOME=/root",
-		"/opt/s3/versitygw", "--port", address, "--cert", "/root/s3/apiserver.crt", "--key", "/root/s3/apiserver.key", "--region", region, "--quiet",
-		"posix", "--sidecar", "/srv/sidecar", "/srv/s3")
+	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+s.key, "ROOT_SECRET_KEY="+secret, "HOME=/root",
+		"/opt/s3/versitygw", "--port", address, "--cert", keys+"/apiserver.crt", "--key", keys+"/apiserver.key", "--region", region, "--quiet",
+		"posix", "--sidecar", "/srv/sidecar", data)
 	must(t, err)
 	server.Stdout, server.Stderr = t.Output(), t.Output()
 	must(t, server.Start())
@@ -69,7 +82,7 @@ func Serve(t *testing.T, lab *hosts.Lab, h *hosts.Host) Server {
 }
 
 // issue gives h a certificate and its key, and returns the CA.
-func issue(t *testing.T, h *hosts.Host) (ca []byte) {
+func issue(t *testing.T, h *hosts.Host, into string) (ca []byte) {
 	t.Helper()
 	dir := layout.Layout{Root: t.TempDir()}.PKI()
 	keys, err := pki.New(pki.Config{Dir: dir, Cluster: "s3"})
@@ -84,22 +97,26 @@ func issue(t *testing.T, h *hosts.Host) (ca []byte) {
 		return text
 	}
 	for _, name := range []string{"apiserver.crt", "apiserver.key"} {
-		must(t, h.WriteFile(t.Context(), "/root/s3/"+name, read(name), 0o600))
+		must(t, h.WriteFile(t.Context(), into+"/"+name, read(name), 0o600))
 	}
 	return read("ca.crt")
 }
 
 // Setting is the line of cluster.yaml that sends backups to Place.
 func (s Server) Setting() string {
-	return `etcd: {backup: {to: ["` + Place + `"], s3: {endpoint: "` + s.endpoint + `", region: ` + region +
-		", caFile: " + caFile + ", credentialsFile: " + credentialsFile + ", addressing: path}}}\n"
+	return `etcd: {backup: {to: ["` + Place + `"], s3: ` + s.Access() + "}}\n"
+}
+
+// Access is the value of a field s3.
+func (s Server) Access() string {
+	return `{endpoint: "` + s.endpoint + `", region: ` + region + ", caFile: " + s.caFile() + ", credentialsFile: " + s.credentialsFile() + ", addressing: path}"
 }
 
 // Equip gives a master the files that Setting names.
 func (s Server) Equip(t *testing.T, h *hosts.Host) {
 	t.Helper()
-	must(t, h.WriteFile(t.Context(), caFile, s.ca, 0o644))
-	must(t, h.WriteFile(t.Context(), credentialsFile, []byte("[default]\naws_access_key_id = "+key+"\naws_secret_access_key = "+secret+"\n"), 0o600))
+	must(t, h.WriteFile(t.Context(), s.caFile(), s.ca, 0o644))
+	must(t, h.WriteFile(t.Context(), s.credentialsFile(), []byte("[default]\naws_access_key_id = "+s.key+"\naws_secret_access_key = "+secret+"\n"), 0o600))
 }
 
 // Environment returns the variables with which h reaches the server without those files.
@@ -109,7 +126,7 @@ func (s Server) Environment(t *testing.T, h *hosts.Host) []string {
 	must(t, h.WriteFile(t.Context(), bundle, s.ca, 0o644))
 	return []string{
 		"AWS_ENDPOINT_URL_S3=" + s.endpoint, "AWS_REGION=" + region, "AWS_CA_BUNDLE=" + bundle,
-		"AWS_ACCESS_KEY_ID=" + key, "AWS_SECRET_ACCESS_KEY=" + secret,
+		"AWS_ACCESS_KEY_ID=" + s.key, "AWS_SECRET_ACCESS_KEY=" + secret,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/whole"
@@ -17,12 +18,13 @@ kind: Cluster
 name: prod
 ssh: {user: admin}
 masters: [{name: m1, address: %s}]
+mastersAsNodes: schedulable
 images: {mirror: %q}
 addons:
   metrics: {enabled: false}
   storage: {enabled: true, keepDeleted: 7d}
 `
-	// diary adds a line to its volume at each start, and keeps writing to another file.
+	// diary adds a line to its volume at each start.
 	diary = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: store}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
 ---
 apiVersion: apps/v1
@@ -38,14 +40,19 @@ spec:
       containers:
         - name: store
           image: docker.io/library/busybox:1.37.0
-          command: [sh, -c, 'echo >>/data/starts; echo start $(wc -l </data/starts); while sleep 0.02; do echo >>/data/busy; done']
+          command: [sh, -c, 'echo >>/data/starts; echo start $(wc -l </data/starts); exec sleep 99999']
           volumeMounts: [{name: data, mountPath: /data}]
 `
+	// busy writes to the volume from a cgroup with its pod's name. The lab's kubelets may make none that can be frozen.
+	busy = `set -e; mount=$(ls -d /var/lib/kubelet/pods/*/volumes/*local-volume/*); group=/sys/fs/cgroup/pod$(echo $mount | cut -d/ -f6)
+		echo "mkdir $group; echo 0 >$group/cgroup.procs; while sleep 0.01; do echo >>$mount/busy; done" >/run/busy
+		setsid -f sh /run/busy >/dev/null 2>&1 </dev/null`
 )
 
-// TestAVolumeSurvives follows the data of an add-on on a single master.
+// TestAVolumeSurvives follows the data of an add-on on a single master, and later on a worker.
 func TestAVolumeSurvives(t *testing.T) {
-	_, s := setOutWith(t, allPackages(t), hosts.Config{})
+	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
+	j.masters = s.named("m1")
 	file := fmt.Sprintf(oneMaster, s.Host(1).Address(), images.Mirror)
 	starts := func(s site, n int) {
 		s.says("desk", atDesk("kubectl -n guestbook logs deploy/store"), fmt.Sprint("start ", n))
@@ -61,7 +68,7 @@ func TestAVolumeSurvives(t *testing.T) {
 			s.ok(err)
 			s.serve(all...)
 			s.furnish()
-			s.admit(s.named("m1", "m2"))
+			s.admit(s.named("m1", "m2", "w1"))
 			s.trust()
 			s.write(s.named("desk"), "/root/diary.yaml", []byte("---\n"+diary), 0o644)
 			s.write(s.named("desk"), "/root/cluster.yaml", []byte(file+"  guestbook: {files: [diary.yaml], namespace: guestbook}\n"), 0o644)
@@ -70,18 +77,59 @@ func TestAVolumeSurvives(t *testing.T) {
 			s.must("desk", atDesk(applyAll))
 			starts(s, 1)
 		}},
+		{"a bucket", j.backUpVolumes(s)},
+		{"a copy", func(s site) {
+			s.must("desk", atDesk(applyAll))
+			s.must("m1", busy)
+			s.volumesAreCopied()
+			s.says("desk", atDesk("hactl volume ls -o json"), "pausedSeconds")
+			s.must("desk", atDesk("hactl volume ls -o json | tee list; grep tested list; ! grep -i error list"))
+			s.refuses("hactl volume restore --lost m1 --yes", "its node is alive")
+			s.must("m1", "echo thawed /run/hactl/proof >/run/hactl-volumes/paused; systemctl kill -s KILL hactl-volumes")
+			s.says("m1", "cat /run/hactl/proof", "thawed")
+		}},
+		{"a restore to another name", func(s site) {
+			s.says("m1", typed(j.manual.save), "")
+			for _, name := range []string{"/root/prod.age", "/root/recovery.key"} {
+				s.write(s.named("desk"), name, s.read(s.Host(1), name), 0o600)
+			}
+			s.ok(s.Host(1).Erase(s.t.Context()))
+			edit := fmt.Sprintf("sed -i 's/^masters: .*/masters: [{name: m2, address: %s}]/' cluster.yaml\n", s.Host(2).Address())
+			s.saysVolumeRestored(s.must("desk", atDesk(edit+applyAll+"--yes --restore prod.age --identity recovery.key")))
+			starts(s, 2)
+			s.volumesAreCopied()
+		}},
 		{"undelete", func(s site) {
 			s.refuses("hactl volume discard guestbook --yes", "no deleted volume")
 			remove(s)
-			s.t.Log(s.must("desk", atDesk("hactl volume ls; hactl undelete --yes namespace/guestbook")))
-			starts(s, 2)
+			s.must("desk", atDesk("hactl volume ls; hactl undelete --yes namespace/guestbook"))
+			starts(s, 3)
+		}},
+		{"a directory is lost", func(s site) {
+			s.volumesAreCopied()
+			s.must("m2", "mv /opt/local-path-provisioner /opt/lost")
+			s.must("desk", atDesk("kubectl -n guestbook delete pods --all"))
+			s.says("desk", atDesk("hactl status || true"), "has no directory on m2")
+			s.saysVolumeRestored(s.must("desk", atDesk("hactl volume restore --yes")))
+			starts(s, 4)
 		}},
 		{"discard", func(s site) {
+			s.must("desk", atDesk(s.listWorkers("w1")+applyAll+"; kubectl cordon m2"))
 			dir := s.must("desk", atDesk("kubectl get pv -o jsonpath={..local.path}"))
 			remove(s)
 			s.must("desk", atDesk("hactl volume discard guestbook --yes"))
-			s.says("m1", "test ! -e "+dir+" && echo deleted", "deleted")
+			s.says("m2", "test ! -e "+dir+" && echo deleted", "deleted")
 			starts(s, 1)
+		}},
+		{"a worker is lost, and returns too late", func(s site) {
+			s.must("desk", atDesk("kubectl uncordon m2"))
+			s.volumesAreCopied()
+			s.ok(j.worker.PowerOff(s.t.Context()))
+			s.says("desk", atDesk("hactl volume restore --lost w1 --dry-run"), "is then lost")
+			s.saysVolumeRestored(s.must("desk", atDesk("hactl volume restore --lost w1 --yes")))
+			starts(s, 2)
+			s.ok(j.worker.PowerOn(s.t.Context()))
+			s.says("w1", "cd /opt/local-path-provisioner; echo mirrors: $(ls .hactl | wc -l), starts: $(cat pvc-*/starts | wc -l)", "mirrors: 0, starts: 1")
 		}},
 	})
 }

@@ -113,6 +113,14 @@ groups:
           summary: "{{ $labels.cluster }}: the continuous backup in {{ $labels.place }} lacks the writes of the last {{ $value | humanizeDuration }}"
           description: "If all masters were lost, so would be those writes. hactl status shows the reason"
 
+      - alert: HactlVolumesAtRisk
+        expr: max by (cluster) (hactl_volumes_at_risk{job="hactl"}) > 0
+        for: 20m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.cluster }}: {{ $value }} volumes are missing, or have no recent copy that can be restored"
+          description: "hactl status shows the reason for each"
+
       - alert: HactlBackupLate
         expr: time() - max by (cluster) (hactl_backup_last_success_timestamp_seconds{job="hactl"}) > 2 * (max by (cluster) (hactl_backup_interval_seconds{job="hactl"}) > 0) + 600
         for: 10m

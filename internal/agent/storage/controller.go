@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
 const (
@@ -29,7 +30,7 @@ const (
 	reconnectEvery     = 5 * time.Minute // certificates are renewed
 )
 
-// Controller keeps deleted volumes, and tells the nodes of theirs.
+// Controller keeps deleted volumes, tells the nodes of theirs, and moves those that were restored elsewhere.
 type Controller struct {
 	Cluster *config.Cluster
 	Layout  layout.Layout
@@ -37,7 +38,8 @@ type Controller struct {
 	Record  func(event.Event)
 	Logger  *slog.Logger
 
-	summary atomic.Pointer[status.Volumes]
+	summary  atomic.Pointer[status.Volumes]
+	confined restic.Store // the last one that has passed checkConfined
 }
 
 // Report returns the volumes' part of the status; nil: there is none.
@@ -106,9 +108,14 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 	if w.reports, err = volumes.Reports(ctx, api); err != nil {
 		return false, err
 	}
+	if w.Backup.On() {
+		if w.optedOut, err = volumes.OptedOut(ctx, api); err != nil {
+			return false, err
+		}
+	}
 	summary := w.summary()
 	if traces = w.traces(); (traces || w.Tended()) && c.Leads(ctx) {
-		err = errors.Join(c.hold(ctx, api, w), publish(ctx, api, w))
+		err = errors.Join(c.hold(ctx, api, w), c.publish(ctx, api, w), settle(ctx, api, w))
 	}
 	if err != nil {
 		summary.Error = err.Error()
@@ -136,11 +143,13 @@ func (c *Controller) hold(ctx context.Context, api *apiclient.Client, w view) (f
 }
 
 // publish writes the specs that have changed.
-func publish(ctx context.Context, api *apiclient.Client, w view) error {
+func (c *Controller) publish(ctx context.Context, api *apiclient.Client, w view) error {
 	have, err := volumes.Specs(ctx, api)
 	if err != nil {
 		return err
 	}
+	w.published = have
+	w.access, w.keys, err = c.access(ctx) // after an error, the nodes make no copies
 	want := w.specs()
 	for node, spec := range want {
 		if _, reports := w.reports[node]; !reports || !reflect.DeepEqual(spec, have[node]) {

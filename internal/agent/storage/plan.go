@@ -1,15 +1,15 @@
 package storage
 
 import (
-	"maps"
+	"cmp"
 	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
 // warnFor is how long status says that a volume was given up.
@@ -18,9 +18,20 @@ const warnFor = 24 * time.Hour
 // view is the cluster at one moment.
 type view struct {
 	config.LocalStorage
-	now     time.Time
-	volumes []*volumes.Volume
-	reports map[string]volumes.Report
+	now      time.Time
+	volumes  []*volumes.Volume
+	reports  map[string]volumes.Report
+	optedOut map[string]bool
+
+	// Only the master that writes has these.
+	published map[string]volumes.Spec
+	access    *volumes.Backup
+	keys      []string // the recovery keys
+}
+
+// protects reports whether v should have copies.
+func (w view) protects(v *volumes.Volume) bool {
+	return w.Backup.On() && v.InUse() && !w.optedOut[v.Claim()]
 }
 
 func (w view) state(v *volumes.Volume) volumes.State { return w.reports[v.Node()].Volumes[v.Name] }
@@ -47,33 +58,34 @@ func (w view) specs() map[string]volumes.Spec {
 		return specs
 	}
 	for node, r := range w.reports {
-		if w.now.Sub(r.GivenUpAt) < warnFor { // the report outlasts the node's last volume
+		if w.now.Sub(r.GivenUpAt) < warnFor || w.Backup.On() { // the report outlasts the node's last volume
 			specs[node] = volumes.Spec{}
 		}
 	}
+	add := func(node string, e volumes.Entry) {
+		for _, key := range w.keys {
+			e.Passwords = append(e.Passwords, restic.Password(key, e.Name))
+		}
+		specs[node] = volumes.Spec{Volumes: append(specs[node].Volumes, e), Backup: w.access}
+	}
+	exists := map[string]bool{}
 	for _, v := range w.volumes {
-		s := specs[v.Node()]
-		s.Volumes = append(s.Volumes, volumes.Entry{Name: v.Name, Claim: v.Claim(), Path: v.Path(), Deleted: v.Deleted()})
-		specs[v.Node()] = s
+		node, e := v.Node(), volumes.Entry{Name: v.Name, Claim: v.Claim(), Path: v.Path(), Deleted: v.Deleted(), Copy: w.protects(v) && v.Spec.Local != nil}
+		if r := v.Request(); r.ID != "" {
+			node, e.Path, e.Restore = r.Node, r.Path, r.ID
+		}
+		exists[v.Name] = true
+		add(node, e)
+	}
+	for node, spec := range w.published {
+		for _, e := range spec.Volumes {
+			if w.Backup.On() && !exists[e.Name] && !w.reports[node].Volumes[e.Name].Expired {
+				gone := cmp.Or(e.Gone, w.now.UTC())
+				add(node, volumes.Entry{Name: e.Name, Claim: e.Claim, Path: e.Path, Gone: gone, Expired: w.now.After(gone.AddDate(0, 0, w.Backup.WithDefaults().Daily))})
+			}
+		}
 	}
 	return specs
-}
-
-// summary returns the volumes' part of the status.
-func (w view) summary() *status.Volumes {
-	s := &status.Volumes{}
-	for _, v := range w.volumes {
-		if v.Kept() {
-			s.Kept++
-			s.KeptBytes += w.state(v).Bytes
-		}
-	}
-	for _, node := range slices.Sorted(maps.Keys(w.reports)) {
-		if r := w.reports[node]; w.now.Sub(r.GivenUpAt) < warnFor {
-			s.Problems = append(s.Problems, status.VolumeProblem{Code: status.CodeVolumeGivenUp, Claim: r.GivenUp, Node: node})
-		}
-	}
-	return s
 }
 
 // traces reports whether a Controller has been at work.

@@ -129,6 +129,9 @@ func (r *run) apply(ctx context.Context) (err error) {
 		return err
 	}
 	r.result.MachinesDone = true
+	if err := r.protectVolumes(ctx); err != nil {
+		return err
+	}
 	if err := r.applyAddons(ctx); err != nil {
 		return err
 	}

@@ -101,7 +101,7 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string, at
 	m := r.Manifest
 	return &plan.Backup{
 		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes, CA: r.Files["etc/kubernetes/pki/ca.crt"],
-		Masters: slices.Sorted(maps.Keys(m.Addresses())),
+		Masters: slices.Sorted(maps.Keys(m.Addresses())), Nodes: nodesIn(r.Files),
 	}, key, nil
 }
 

@@ -63,7 +63,11 @@ func (s Stranded) Hint() string {
 
 // builtInVolumeHint says how a workload goes on when its volume of the add-on storage is lost.
 func (s Stranded) builtInVolumeHint() string {
-	return fmt.Sprintf("to start with an empty volume: kubectl -n %s delete pvc/%s pod/%s", s.Namespace, s.Claim, s.Pod)
+	restore := "hactl volume restore"
+	if !s.Gone {
+		restore += " --lost " + plain.Word(s.Node)
+	}
+	return fmt.Sprintf("if you have addons.storage.backup: %s; or else, to start with an empty volume: kubectl -n %s delete pvc/%s pod/%s", restore, s.Namespace, s.Claim, s.Pod)
 }
 
 // Stranded returns up to MaxStranded workloads; with an error, those that it has found until then. It reads only
@@ -143,7 +147,7 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 	}
 	home, overdue := v.homeOf(ctx, &volume), time.Since(p.CreationTimestamp.Time) > provideWithin
 	s.Claim, s.Node = name, cmp.Or(s.Node, home)
-	s.BuiltIn = volume.Spec.Local != nil && volume.Annotations["pv.kubernetes.io/provisioned-by"] == "rancher.io/local-path"
+	s.BuiltIn = volume.Spec.Local != nil && slices.Contains([]string{"rancher.io/local-path", "hactl.dev/keep-deleted"}, volume.Annotations["pv.kubernetes.io/provisioned-by"])
 	switch {
 	case apiclient.Is(err, http.StatusNotFound):
 		s.Missing = "it does not exist"

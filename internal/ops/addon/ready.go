@@ -91,7 +91,7 @@ func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (
 		return x, err
 	}
 	x.obstacles = obstacles(x.addons, x.view.HasNodes(), unready)
-	for i, o := range x.obstacles { // a restore is done although it brings back no volumes
+	for i, o := range x.obstacles { // a restore is done even if it brings back no volumes
 		x.obstacles[i].excused = o.excused || q.Restored && o.patience == settleTime
 	}
 	hasIngress := slices.ContainsFunc(x.addons, func(a addons.Addon) bool { return a.Name == config.AddonIngress && a.BuiltIn && a.Wanted() })

@@ -108,7 +108,7 @@ func auditLogDirs(c *config.Cluster) []string {
 // that have them on their command lines.
 func agentSecrets(c *config.Cluster, l layout.Layout) []string {
 	hidden := []string{l.Under(c.Token.File)}
-	for _, file := range []string{c.Etcd.Backup.S3.CredentialsFile, c.APIServer.TokenAuthFile} {
+	for _, file := range []string{c.Etcd.Backup.S3.CredentialsFile, c.Addons.Storage.Backup.S3.CredentialsFile, c.APIServer.TokenAuthFile} {
 		if file != "" {
 			hidden = append(hidden, file)
 		}

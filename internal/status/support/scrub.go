@@ -32,7 +32,7 @@ type Scrubber struct{ known *strings.Replacer }
 // ignores files that are missing or that this user cannot read.
 func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 	files := []string{l.TokenFile(), kube.EncryptionFile(l)}
-	for _, named := range []string{c.Token.File, c.APIServer.TokenAuthFile, c.Etcd.Backup.S3.CredentialsFile} {
+	for _, named := range []string{c.Token.File, c.APIServer.TokenAuthFile, c.Etcd.Backup.S3.CredentialsFile, c.Addons.Storage.Backup.S3.CredentialsFile} {
 		if named != "" {
 			files = append(files, l.Under(named))
 		}
@@ -57,7 +57,7 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 		for _, secret := range long.FindAll(text, -1) {
 			pairs = append(pairs, string(secret), Removed)
 		}
-		if file == l.Under(c.Etcd.Backup.S3.CredentialsFile) {
+		if file == l.Under(c.Etcd.Backup.S3.CredentialsFile) || file == l.Under(c.Addons.Storage.Backup.S3.CredentialsFile) {
 			for _, secret := range credentials(string(text)) {
 				pairs = append(pairs, secret, Removed)
 			}

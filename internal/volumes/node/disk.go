@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/kube/eviction"
 	"github.com/hactl/hactl/internal/volumes"
 )
@@ -48,6 +49,7 @@ func survey(spec volumes.Spec, last volumes.Report, diskOf func(string) disk, no
 	next.Volumes = map[string]volumes.State{}
 	for _, v := range slices.SortedStableFunc(slices.Values(spec.Volumes), func(a, b volumes.Entry) int { return a.Deleted.Compare(b.Deleted) }) {
 		s := last.Volumes[v.Name]
+		s.Missing = v.Copy && !ondisk.Exists(v.Path)
 		if v.Deleted.IsZero() {
 			s.Bytes, s.GiveUp = 0, false
 		} else {

@@ -1,4 +1,12 @@
 // Package node is the unit hactl-volumes, which looks after the directories of a node's volumes.
 //
-// It measures the deleted volumes, and names those that must go if their disk runs short. It deletes none itself.
+//	volume ── mirror ──▶ .hactl/VOLUME/data ── restic ──▶ store ── restic ──▶ .hactl/VOLUME/restore ── rename ──▶ volume
+//
+// node.go runs one job of job.go at a time. disk.go measures deleted volumes, and names those that must make room.
+//
+// Invariants:
+//
+//   - It never deletes or overwrites a volume's directory, and only creates one that is complete, on request.
+//   - It only writes to a repository while the masters confirm that the volume is this node's.
+//   - An empty or failed copy does not become the latest one, and old copies only go after the latest has passed a test.
 package node

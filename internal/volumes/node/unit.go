@@ -1,6 +1,13 @@
 package node
 
-import "fmt"
+import (
+	"fmt"
+	"strings"
+
+	"github.com/hactl/hactl/internal/volumes/mirror"
+)
+
+const pauseRecord = "/run/hactl-volumes/paused"
 
 // Unit is the name of the unit's file.
 const Unit = "hactl-volumes.service"
@@ -17,16 +24,24 @@ StartLimitIntervalSec=0
 [Service]
 Type=exec
 ExecStart=%q volume-agent --node %s
+ExecStopPost=/bin/sh -c '%s' %s
 Restart=always
 RestartSec=5s
-CapabilityBoundingSet=CAP_DAC_READ_SEARCH
+TimeoutStopSec=10s
+MemoryMax=25%%
+OOMPolicy=continue
+OOMScoreAdjust=500
+RuntimeDirectory=hactl-volumes
+CapabilityBoundingSet=CAP_DAC_OVERRIDE CAP_CHOWN CAP_FOWNER CAP_FSETID CAP_SETFCAP
 NoNewPrivileges=yes
-ProtectSystem=strict
+PrivateDevices=yes
+ProtectSystem=full
+ReadWritePaths=-/usr/local
 
 [Install]
 WantedBy=multi-user.target
 
 [X-Hactl]
 Fingerprint=%q
-`, hactl, node, version)
+`, hactl, node, strings.ReplaceAll(mirror.ThawScript, "$", "$$"), pauseRecord, version)
 }

@@ -138,6 +138,16 @@ tests:
         exp_samples: [{labels: '{alertname="HactlBackupBehind",place="s3://a"}', value: 1}]
       - {expr: 'count by (alertname) (ALERTS)', eval_time: 17m}
 
+  - name: one copy of a volume fails, and later all do
+    interval: 1m
+    input_series:
+      - {series: 'hactl_volumes_at_risk{job="hactl",cluster="c",master="m1"}', values: '1x15 0x14 1x30'}
+    promql_expr_test:
+      - {expr: 'count by (alertname) (ALERTS{alertstate="firing"})', eval_time: 15m}
+      - expr: 'count by (alertname) (ALERTS{alertstate="firing"})'
+        eval_time: 55m
+        exp_samples: [{labels: '{alertname="HactlVolumesAtRisk"}', value: 1}]
+
   - name: backups are late, the first one never comes, or they are switched off
     interval: 1m
     input_series: # the test's clock begins at 0, one is due every 10 minutes, and the second comes after 70

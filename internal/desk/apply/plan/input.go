@@ -62,6 +62,7 @@ type Backup struct {
 	Kubernetes  string // the version that made it; may be empty
 	CA          []byte
 	Masters     []string // the addresses of its etcd members
+	Nodes       []string // the names of the machines in its cluster.yaml
 }
 
 // Role is what a machine is in a cluster.

@@ -1,9 +1,15 @@
-# install PACKAGE… writes to a log, so that it finishes even if the connection ends.
+# install PACKAGE… writes to a log, so that it finishes even if the connection ends. restic comes from the distribution.
 install() {
+	format=$1
+	if [ "$1" = restic ]; then
+		! has restic || return 0
+		! has apt-get || format=.deb
+		mkdir -p $cache
+	fi
 	trap '' HUP PIPE
 	log=$cache/install.log
 	: >$log
-	case $1 in
+	case $format in
 	*.deb)
 		export DEBIAN_FRONTEND=noninteractive NEEDRESTART_MODE=l
 		set -- -y --no-install-recommends --allow-downgrades --allow-change-held-packages -o DPkg::Lock::Timeout=300 -o Dpkg::Options::=--force-confold "$@"

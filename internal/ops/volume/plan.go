@@ -1,0 +1,136 @@
+package volume
+
+import (
+	"cmp"
+	"crypto/rand"
+	"fmt"
+	"maps"
+	"path"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/volumes"
+)
+
+// Step is what happens to one volume, as `volume restore -o json` prints it: a contract, see docs/reference/json.md.
+type Step struct {
+	Claim  string    `json:"claim"`
+	From   string    `json:"from"`
+	To     string    `json:"to"`
+	Copied time.Time `json:"copied,omitzero"` // the copy that was restored; before that, the last one that is known
+	State  string    `json:"state"`
+	Why    string    `json:"why,omitempty"` // it was skipped, or has failed
+
+	name    string
+	request volumes.Request
+	asked   bool
+}
+
+// The states of a Step.
+const (
+	planned  = "planned"
+	restored = "restored"
+	present  = "present" // its directory was there
+	skipped  = "skipped"
+	failed   = "failed"
+)
+
+// Planned reports whether the step has no result yet.
+func (s *Step) Planned() bool { return s.State == planned }
+
+// String says in a sentence what is lost.
+func (s *Step) String() string {
+	at := fmt.Sprintf("%s (%v old)", s.Copied.Format(time.RFC3339), time.Since(s.Copied).Round(time.Second))
+	switch {
+	case s.State == present:
+		return fmt.Sprintf("volume %s has its data on %s", s.Claim, s.To)
+	case s.State == restored:
+		return fmt.Sprintf("volume %s is restored on %s, from its copy of %s", s.Claim, s.To, at)
+	case s.State != planned:
+		return fmt.Sprintf("volume %s of %s is NOT restored: %s", s.Claim, s.From, s.Why)
+	case s.Copied.IsZero():
+		return fmt.Sprintf("volume %s of %s has no known copy; if there is one, it goes to %s, and all later writes are lost", s.Claim, s.From, s.To)
+	}
+	return fmt.Sprintf("volume %s of %s will be restored on %s unless it is there: what was written after its copy of %s is then lost", s.Claim, s.From, s.To, at)
+}
+
+// cluster is what a restore depends on, at one moment.
+type cluster struct {
+	volumes  []*volumes.Volume
+	reports  map[string]volumes.Report
+	nodes    map[string]volumes.Node
+	optedOut map[string]bool
+}
+
+func (c cluster) plan(o Options) []*Step {
+	steps, targets := []*Step{}, c.targets(o)
+	for _, v := range c.volumes {
+		state, lost, open := c.reports[v.Node()].Volumes[v.Name], slices.Contains(o.Lost, v.Node()), v.Request()
+		if !v.InUse() || !lost && !o.All && (!state.Missing || len(o.Lost) > 0) {
+			continue
+		}
+		r := volumes.Request{ID: rand.Text(), Node: v.Node(), Path: v.Path()}
+		if lost { // a new name, since the target may have a directory from when the volume was there before
+			r.Node, r.Path = targets[v.Node()], path.Join(o.Dir, fmt.Sprintf("%s-%x_%s_%s", v.Name, r.ID[:4], v.Spec.ClaimRef.Namespace, v.Spec.ClaimRef.Name))
+		}
+		if open.ID != "" && open.Node == r.Node { // an interrupted run has made it
+			r = open
+		}
+		s := &Step{Claim: v.Claim(), From: v.Node(), To: r.Node, Copied: state.Copied, State: planned, name: v.Name, request: r, asked: r == open}
+		switch {
+		case c.optedOut[s.Claim] || v.Spec.Local == nil:
+			s.State, s.Why = skipped, "it is not in the backup; if its data is gone, delete its claim and its pod to start empty"
+		case lost && c.nodes[s.From].Alive():
+			s.State, s.Why = failed, "its node is alive, and has newer data"
+		case s.To == "":
+			s.State, s.Why = failed, "no node is alive and without taints; choose one with --to"
+		}
+		steps = append(steps, s)
+	}
+	return steps
+}
+
+// targets chooses a node for each lost one. A node's volumes stay together, since a pod may need several, and those of
+// different nodes stay apart if they can, since they may be replicas.
+func (c cluster) targets(o Options) map[string]string {
+	free := slices.DeleteFunc(slices.Sorted(maps.Keys(c.nodes)), func(name string) bool {
+		n := c.nodes[name]
+		return !n.Alive() || slices.Contains(o.Lost, name) ||
+			slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule })
+	})
+	load, targets := map[string]int{}, map[string]string{}
+	for _, v := range c.volumes {
+		load[v.Node()]++
+		if to := v.Request().Node; slices.Contains(free, to) {
+			targets[v.Node()] = to
+		} else if slices.Contains(free, v.Node()) {
+			targets[v.Annotations[volumes.MovedFrom]] = v.Node()
+		}
+	}
+	for _, lost := range o.Lost {
+		to := cmp.Or(o.To, targets[lost])
+		if to == "" && len(free) > 0 {
+			to = slices.MinFunc(free, func(a, b string) int { return cmp.Compare(load[a], load[b]) })
+		}
+		targets[lost] = to
+		load[to] += load[lost]
+	}
+	return targets
+}
+
+// judge ends a step whose request is over.
+func (c cluster) judge(s *Step, v *volumes.Volume) {
+	switch answer := c.reports[s.To].Volumes[s.name].Restored; {
+	case answer.ID == s.request.ID && answer.Error != "":
+		s.State, s.Why = failed, answer.Error
+	case v.Request() == s.request:
+	case answer.ID != s.request.ID || v.Node() != s.To:
+		s.State, s.Why = failed, "it was called off, as when its node comes back; see journalctl -u hactl-volumes on "+s.To
+	case answer.From.IsZero():
+		s.State = present
+	default:
+		s.State, s.Copied = restored, answer.From
+	}
+}

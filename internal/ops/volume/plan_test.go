@@ -1,0 +1,42 @@
+package volume
+
+import (
+	"fmt"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/volumes"
+)
+
+func TestWhereVolumesGo(t *testing.T) {
+	var alive volumes.Node
+	alive.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
+	tainted := alive
+	tainted.Spec.Taints = []corev1.Taint{{Effect: corev1.TaintEffectNoSchedule}}
+	c := cluster{
+		nodes: map[string]volumes.Node{"m1": tainted, "n1": alive, "n2": alive}, optedOut: map[string]bool{"shop/3": true},
+		reports: map[string]volumes.Report{"m1": {Volumes: map[string]volumes.State{"4": {Missing: true}}}},
+	}
+	for i, node := range []string{"w1", "w1", "w2", "w2", "m1"} {
+		v := &volumes.Volume{}
+		v.Name, v.Annotations = fmt.Sprint(i), map[string]string{volumes.SelectedNode: node}
+		v.Spec.Local, v.Spec.ClaimRef = &corev1.LocalVolumeSource{Path: "/old"}, &corev1.ObjectReference{Namespace: "shop", Name: v.Name}
+		c.volumes = append(c.volumes, v)
+	}
+	expect := func(want string, lost ...string) {
+		t.Helper()
+		got := ""
+		for _, s := range c.plan(Options{Lost: lost}) {
+			got += fmt.Sprintf("%s %s %s;", s.name, s.To, s.State)
+		}
+		if got != want {
+			t.Errorf("--lost %s: %s, want %s", lost, got, want)
+		}
+	}
+	expect("4 m1 planned;")
+	expect("4 n1 failed;", "m1")
+	expect("0 n1 planned;1 n1 planned;2 n2 planned;3 n2 skipped;", "w1", "w2")
+	c.volumes[0].Annotations = map[string]string{volumes.SelectedNode: "n2", volumes.MovedFrom: "w1"}
+	expect("1 n2 planned;", "w1")
+}

@@ -1,0 +1,9 @@
+// Package mirror keeps a second directory that is a volume as it was at one instant, for restic to read at leisure.
+//
+// A pass copies the files whose inode or change time differs from the index: as reflinks where the filesystem has them,
+// and otherwise block by block. Passes run beside the writers. One that finds no change proves an instant. Otherwise the
+// writers are paused for a last pass, which fails if anything has changed since the pause began.
+//
+// A pod controls the source, so nothing outside it is ever opened. Sockets, pipes and devices are left out, and hard links
+// become separate files.
+package mirror

@@ -1,0 +1,105 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"math"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
+)
+
+func sh(t *testing.T, dir, script string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", script)
+	cmd.Dir, cmd.Stderr = dir, t.Output()
+	return string(must.Get(cmd.Output())(t))
+}
+
+func newMirror(t *testing.T) Mirror {
+	return Mirror{
+		Source: t.TempDir(), Dir: t.TempDir(), Room: func() int64 { return math.MaxInt64 },
+		Pause: func(ctx context.Context, do func(context.Context) error) error { return do(ctx) },
+	}
+}
+
+// matches updates the mirror until it reads nothing more, and compares it with the source each time.
+func matches(t *testing.T, m Mirror) {
+	t.Helper()
+	const list = `(find . -type l -printf '%p %l\n' -o ! -type p -printf '%p %y %m %U %T@\n'; find . -type f -exec cksum {} +) | sort`
+	testwait.For(t, "a mirror that trusts its index", time.Minute, func() error {
+		r := must.Get(m.Update(t.Context()))(t)
+		if got, want := sh(t, filepath.Join(m.Dir, Data), list), sh(t, m.Source, list); got != want {
+			t.Fatalf("the mirror has\n%s\nwant\n%s", got, want)
+		}
+		if r.Read > 0 || r.Paused > 0 {
+			return errors.New("it still copies")
+		}
+		return nil
+	})
+}
+
+func TestAMirrorFollowsEveryChange(t *testing.T) {
+	m, outside := newMirror(t), t.TempDir()
+	for _, change := range []string{
+		"mkdir a b; echo 1 >a/x; echo 2 >b/x; touch -d @5 a/x b/x; mkfifo pipe; truncate -s 1M holes; ln -s " + outside + " out",
+		"mv a c; mv b a; mv c b",
+		"echo 3 >a/x; touch -d @5 a/x",
+		"rm out; mkdir out; echo 4 >out/x; chmod 2750 . a",
+		"rm -r b; echo 5 >b; truncate -s 9 holes",
+		"rm a/x; rm " + m.Dir + "/data/b",
+		"rm b " + m.Dir + "/index",
+	} {
+		sh(t, m.Source, change)
+		matches(t, m)
+	}
+	if got := sh(t, outside, "ls"); got != "" {
+		t.Errorf("it has written through a link: %s", got)
+	}
+}
+
+func TestAWriteThroughAMemoryMapIsSeen(t *testing.T) {
+	t.Setenv("TMPDIR", "/var/tmp") // on a disk
+	m := newMirror(t)
+	sh(t, m.Source, "truncate -s 4096 db")
+	f := must.Get(os.OpenFile(m.Source+"/db", os.O_RDWR, 0))(t)
+	defer f.Close()
+	page := must.Get(unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_WRITE, unix.MAP_SHARED))(t)
+	defer func() { _ = unix.Munmap(page) }()
+	for range 3 {
+		page[0]++
+		matches(t, m)
+	}
+}
+
+func TestAWriterThatIsNotPausedIsNoticed(t *testing.T) {
+	m := newMirror(t)
+	sh(t, m.Source, "echo 1 >x")
+	m.Room = func() int64 { // it is called while x is being copied
+		sh(t, m.Source, "echo 2 >y; mv y x")
+		return math.MaxInt64
+	}
+	c := &copier{Mirror: m, paused: true, ours: make([]byte, chunk), theirs: make([]byte, chunk)}
+	c.Dir = must.Get(os.MkdirTemp("/dev/shm", ""))(t) // without reflinks
+	defer os.RemoveAll(c.Dir)
+	if err := c.pass(t.Context(), &entry{}); !errors.Is(err, ErrMoving) {
+		t.Errorf("%v, want %v", err, ErrMoving)
+	}
+}
+
+func TestThePodsOfAVolumeAreFound(t *testing.T) {
+	for _, file := range []string{"kubepods.slice/kubepods-burstable.slice/kubepods-burstable-poda_1.slice/cgroup.freeze", "freezer/kubepods/poda-1/freezer.state"} {
+		root := t.TempDir()
+		sh(t, root, "mkdir -p var/lib/kubelet/pods/a-1/volumes/kubernetes.io~local-volume/pvc-1; install -D /dev/null sys/fs/cgroup/"+file)
+		if got := Groups(root, "pvc-1"); len(got) != 1 || got[0] != filepath.Dir(root+"/sys/fs/cgroup/"+file) || Groups(root, "pvc-2") != nil {
+			t.Errorf("%s: %q", file, got)
+		}
+	}
+}

@@ -1,0 +1,15 @@
+//go:build !linux
+
+package mirror
+
+import (
+	"errors"
+	"os"
+)
+
+func reflink(_, _ *os.File) error { return errors.ErrUnsupported }
+
+func writeBack(*os.File) error { return errors.ErrUnsupported }
+
+// SyncDisk only works on Linux.
+func SyncDisk(string) error { return errors.ErrUnsupported }

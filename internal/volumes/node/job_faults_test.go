@@ -1,0 +1,189 @@
+//go:build faults
+
+package node
+
+import (
+	"context"
+	"errors"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/mirror"
+	"github.com/hactl/hactl/internal/volumes/restic"
+	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
+)
+
+const recoveryKey = "AGE-SECRET-KEY-1TEST"
+
+// site is a volume and a share, with the real restic.
+type site struct {
+	t *testing.T
+	job
+}
+
+func newSite(t *testing.T, parent string) *site {
+	s, share := &site{t: t}, t.TempDir()
+	s.job = job{
+		Entry:  volumes.Entry{Name: "pvc-1", Claim: "shop/db", Path: parent + "/pvc-1_shop_db", Passwords: []string{restic.Password(recoveryKey, "pvc-1")}},
+		Backup: volumes.Backup{Store: restic.Store{URL: share}, MaxPause: time.Minute, Daily: 7},
+		state:  volumes.State{Tested: time.Now()}, record: t.TempDir() + "/paused", groups: func() []string { return nil },
+		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == share], 1 << 40} },
+	}
+	s.ok(os.Mkdir(s.Path, 0o755))
+	return s
+}
+
+func (s *site) ok(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+func (s *site) command(dir, script string) *exec.Cmd {
+	cmd := exec.CommandContext(s.t.Context(), "sh", "-ec", script)
+	cmd.Dir, cmd.Stderr = dir, s.t.Output()
+	cmd.Env = append(os.Environ(), "RESTIC_REPOSITORY="+s.repository(s.Passwords[0]).String(), "RESTIC_PASSWORD="+s.Passwords[0], "RESTIC_CACHE_DIR="+s.t.TempDir())
+	return cmd
+}
+
+func (s *site) sh(dir, script string) string {
+	s.t.Helper()
+	return strings.TrimSpace(string(must.Get(s.command(dir, script).Output())(s.t)))
+}
+
+// saveAfter changes the volume, and copies it.
+func (s *site) saveAfter(script string) error {
+	s.sh(s.Path, script)
+	return s.run(s.t.Context())
+}
+
+// elsewhere restores the volume as another node would.
+func (s *site) elsewhere() (string, error) {
+	j := s.job
+	j.Path, j.Restore = openDir(s.t)+"/volume", "1"
+	return j.Path, j.run(s.t.Context())
+}
+
+func (s *site) restores(want string) {
+	s.t.Helper()
+	if got := s.sh(must.Get(s.elsewhere())(s.t), "cat x"); got != want {
+		s.t.Errorf("the restored volume has %q, want %q", got, want)
+	}
+}
+
+// openDir returns a directory on a disk, which a database's user can reach.
+func openDir(t *testing.T) string {
+	dir := must.Get(os.MkdirTemp("/var/tmp", "volumes"))(t)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if err := os.Chmod(dir, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// The copy is damaged in a way that only reading it shows.
+func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	if dir, err := s.elsewhere(); !errors.Is(err, errNoCopy) || ondisk.Exists(dir) {
+		t.Errorf("without a copy: %v", err)
+	}
+	s.ok(s.saveAfter("head -c 100000 /dev/urandom >x"))
+	s.sh(s.URL, `echo damage | dd status=none conv=notrunc bs=1 seek=5000 of=$(find . -type f -size +90k)`)
+	if dir, err := s.elsewhere(); err == nil || ondisk.Exists(dir) {
+		t.Errorf("a pod could mount what was restored: %v", err)
+	}
+	if err := s.maintain(t.Context()); err == nil {
+		t.Error("it has passed the test restore")
+	}
+}
+
+func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("true")) // a new volume may be empty
+	s.ok(s.saveAfter("echo good >x"))
+	good := s.state.Copied
+	if err := s.saveAfter("rm x; mkdir lost+found"); !errors.Is(err, errEmpty) || s.state.Error == "" || !s.state.Copied.Equal(good) {
+		t.Errorf("an emptied volume: %v, %+v", err, s.state)
+	}
+	s.sh(workDir(s.Entry), "echo partial >data/x; restic backup -q data --time '2999-01-01 00:00:00'") // as after unreadable files
+	s.restores("good")
+	s.ok(s.maintain(t.Context()))
+	if all := s.sh("/", "restic snapshots"); strings.Contains(all, "2999-") || strings.Count(all, "complete") != 2 {
+		t.Errorf("after pruning:\n%s", all)
+	}
+}
+
+func TestADeadWritersLockStopsNothing(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("echo 1 >x"))
+	writer := s.command("/", "exec restic backup -q --stdin")
+	must.Get(writer.StdinPipe())(t)
+	s.ok(writer.Start())
+	testwait.For(t, "its lock", 5*time.Minute, func() error {
+		return s.command(s.URL, "ls */*/locks | grep -qx '[0-9a-f]*'").Run()
+	})
+	s.ok(writer.Process.Kill())
+	_ = writer.Wait()
+	s.ok(s.saveAfter("echo 2 >x"))
+	s.restores("2")
+}
+
+func TestCopiesFollowTheRecoveryKey(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("echo old >x"))
+	_, manual, _ := strings.Cut(string(must.Get(os.ReadFile("../../../docs/volumes.md"))(t)), "\nvolume=")
+	manual, _, _ = strings.Cut(manual[strings.Index(manual, "\n"):], "```")
+	script := "unset RESTIC_REPOSITORY RESTIC_PASSWORD; echo " + recoveryKey + " >recovery.key; volume=pvc-1 store=" + s.URL + manual + "cat copy/data/x"
+	if got := s.sh(t.TempDir(), script); !strings.HasSuffix(got, "\nold") {
+		t.Errorf("with restic alone: %s", got)
+	}
+	s.Passwords = []string{restic.Password("next", s.Name), s.Passwords[0]}
+	s.restores("old")
+	s.ok(s.saveAfter("echo new >x"))
+	s.restores("new")
+
+	s.Passwords, s.Expired, s.Gone = s.Passwords[1:], true, time.Now()
+	s.ok(s.run(t.Context())) // the directory is still there
+	s.restores("old")        // and the former key does not open the new copy
+	s.ok(errors.Join(os.RemoveAll(s.Path), s.run(t.Context())))
+	if _, err := s.elsewhere(); !errors.Is(err, errNoCopy) {
+		t.Errorf("after the copies have expired: %v", err)
+	}
+}
+
+func TestWhatIsRefused(t *testing.T) {
+	s := newSite(t, mounted(t, "ext4"))
+	s.sh(s.Path, "echo live >x")
+	s.ok(s.restore(t.Context()))
+	s.diskOf = func(string) disk { return disk{1, 0} }
+	if err := s.run(t.Context()); err == nil || s.sh(s.URL, "ls") != "" {
+		t.Errorf("a share that is not mounted: %v", err)
+	}
+	for _, spare := range []int64{0, 1 << 20} {
+		s.diskOf = func(string) disk { return disk{1, spare} }
+		if _, err := s.capture(t.Context()); !errors.Is(err, mirror.ErrNoRoom) || s.sh(workDir(s.Entry), "ls") != "" {
+			t.Errorf("a disk with %d bytes to spare: %v", spare, err)
+		}
+	}
+}
+
+// mounted returns a new filesystem.
+func mounted(t *testing.T, kind string) string {
+	dir := openDir(t)
+	run := func(script string) {
+		if out, err := exec.CommandContext(context.WithoutCancel(t.Context()), "sh", "-ec", "cd "+dir+"; "+script).CombinedOutput(); err != nil {
+			t.Fatalf("%v: %s", err, out)
+		}
+	}
+	run("truncate -s 2G disk; mkfs." + kind + " -q disk; mkdir fs; mount -o loop disk fs")
+	t.Cleanup(func() { run("umount -l fs") })
+	return filepath.Join(dir, "fs")
+}

@@ -1,0 +1,142 @@
+package restic
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"strconv"
+	"time"
+)
+
+const tagComplete, tagEmpty = "complete", "empty"
+
+// Snapshot is one copy. The zero value stands for none.
+type Snapshot struct {
+	ID   string    `json:"id"`
+	Time time.Time `json:"time"`
+	Tags []string  `json:"tags"`
+}
+
+// HasFiles reports whether there is more in it than directories.
+func (s Snapshot) HasFiles() bool { return s.ID != "" && !slices.Contains(s.Tags, tagEmpty) }
+
+func (s Snapshot) complete() bool { return slices.Contains(s.Tags, tagComplete) }
+
+func (r Repository) query(ctx context.Context, answer any, args ...string) error {
+	var out bytes.Buffer
+	if err := r.run(ctx, &out, append(args, "--json", "--no-lock")...); err != nil {
+		return err
+	}
+	return json.Unmarshal(out.Bytes(), answer)
+}
+
+// Latest returns the newest complete snapshot.
+func (r Repository) Latest(ctx context.Context) (latest Snapshot, err error) {
+	var all []Snapshot
+	err = r.query(ctx, &all, "snapshots")
+	for _, s := range all {
+		if s.complete() && s.Time.After(latest.Time) {
+			latest = s
+		}
+	}
+	return latest, err
+}
+
+// Init creates the repository.
+func (r Repository) Init(ctx context.Context) error { return r.run(ctx, nil, "init") }
+
+// Source is a directory in Repository.Dir that does not change.
+type Source struct {
+	Name, Claim string
+	At          time.Time
+	Empty       bool
+}
+
+// Save makes a snapshot that follows the latest one.
+func (r Repository) Save(ctx context.Context, s Source, latest Snapshot) error {
+	at := slices.MaxFunc([]time.Time{s.At, latest.Time.Add(time.Second)}, time.Time.Compare) // also if a clock was wrong
+	attempt, tags := rand.Text(), tagComplete
+	args := []string{"backup", s.Name, "--host", s.Claim, "--tag", attempt, "--time", at.UTC().Format(time.DateTime)}
+	if latest.ID != "" {
+		args = append(args, "--parent", latest.ID)
+	}
+	if s.Empty {
+		tags += "," + tagEmpty
+	}
+	if err := r.run(ctx, nil, args...); err != nil {
+		return err
+	}
+	if err := r.run(ctx, nil, "tag", "--tag", attempt, "--set", tags); err != nil {
+		return err
+	}
+	saved, err := r.Latest(ctx)
+	if err == nil && saved.ID == latest.ID { // restic tag ignores its errors
+		return errors.New("restic has not stored the snapshot")
+	}
+	return err
+}
+
+// Size returns how many bytes a restore writes.
+func (r Repository) Size(ctx context.Context, s Snapshot) (int64, error) {
+	var stats struct {
+		Size int64 `json:"total_size"`
+	}
+	err := r.query(ctx, &stats, "stats", s.ID)
+	return stats.Size, err
+}
+
+// Restore writes a snapshot's Source into a directory. It does not write to the repository.
+func (r Repository) Restore(ctx context.Context, s Snapshot, into string) error {
+	return r.run(ctx, nil, "restore", s.ID, "--target", into, "--verify", "--no-lock")
+}
+
+// Test checks the structure of all snapshots, and restores the latest one from the storage into nothing.
+func (r Repository) Test(ctx context.Context) error {
+	s, err := r.Latest(ctx)
+	if err == nil {
+		err = r.run(ctx, nil, "check")
+	}
+	if err != nil {
+		return err
+	}
+	return r.run(ctx, io.Discard, "dump", s.ID, "/", "--no-cache", "--no-lock")
+}
+
+// Thin removes incomplete snapshots, and those that retention does not keep. That counts only hours and days that have a
+// snapshot, so none expires while no new ones come.
+func (r Repository) Thin(ctx context.Context, daily int) error {
+	err := r.run(ctx, nil, "forget", "--tag", tagComplete, "--group-by", "", "--keep-last", "8", "--keep-hourly", "24", "--keep-daily", strconv.Itoa(daily))
+	if err != nil {
+		return err
+	}
+	return r.keepOnly(ctx, Snapshot.complete)
+}
+
+// Expire removes the snapshots from before a time.
+func (r Repository) Expire(ctx context.Context, before time.Time) error {
+	if err := r.keepOnly(ctx, func(s Snapshot) bool { return s.Time.After(before) }); !errors.Is(err, ErrNoRepository) {
+		return err
+	}
+	return nil
+}
+
+func (r Repository) keepOnly(ctx context.Context, keep func(Snapshot) bool) error {
+	var all []Snapshot
+	if err := r.query(ctx, &all, "snapshots"); err != nil {
+		return err
+	}
+	forget := []string{"forget"}
+	for _, s := range slices.DeleteFunc(all, keep) {
+		forget = append(forget, s.ID)
+	}
+	if len(forget) > 1 {
+		if err := r.run(ctx, nil, forget...); err != nil {
+			return err
+		}
+	}
+	return r.run(ctx, nil, "prune")
+}

@@ -1,0 +1,77 @@
+package volumes
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/hactl/hactl/internal/kube/apiclient"
+)
+
+const (
+	// RestoreRequest is the annotation of a volume with a Request. The agent removes it when the node has answered.
+	RestoreRequest = "hactl.dev/restore"
+	// MovedFrom is the annotation with the node that a volume had before.
+	MovedFrom = "hactl.dev/moved-from"
+	// OptOut is the label of a claim whose volume is not copied.
+	OptOut = "hactl.dev/backup=false"
+)
+
+// Request asks a node to restore a volume. If that is another node than the volume's, the volume moves afterwards.
+type Request struct {
+	ID   string `json:"id"`
+	Node string `json:"node"`
+	Path string `json:"path"`
+}
+
+// Request returns the open one; zero: there is none.
+func (v *Volume) Request() Request { return decode[Request]([]byte(v.Annotations[RestoreRequest])) }
+
+// InUse reports whether it has a claim, or is reserved for one.
+func (v *Volume) InUse() bool {
+	return v.Spec.ClaimRef != nil && v.Status.Phase != corev1.VolumeReleased
+}
+
+// OptedOut returns the claims with the label OptOut, as NAMESPACE/NAME.
+func OptedOut(ctx context.Context, api *apiclient.Client) (map[string]bool, error) {
+	all, err := apiclient.List[metav1.PartialObjectMetadata](ctx, api, apiclient.VolumeClaims, url.Values{"labelSelector": {OptOut}})
+	if err != nil {
+		return nil, fmt.Errorf("list the claims: %w", err)
+	}
+	claims := map[string]bool{}
+	for _, c := range all {
+		claims[c.Namespace+"/"+c.Name] = true
+	}
+	return claims, nil
+}
+
+// Node is what matters of a Node for its volumes.
+type Node struct {
+	Metadata struct {
+		Name   string
+		Labels map[string]string
+	}
+	Spec   corev1.NodeSpec
+	Status struct{ Conditions []corev1.NodeCondition }
+}
+
+// Alive reports whether its kubelet is heard, ready or not.
+func (n Node) Alive() bool {
+	return slices.ContainsFunc(n.Status.Conditions, func(c corev1.NodeCondition) bool {
+		return c.Type == corev1.NodeReady && c.Status != corev1.ConditionUnknown
+	})
+}
+
+// Nodes returns the cluster's, by name.
+func Nodes(ctx context.Context, api *apiclient.Client) (map[string]Node, error) {
+	all, err := apiclient.List[Node](ctx, api, apiclient.Nodes, nil)
+	nodes := map[string]Node{}
+	for _, n := range all {
+		nodes[n.Metadata.Name] = n
+	}
+	return nodes, err
+}
