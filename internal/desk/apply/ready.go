@@ -14,7 +14,13 @@ func (r *run) finish(ctx context.Context) error {
 	if r.DryRun || r.Adopt != "" || r.Cluster.IsPractice() || r.result.Health == status.Down {
 		return nil
 	}
-	reply, err := r.syncAddon(ctx, addon.Wait, addon.Request{Name: "all", All: true, Restored: r.Backup != nil})
+	q := addon.Request{Name: "all", All: true, Restored: r.Backup != nil}
+	for _, entry := range r.Cluster.Addons.Own {
+		if entry.Helm != "" {
+			q.Releases = append(q.Releases, releaseOf(entry).String())
+		}
+	}
+	reply, err := r.syncAddon(ctx, addon.Wait, q)
 	switch {
 	case err != nil && !strings.Contains(err.Error(), "is too old for") && !strings.Contains(err.Error(), `command "addon"`):
 		return err

@@ -161,6 +161,9 @@ func (r *run) planRelease(ctx context.Context, o *ownAddon) (p *helm.Plan, repla
 
 // changeRelease shows a plan, asks about its risks, and carries it out.
 func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon bool) error {
+	if replacesAddon {
+		p.Replaces()
+	}
 	r.showRelease(p)
 	if r.DryRun {
 		return nil

@@ -82,16 +82,18 @@ func Run(ctx context.Context, env []string, args ...string) ([]byte, error) {
 	}), env...)
 	// After SIGTERM, helm records the revision as failed. A killed helm leaves it pending.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 20*time.Second
+	var stderr bytes.Buffer // whole, or a cut would hide a quoted object from the pattern
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	switch exit, failed := errors.AsType[*exec.ExitError](err); {
 	case err != nil && ctx.Err() != nil:
 		return nil, context.Cause(ctx)
 	case errors.Is(err, exec.ErrNotFound):
 		return nil, exitcode.Errorf(exitcode.Usage, "a chart needs helm on this machine").WithHint("install Helm 3 or 4, so that helm is in PATH")
-	case failed && bytes.Contains(exit.Stderr, []byte("Error: unknown flag")):
-		return nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(exit.Stderr)).WithHint("install Helm 3.19 or later")
+	case failed && bytes.Contains(stderr.Bytes(), []byte("Error: unknown flag")):
+		return nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).WithHint("install Helm 3.19 or later")
 	case failed:
-		said := quotedObject.ReplaceAllString(string(bytes.TrimSpace(exit.Stderr)), "Invalid value")
+		said := quotedObject.ReplaceAllString(string(bytes.TrimSpace(stderr.Bytes())), "Invalid value")
 		return nil, exitcode.Errorf(exitcode.Usage, "helm %s has failed:\n%s", args[0], cmp.Or(said, exit.Error()))
 	}
 	return out, err

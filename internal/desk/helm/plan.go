@@ -30,6 +30,7 @@ type Plan struct {
 	Remarks []string // what else the user should know
 
 	id      ID
+	adopts  bool // it takes over an application that is installed
 	args    []string
 	wayBack string // ends the hint after a failure
 }
@@ -47,6 +48,14 @@ func (p *Plan) risk(format string, args ...any) {
 	p.Release.Risks = append(p.Release.Risks, fmt.Sprintf(format, args...))
 }
 
+// Replaces notes that the masters stop keeping an add-on of the same name applied.
+func (p *Plan) Replaces() {
+	p.remark("remove the add-on of that name, and keep its objects")
+	if !p.adopts {
+		p.risk("the release takes over nothing of that add-on, and starts without its data; is the namespace the same?")
+	}
+}
+
 // Outline returns what is known of a fetched release's installation without a cluster.
 func (s *Spec) Outline() *Plan {
 	return newPlan(s.ID, addon.Release{Action: Install, Chart: strings.TrimSuffix(filepath.Base(s.archive), ".tgz"), Revision: 1})
@@ -57,8 +66,8 @@ type revision struct {
 	Manifest string
 	Config   map[string]any
 	Hooks    []struct {
-		Kind, Name string
-		Events     []string
+		Kind, Name, Manifest string
+		Events               []string
 	}
 	objects objects
 }
@@ -147,16 +156,19 @@ func (c Client) isAsMade(ctx context.Context, id ID, h history) bool {
 	return errOrigin == nil && errLast == nil && reflect.DeepEqual(origin, last)
 }
 
+// sharedKinds are those whose objects may exist before their application does.
+var sharedKinds = []string{"CustomResourceDefinition", "Namespace", "ServiceAccount", "ClusterRole", "PriorityClass"}
+
 func (c Client) install(ctx context.Context, p *Plan, s *Spec, takeOver bool) error {
 	p.args = append([]string{"install", s.Name, s.archive, "--create-namespace", "--replace"}, p.args...)
 	next, err := c.read(ctx, s.ID, append(p.args, "--dry-run=server")...)
 	switch {
 	case err != nil && strings.Contains(err.Error(), "invalid ownership metadata"):
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("--take-over %s --dry-run, if the release is to have that object", s.Name)
-	case exitcode.Of(err) == exitcode.Usage && s.hasCRDs && !takeOver:
+	case exitcode.Of(err) == exitcode.Usage && s.hasCRDs && !takeOver && !strings.Contains(err.Error(), "specifications of the schema"):
 		p.remark("its objects cannot be shown, because a dry run does not install the chart's CRDs")
 		if !strings.Contains(err.Error(), "no matches for kind") {
-			p.remark("without them, %v", err)
+			p.remark("without them it fails, which may be a mistake in the values: %v", err)
 		}
 		return nil
 	case err != nil:
@@ -164,7 +176,7 @@ func (c Client) install(ctx context.Context, p *Plan, s *Spec, takeOver bool) er
 	}
 	before := objects{}
 	if takeOver {
-		before, err = c.takeOver(ctx, p, next.objects)
+		before, err = c.takeOver(ctx, p, next)
 		if err != nil {
 			return err
 		}
@@ -177,10 +189,15 @@ func (c Client) install(ctx context.Context, p *Plan, s *Spec, takeOver bool) er
 	if slices.ContainsFunc(p.Changes, func(c addon.Change) bool { return c.Action == applier.Update }) {
 		p.risk("objects that are taken over change as shown above")
 	}
-	for _, hook := range next.hooks(Install) { // it would seed a database again, or replace a Secret
-		p.remark("skip the hook %s, because the application is installed already", hook)
+	p.adopts = slices.ContainsFunc(before.refs(), func(ref addons.Ref) bool { return !slices.Contains(sharedKinds, ref.Kind) })
+	if p.adopts {
+		for _, hook := range next.hooks(Install) { // it would seed a database again, or replace a Secret
+			p.remark("skip the hook %s, because the application is installed already", hook)
+		}
+		p.args = append(p.args, "--no-hooks")
+	} else {
+		p.runs(next.hooks(Install))
 	}
-	p.args = append(p.args, "--no-hooks")
 	version, err := Run(ctx, nil, "version", "--short")
 	if !bytes.HasPrefix(version, []byte("v3.")) { // later upgrades inherit it, and would otherwise conflict with the fields' old manager
 		p.args = append(p.args, "--server-side=false")
@@ -199,10 +216,14 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, takeOv
 		return err
 	}
 	if takeOver {
-		_, err = c.takeOver(ctx, p, next.objects)
+		_, err = c.takeOver(ctx, p, next)
 	}
 	p.compare(current.objects, next.objects)
 	p.runs(next.hooks(Upgrade))
+	err = cmp.Or(err, c.refuseOthersObjects(ctx, p, current.objects))
+	if h.digest == "" && len(p.Changes) > 0 {
+		p.risk("your files replace all of the release's values, with the changes above")
+	}
 	if h.status == "failed" {
 		p.remark("revision %d has failed, or was interrupted", h.last)
 	}
@@ -214,53 +235,11 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, takeOv
 		return err
 	}
 	for _, hook := range next.hooks(Install) {
-		if !slices.Contains(next.hooks(Upgrade), hook) {
+		if !takeOver && !slices.Contains(next.hooks(Upgrade), hook) { // a take-over skips it on purpose
 			p.risk("the install hook %s may not have run, and no upgrade runs it; to delete the release with its data, and begin again: %s", hook, c.command("helm uninstall "+s.Name, s.ID))
 		}
 	}
 	return err
-}
-
-// takeOver returns those of the wanted objects that exist, and adds what they would lose to the plan.
-func (c Client) takeOver(ctx context.Context, p *Plan, wanted objects) (objects, error) {
-	live, err := c.live(ctx, p.id, wanted)
-	for _, ref := range live.refs() {
-		if owner := otherOwner(live[ref], p.id); owner != "" && owner != "add-on "+p.Name {
-			p.risk("%s belongs to %s, which may change or delete it", ref, owner)
-		}
-		for _, key := range changedKeys(live[ref], wanted[ref]) {
-			p.risk("%s gets another %s; to keep the one in use, set it in the values", ref, key)
-		}
-		live[ref].Object, _ = within(live[ref].Object, wanted[ref].Object).(map[string]any)
-	}
-	return live, err
-}
-
-// live returns the cluster's versions of the objects, as far as it has them.
-func (c Client) live(ctx context.Context, id ID, all objects) (objects, error) {
-	if len(all) == 0 {
-		return nil, nil
-	}
-	var names []byte
-	for ref, o := range all {
-		names = fmt.Appendf(names, `{"apiVersion": %q, "kind": %q, "metadata": {"namespace": %q, "name": %q}}`, o.GetAPIVersion(), ref.Kind, cmp.Or(ref.Namespace, id.Namespace), ref.Name)
-	}
-	out, err := c.Kubectl(ctx, names, "get", "--filename=-", "--ignore-not-found", "--output=yaml")
-	if err != nil {
-		return nil, err
-	}
-	live, err := parse(out, id.Namespace)
-	found := objects{}
-	for ref := range all {
-		o := live[ref]
-		if global := live[addons.Ref{Group: ref.Group, Kind: ref.Kind, Name: ref.Name}]; global != nil && global.GetNamespace() == "" {
-			o = global // a chart may give it a namespace all the same
-		}
-		if o != nil {
-			found[ref] = o
-		}
-	}
-	return found, err
 }
 
 // PlanUninstall returns what uninstalls a release that List has returned.
@@ -269,22 +248,12 @@ func (c Client) PlanUninstall(ctx context.Context, id ID) (*Plan, error) {
 	if err != nil {
 		return nil, err
 	}
-	live, err := c.live(ctx, id, last.objects)
-	if err != nil {
-		return nil, err
-	}
 	p := newPlan(id, addon.Release{Action: Uninstall})
 	p.args = []string{"uninstall", id.Name}
 	p.compare(last.objects, nil)
 	p.runs(last.hooks("delete"))
 	p.risk("the release's history is deleted, and so are the passwords in its Secrets")
-	for _, change := range p.Changes {
-		if o := live[change.Ref]; change.Action == applier.Delete && o != nil && otherOwner(o, id) != "" {
-			return nil, exitcode.Errorf(exitcode.Refused, "uninstalling release %s would delete %s, which now belongs to %s", id, change.Ref, otherOwner(o, id)).
-				WithHint("%s; that forgets the release, and keeps its objects", c.command("kubectl delete secret -l owner=helm,name="+id.Name, id))
-		}
-	}
-	return p, nil
+	return p, c.refuseOthersObjects(ctx, p, last.objects)
 }
 
 func (p *Plan) runs(hooks []string) {

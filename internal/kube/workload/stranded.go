@@ -34,6 +34,7 @@ type Stranded struct {
 	Claim     string // empty: it only waits for the node
 	Missing   string // what is wrong with the claim's volume; empty: the node is lost
 	Gone      bool   // the volume's directory does not exist
+	Silent    bool   // the node has not reported since a restore, and may be alive
 	BuiltIn   bool   // the volume is one of the add-on storage
 }
 
@@ -51,6 +52,8 @@ func (s Stranded) String() string {
 func (s Stranded) Hint() string {
 	node := fmt.Sprintf("power on %[1]s; only if it is gone for good: kubectl delete node %[1]s --ignore-not-found", plain.Word(s.Node))
 	switch {
+	case s.Missing == "" && s.Silent:
+		return "hactl status in a minute, because " + plain.Word(s.Node) + " may only be slow to reconnect; if it is off, power it on"
 	case s.Missing == "" && s.BuiltIn:
 		return node + "; then, " + s.builtInVolumeHint()
 	case s.Missing == "":
@@ -67,7 +70,7 @@ func (s Stranded) builtInVolumeHint() string {
 	if !s.Gone {
 		restore += " --lost " + plain.Word(s.Node)
 	}
-	return fmt.Sprintf("if you have addons.storage.backup: %s; or else, to start with an empty volume: kubectl -n %s delete pvc/%s pod/%s", restore, s.Namespace, s.Claim, s.Pod)
+	return fmt.Sprintf("if you have addons.storage.backup: %s; or else, to start with an empty volume: kubectl -n %s delete pvc/%s pod/%s, and have the claim created again", restore, s.Namespace, s.Claim, s.Pod)
 }
 
 // Stranded returns up to MaxStranded workloads; with an error, those that it has found until then. It reads only
@@ -93,6 +96,7 @@ func (v *View) Stranded(ctx context.Context) (found []Stranded, err error) {
 				continue
 			}
 			if s, is := v.stranded(ctx, &p); is {
+				s.Silent = v.silent[s.Node] && v.ready[s.Node]
 				found = append(found, s)
 			}
 			if len(found) == MaxStranded {
@@ -117,7 +121,7 @@ func workloadOf(p *corev1.Pod) string {
 
 // stranded reports whether a pod strands its workload.
 func (v *View) stranded(ctx context.Context, p *corev1.Pod) (Stranded, bool) {
-	s := Stranded{Workload: workloadOf(p), Namespace: p.Namespace, Pod: p.Name, Node: p.Spec.NodeName}
+	s := Stranded{Workload: workloadOf(p), Namespace: p.Namespace, Pod: p.Name, Node: cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p))}
 	owner, lost := ownerOf(p), v.lost(ctx, s.Node)
 	if p.DeletionTimestamp != nil && (!lost || owner.Kind != "StatefulSet") || lost && (owner.Kind == "DaemonSet" || owner.Kind == "Node") {
 		return s, false // it has a successor, or belongs to its node
@@ -174,25 +178,16 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 
 // homeOf returns the only node that can reach a volume; empty: others can, too.
 func (v *View) homeOf(ctx context.Context, volume *corev1.PersistentVolume) string {
-	affinity := volume.Spec.NodeAffinity
-	if affinity == nil || affinity.Required == nil || len(affinity.Required.NodeSelectorTerms) != 1 {
+	name := onlyNode(cmp.Or(volume.Spec.NodeAffinity, &corev1.VolumeNodeAffinity{}).Required)
+	if _, known := v.ready[name]; known || name == "" {
+		return name
+	}
+	// The node was deleted, or its name is not its host's.
+	nodes, err := apiclient.List[metav1.PartialObjectMetadata](ctx, v.api, apiclient.Nodes, map[string][]string{"labelSelector": {corev1.LabelHostname + "=" + name}})
+	if len(nodes) > 0 {
+		return nodes[0].Name
+	} else if err != nil {
 		return ""
 	}
-	term := affinity.Required.NodeSelectorTerms[0]
-	for _, r := range slices.Concat(term.MatchExpressions, term.MatchFields) {
-		if r.Key != corev1.LabelHostname && r.Key != metav1.ObjectNameField || r.Operator != corev1.NodeSelectorOpIn || len(r.Values) != 1 {
-			continue
-		}
-		if _, known := v.ready[r.Values[0]]; known {
-			return r.Values[0]
-		}
-		// The node was deleted, or its name is not its host's.
-		nodes, err := apiclient.List[metav1.PartialObjectMetadata](ctx, v.api, apiclient.Nodes, map[string][]string{"labelSelector": {corev1.LabelHostname + "=" + r.Values[0]}})
-		if len(nodes) > 0 {
-			return nodes[0].Name
-		} else if err == nil {
-			return r.Values[0]
-		}
-	}
-	return ""
+	return name
 }

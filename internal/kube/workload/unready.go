@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
+	"path"
 	"slices"
 	"strings"
 
@@ -34,6 +35,8 @@ const (
 // Unready is a workload that lacks pods.
 type Unready struct {
 	Label      string // the value of the label that has selected it
+	Release    string // Helm's, as NAMESPACE/NAME
+	Outdated   bool   // it is a StatefulSet whose roll-out waits for the missing pods
 	Serves     bool   // some of its pods are ready
 	Cause      Cause
 	Text, Hint string
@@ -42,14 +45,16 @@ type Unready struct {
 // controller has the fields of a Deployment, a DaemonSet and a StatefulSet that matter here.
 type controller struct {
 	Metadata struct {
-		Namespace, Name string
-		Labels          map[string]string
+		Namespace, Name     string
+		Labels, Annotations map[string]string
 	}
 	Spec struct {
 		Replicas int
 		Selector *metav1.LabelSelector
 	}
-	Status struct{ ReadyReplicas, DesiredNumberScheduled, NumberReady, UnavailableReplicas int }
+	Status struct {
+		ReadyReplicas, DesiredNumberScheduled, NumberReady, UnavailableReplicas, UpdatedReplicas int
+	}
 }
 
 // Unready returns the workloads that have a label, and lack pods. It reads only their pods.
@@ -69,6 +74,8 @@ func (v *View) Unready(ctx context.Context, label string) (found []Unready, err 
 				return nil, err
 			}
 			u.Label, u.Serves = c.Metadata.Labels[label], have > 0
+			u.Release = path.Join(c.Metadata.Annotations["meta.helm.sh/release-namespace"], c.Metadata.Annotations["meta.helm.sh/release-name"])
+			u.Outdated = kind == "StatefulSet" && c.Status.UpdatedReplicas < have
 			found = append(found, u)
 		}
 	}
@@ -104,7 +111,7 @@ func (v *View) explain(ctx context.Context, kind string, c controller) (u Unread
 
 // judge says why a pod is not ready.
 func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
-	node, scheduled, problem := p.Spec.NodeName, condition(p, corev1.PodScheduled), podwait.ProblemOf(p)
+	node, scheduled, problem := cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p)), condition(p, corev1.PodScheduled), podwait.ProblemOf(p)
 	describe := fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	noNetwork := Unready{Cause: NoNetwork, Text: "the nodes have no pod network yet", Hint: "install a pod network, or set addons.network.enabled: true"}
 	switch {

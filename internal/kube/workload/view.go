@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -72,6 +74,31 @@ func (v *View) lacksNetwork(ctx context.Context, name string) bool {
 // lost reports whether a node is off, cut off, broken or deleted.
 func (v *View) lost(ctx context.Context, name string) bool {
 	return name != "" && (v.silent[name] || !v.ready[name] && !v.lacksNetwork(ctx, name))
+}
+
+// lostChoice returns the node to which an unscheduled pod is pinned by name, if that is lost.
+func (v *View) lostChoice(ctx context.Context, p *corev1.Pod) string {
+	name := p.Spec.NodeSelector[corev1.LabelHostname]
+	if a := p.Spec.Affinity; a != nil && a.NodeAffinity != nil {
+		name = cmp.Or(name, onlyNode(a.NodeAffinity.RequiredDuringSchedulingIgnoredDuringExecution))
+	}
+	if _, known := v.ready[name]; known && v.lost(ctx, name) {
+		return name
+	}
+	return ""
+}
+
+// onlyNode returns the name or host name of the one node that a selector allows; empty: there may be more.
+func onlyNode(s *corev1.NodeSelector) string {
+	if s == nil || len(s.NodeSelectorTerms) != 1 {
+		return ""
+	}
+	for _, r := range slices.Concat(s.NodeSelectorTerms[0].MatchExpressions, s.NodeSelectorTerms[0].MatchFields) {
+		if (r.Key == corev1.LabelHostname || r.Key == metav1.ObjectNameField) && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
+			return r.Values[0]
+		}
+	}
+	return ""
 }
 
 // notOnDisk reports whether a node is known not to have a directory.

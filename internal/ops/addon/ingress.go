@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config"
@@ -64,7 +65,7 @@ func (in ingress) obstacles(ctx context.Context, known []obstacle) ([]obstacle, 
 			addresses = append(addresses, p.Status.PodIP)
 		}
 	}
-	routes, err := in.routes(ctx, known)
+	routes, err := in.routes(ctx, known, isNew(&pods[0]))
 	if err != nil {
 		return nil, err
 	}
@@ -111,14 +112,15 @@ func (in ingress) unannounced(ctx context.Context, service *corev1.Service) ([]o
 	return []obstacle{o}, err
 }
 
-// routes returns the first route of the add-ons' newest Ingresses.
-func (in ingress) routes(ctx context.Context, known []obstacle) (routes []url.URL, err error) {
+// routes returns the first route of the add-ons' newest Ingresses. One that Traefik has long had is left out, because
+// an application's own errors look like Traefik's.
+func (in ingress) routes(ctx context.Context, known []obstacle, restarted bool) (routes []url.URL, err error) {
 	all, err := apiclient.List[networkingv1.Ingress](ctx, in.api, "/apis/networking.k8s.io/v1/ingresses", url.Values{"labelSelector": {addons.Label}})
 	slices.SortFunc(all, func(a, b networkingv1.Ingress) int { return b.CreationTimestamp.Compare(a.CreationTimestamp.Time) })
 	for _, i := range all {
 		class, rules := i.Spec.IngressClassName, i.Spec.Rules
 		switch {
-		case class != nil && *class != traefik, len(i.Spec.TLS) > 0:
+		case class != nil && *class != traefik, len(i.Spec.TLS) > 0, !restarted && !isNew(&i):
 		case slices.ContainsFunc(known, func(o obstacle) bool { return o.addon == i.Labels[addons.Label] }):
 		case len(rules) > 0 && rules[0].HTTP != nil && len(rules[0].HTTP.Paths) > 0:
 			routes = append(routes, url.URL{Host: strings.Replace(rules[0].Host, "*", "any", 1), Path: cmp.Or(rules[0].HTTP.Paths[0].Path, "/")})
@@ -128,6 +130,9 @@ func (in ingress) routes(ctx context.Context, known []obstacle) (routes []url.UR
 	}
 	return routes[:min(len(routes), maxAsked)], err
 }
+
+// isNew reports whether this run of hactl apply may have created an object.
+func isNew(o metav1.Object) bool { return time.Since(o.GetCreationTimestamp().Time) < 15*time.Minute }
 
 // askIngress returns an error if the route is unknown at address, or leads to no pod. For the zero route any answer will do.
 func askIngress(ctx context.Context, address string, route url.URL) error {

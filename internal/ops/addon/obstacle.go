@@ -3,6 +3,7 @@ package addon
 import (
 	"cmp"
 	"fmt"
+	"path"
 	"slices"
 	"time"
 
@@ -63,12 +64,28 @@ func obstacles(all []addons.Addon, hasNodes bool, unready []workload.Unready) (f
 	return found
 }
 
+// releaseObstacles is for Helm's releases, which Helm only watches while it changes them.
+func releaseObstacles(releases []string, unready []workload.Unready) (found []obstacle) {
+	for _, u := range unready {
+		if slices.Contains(releases, u.Release) {
+			var a addons.Addon
+			a.Name = path.Base(u.Release)
+			if u.Cause != workload.Starting {
+				a.Status.State = addons.Degraded
+			}
+			found = append(found, obstacleOf(a, u, true))
+		}
+	}
+	return found
+}
+
 func obstacleOf(a addons.Addon, u workload.Unready, networkComes bool) obstacle {
 	o := obstacle{addon: a.Name, text: fmt.Sprintf("add-on %s is not ready: %s", a.Name, u.Text), hint: u.Hint, urgent: u.Cause >= workload.Failing}
 	switch {
-	case u.Cause == workload.Starting, u.Cause == workload.NoNetwork && networkComes && a.Status.State != addons.Degraded:
+	case u.Cause == workload.Starting && (a.BuiltIn || a.Status.State != addons.Degraded),
+		u.Cause == workload.NoNetwork && networkComes && a.Status.State != addons.Degraded:
 	case u.Cause == workload.NodeLost:
-		o.patience, o.excused = settleTime, a.BuiltIn || u.Serves
+		o.patience, o.excused = settleTime, a.BuiltIn || u.Serves && !u.Outdated
 	case u.Cause == workload.NoNode, u.Cause == workload.NoNetwork && !networkComes:
 		o.patience, o.excused = settleTime, a.BuiltIn
 	case u.Cause == workload.VolumeLost:

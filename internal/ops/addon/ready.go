@@ -91,6 +91,13 @@ func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (
 		return x, err
 	}
 	x.obstacles = obstacles(x.addons, x.view.HasNodes(), unready)
+	if len(q.Releases) > 0 {
+		unready, err = x.view.Unready(ctx, "app.kubernetes.io/managed-by=Helm")
+		if err != nil {
+			return x, err
+		}
+		x.obstacles = append(x.obstacles, releaseObstacles(q.Releases, unready)...)
+	}
 	for i, o := range x.obstacles { // a restore is done even if it brings back no volumes
 		x.obstacles[i].excused = o.excused || q.Restored && o.patience == settleTime
 	}

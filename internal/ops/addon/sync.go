@@ -37,8 +37,9 @@ type Request struct {
 	Name    string        `json:"-"` // the command's argument
 	Timeout time.Duration `json:"timeout"`
 
-	All      bool `json:"all,omitempty"`      // wait for all enabled add-ons and for the ingress, whatever Name is
-	Restored bool `json:"restored,omitempty"` // with All: the user's add-ons may lack their volumes and images, and are only named
+	All      bool     `json:"all,omitempty"`      // wait for all enabled add-ons and for the ingress, whatever Name is
+	Restored bool     `json:"restored,omitempty"` // with All: the user's add-ons may lack their volumes and images, and are only named
+	Releases []string `json:"releases,omitempty"` // with All: Helm's, as NAMESPACE/NAME, whose workloads count too
 
 	// Renderings are the manifests, several times if they differ each time.
 	Renderings [][]manifest.Source `json:"renderings,omitempty"`

@@ -1,0 +1,48 @@
+package helm
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"testing"
+
+	"github.com/hactl/hactl/internal/ops/addon"
+)
+
+const someSecret = `{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login", "namespace": "db"%s}, "data": {"password": %q}}`
+
+func clusterWith(object string) Client {
+	return Client{Kubectl: func(context.Context, []byte, ...string) ([]byte, error) { return []byte(object), nil }}
+}
+
+func TestNoChangeDeletesWhatHasANewOwner(t *testing.T) {
+	const heir, keep = `, "labels": {"hactl.dev/addon": "heir"}`, `, "annotations": {"helm.sh/resource-policy": "keep"}`
+	current, err := parse(fmt.Appendf(nil, someSecret, "", "YQ=="), "db")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		action, live string
+		refused      bool
+	}{{Upgrade, "", false}, {Upgrade, heir, true}, {Upgrade, heir + keep, false}, {Uninstall, heir + keep, true}} {
+		p := newPlan(ID{"db", "db"}, addon.Release{Action: c.action})
+		p.compare(current, nil)
+		if err := clusterWith(fmt.Sprintf(someSecret, c.live, "YQ==")).refuseOthersObjects(t.Context(), p, current); (err != nil) != c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestATakeOverNamesThePasswordsOfHooks(t *testing.T) {
+	for event, risks := range map[string]int{"pre-upgrade": 1, "pre-install": 0} {
+		var next revision
+		text := fmt.Appendf(nil, `{"hooks": [{"kind": "Secret", "name": "login", "events": [%q], "manifest": %q}]}`, event, fmt.Sprintf(someSecret, "", "Yg=="))
+		if err := json.Unmarshal(text, &next); err != nil {
+			t.Fatal(err)
+		}
+		p := newPlan(ID{"db", "db"}, addon.Release{Action: Install})
+		if _, err := clusterWith(fmt.Sprintf(someSecret, "", "YQ==")).takeOver(t.Context(), p, next); err != nil || len(p.Release.Risks) != risks {
+			t.Errorf("%s: %q, %v", event, p.Release.Risks, err)
+		}
+	}
+}
