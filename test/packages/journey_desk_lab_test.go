@@ -91,7 +91,7 @@ func (j *journey) apply(s site) {
 	s.t.Logf("measure: apply: %.1fs", time.Since(j.began).Seconds())
 	s.record(j.manual.apply, log)
 	// How often it says what it is waiting for depends on the machine's speed.
-	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ") - strings.Count(log, " is progressing ")
+	lines := 1 + strings.Count(log, "\n") - strings.Count(log, "  after ") - strings.Count(log, "waiting: ")
 	if lines > 36 || strings.Count(log, "KUBECONFIG") != 1 {
 		s.t.Errorf("it has printed %d lines, or not one KUBECONFIG", lines)
 	}
@@ -161,5 +161,5 @@ func (j *journey) applyRestore(s site) {
 	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
 	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
 	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
-	s.must("desk", atDesk(j.manual.applyRestore))
+	j.restored = s.must("desk", atDesk(j.manual.applyRestore))
 }

@@ -13,7 +13,7 @@ import (
 
 // ledger is no add-on, so that no apply waits for it.
 const ledger = `---
-{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: ledger}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
+{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: ledger, labels: {hactl.dev/backup: "false"}}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}}
 ---
 {apiVersion: apps/v1, kind: Deployment, metadata: {name: ledger}, spec: {selector: {matchLabels: {app: ledger}}, template: {metadata: {labels: {app: ledger}}, spec: {
   nodeSelector: {kubernetes.io/hostname: %s}, terminationGracePeriodSeconds: 1, volumes: [{name: data, persistentVolumeClaim: {claimName: ledger}}],

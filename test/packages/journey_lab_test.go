@@ -33,12 +33,13 @@ type journey struct {
 	began               time.Time // of the first command
 	backup, recoveryKey []byte
 	firstPod            string // its process on the worker
+	restored            string // what hactl apply --restore has printed
 }
 
 // TestJourney is the life of a cluster as its owner knows it, from bare machines to a restore after
 // the loss of all masters. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
-	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: []hosts.Bind{bucket.Program(t)}})
+	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
 	continuous := &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
 	s.walk([]step{
 		{"the README's file", j.readme},
@@ -47,10 +48,11 @@ func TestJourney(t *testing.T) {
 		{"its page", func(s site) { j.hello(s, j.masters...) }},
 		{"the guestbook's lines and image", j.addGuestbook},
 		{"a bucket", continuous.configure},
+		{"a bucket for volumes", j.backUpVolumes(s)},
 		{"the guestbook", j.guestbook},
+		{"its add-ons are ready", j.addonsAreReady},
 		{"an application", j.application},
 		{"a worker", j.applyWorker},
-		{"a volume on the worker", j.volumeOnTheWorker},
 		{"from the desk", j.fromTheDesk},
 		{"the kubeconfig", func(s site) {
 			s.says("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
@@ -60,11 +62,16 @@ func TestJourney(t *testing.T) {
 		{"a webhook", j.webhook},
 		{"kubectl top", j.top},
 		{"a master loses power", j.powerCut},
+		{"a deleted namespace comes back", j.undelete},
+		{"a copy of its volume", func(s site) { s.volumesAreCopied() }},
 		{"a backup", j.save},
 		{"all masters are lost under a writer, and restored", continuous.lossUnderAWriter},
 		{"all is back", j.allIsBack},
-		{"the guestbook is back", func(s site) { j.shows(s, lastingEntry) }},
-		{"a deleted namespace comes back", j.undelete},
+		{"the guestbook is back", func(s site) {
+			s.saysVolumeRestored(j.restored)
+			j.shows(s, lastingEntry)
+		}},
+		{"a volume without a copy is named", func(s site) { j.ledgerLacksItsVolume(s, j.restored) }},
 	})
 }
 
@@ -256,17 +263,19 @@ func (j *journey) powerCut(s site) {
 	other := j.masters[(slices.Index(j.masters, lost)+1)%len(j.masters)]
 	const holds = "systemctl show -p StatusText podmaster@kube-scheduler | grep =holding"
 	s.says(lost.Name(), holds+" || { hactl singleton move --yes --to "+lost.Name()+" kube-scheduler; "+holds+"; }", "=holding")
+	j.ledgerOn(s, lost)
 	j.visitDuring(s, lost, other)
-	j.shows(s, lastingEntry)
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
 	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
 	s.says(other.Name(), askAPI("w1"), apiAnswers)
 	s.deploy(other.Name(), "second")
 	s.answers(other.Name(), "second")
+	j.ledgerWaitsForItsNode(s, lost)
 	j.recordLoss(s, lost)
 	s.ok(lost.PowerOn(s.t.Context()))
 	s.healthy(lost.Name())
 	s.answers(lost.Name(), "first")
+	j.shows(s, lastingEntry)
 }
 
 func (j *journey) save(s site) {

@@ -16,7 +16,7 @@ func (s site) record(command, out string) {
 // recordLoss records what the cluster's owner sees while a machine is off. The journey's other steps judge that.
 func (j *journey) recordLoss(s site, lost *hosts.Host) {
 	s.t.Logf("recording: # %s loses its power", lost.Name())
-	for _, command := range []string{"hactl status", inLab(j.manual.open) + " -s | grep h1"} {
+	for _, command := range []string{"hactl status", "curl -s http://" + ingressAddress} {
 		out, _ := s.sh("desk", atDesk("timeout 30 "+command)) // hactl status fails while a master is off
 		s.record(command, out)
 	}
