@@ -101,6 +101,7 @@ func TestStranded(t *testing.T) {
 		"another master's disk": {objects: objects{"pod": pod("ReplicaSet", claims+"nodeName: up", "phase: Pending")}, restoredOn: "down"},
 
 		"a StatefulSet":       {objects{"pod": pod("StatefulSet", "nodeName: down", running)}, "", "StatefulSet shop/db-1 waits for the lost node down", "power on down"},
+		"it is pinned there":  {objects{"pod": pod("ReplicaSet", "nodeSelector: {kubernetes.io/hostname: down}", rejected)}, "", "lost node down", "power on down"},
 		"its node is off":     {objects{"pod": pod("ReplicaSet", claims+"nodeName: down", running), "pv": volumeOn("down")}, "", off, anew},
 		"its replacement":     {objects{"pod": pod("ReplicaSet", claims, rejected), "pv": volumeOn("down")}, "", off, anew},
 		"its node is deleted": {objects{"pod": pod("ReplicaSet", claims, rejected), "pv": volumeOn("old")}, "", "lost node old", anew},
@@ -109,7 +110,7 @@ func TestStranded(t *testing.T) {
 		"a backup's pod":      {objects{"pod": pod("ReplicaSet", claims+"nodeName: up", running)}, "up", erased, anew},
 		"a backup's node": {
 			objects{"pod": pod("StatefulSet", "nodeName: up", running), "leases": "{items: [{metadata: {name: up}, spec: {renewTime: '2020-01-01T00:00:00.000000Z'}}]}"},
-			"m1", "lost node up", "power on up",
+			"m1", "lost node up", "hactl status in a minute",
 		},
 	} {
 		v := look(t, c.objects)

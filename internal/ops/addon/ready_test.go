@@ -50,6 +50,11 @@ func TestWaitingForAll(t *testing.T) {
 		"a network that comes late": {states: states{"dns": addons.Progressing}, unready: lacks("dns", workload.NoNetwork, false), takes: settleTime},
 		"the built-in network":      {states: states{"dns": addons.Progressing, "network": addons.Ready}, unready: lacks("dns", workload.NoNetwork, false), takes: heals},
 		"a network in the file":     {states: states{"shop": addons.Progressing, "cni": addons.Progressing}, unready: lacks("shop", workload.NoNetwork, false), takes: heals},
+		"a probe that never passes": {states: states{"shop": addons.Degraded}, unready: lacks("shop", workload.Starting, false), takes: grace, code: exitcode.Unhealthy},
+		"a roll-out behind a lost node": {
+			states: states{"shop": addons.Progressing}, takes: settleTime, code: exitcode.Unhealthy,
+			unready: []workload.Unready{{Label: "shop", Cause: workload.NodeLost, Serves: true, Outdated: true, Text: "the cause", Hint: "the cure"}},
+		},
 		"a lost volume": {
 			states: states{"shop": addons.Progressing}, unready: append(lacks("shop", workload.Starting, false), lacks("shop", workload.VolumeLost, false)...),
 			takes: settleTime, code: exitcode.Unhealthy,
@@ -116,7 +121,8 @@ func TestTheIngressMustServe(t *testing.T) {
 		name, answer, want string
 		excused            bool
 	}{
-		{"pods", `{"items": [{"status": {"hostIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}}]}`, "404 Not Found for shop.test/cart", true},
+		{"pods", `{"items": [{"status": {"hostIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}}]}`, "", false}, // an old route's 404 is its own
+		{"pods", `{"items": [{"metadata": {"creationTimestamp": "2999-01-01T00:00:00Z"}, "status": {"hostIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}}]}`, "404 Not Found for shop.test/cart", true},
 		{"cart", "", "503", true},
 		{"cart", "a page", "", false},
 		{"traefik", `{"metadata": {"name": "traefik"}, "spec": {"type": "LoadBalancer"}}`, "no pool", true},
@@ -131,5 +137,12 @@ func TestTheIngressMustServe(t *testing.T) {
 		if err != nil || (got == nil) != (step.want == "") || got != nil && (!strings.Contains(got[0].text, step.want) || got[0].excused != step.excused) {
 			t.Errorf("%+v: %v, %v", step, got, err)
 		}
+	}
+}
+
+func TestOnlyTheFilesReleasesAreAwaited(t *testing.T) {
+	got := releaseObstacles([]string{"db/db"}, []workload.Unready{{Release: "db/db", Cause: workload.Failing}, {Release: "theirs/db", Cause: workload.Failing}})
+	if len(got) != 1 || got[0].addon != "db" || got[0].excused || got[0].patience != grace {
+		t.Errorf("%+v", got)
 	}
 }
