@@ -39,7 +39,7 @@ func (j *judge) storage() {
 		case CodeVolumeGivenUp:
 			hint, text = "free some space on "+p.Node+"; all such volumes are in "+j.hint.anywhere("events"), "the deleted volume of %s was given up early, because the disk of %s ran short%s"
 		case CodeVolumeMissing:
-			hint, text = "mount its disk; or if the data is gone: hactl volume restore", "the volume of %s has no directory on %s%s"
+			hint, text = "mount its disk; or if the data is gone: hactl volume restore", "the volume of %s has no directory on %s, or an empty one%s"
 		case CodeVolumeBackupBroken:
 			text = "the copies of the volume of %s on %s have failed their daily check%s"
 		case CodeVolumeBackupLate:

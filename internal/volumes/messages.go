@@ -48,7 +48,7 @@ type State struct {
 	Bytes  int64 `json:"bytes,omitempty"`  // on the disk; only measured once it is deleted
 	GiveUp bool  `json:"giveUp,omitempty"` // it is deleted, and the disk needs its room
 
-	Missing   bool      `json:"missing,omitempty"`       // its directory is
+	Missing   bool      `json:"missing,omitempty"`       // its directory is, or all its files are
 	Copied    time.Time `json:"copied,omitzero"`         // the instant of its last copy
 	Paused    float64   `json:"pausedSeconds,omitempty"` // for that copy
 	Error     string    `json:"error,omitempty"`         // of the last attempt
@@ -62,5 +62,6 @@ type State struct {
 type Restored struct {
 	ID    string    `json:"id"`
 	From  time.Time `json:"from,omitzero"` // the instant of the copy; zero: none was restored
+	At    time.Time `json:"at,omitzero"`   // when the directory appeared
 	Error string    `json:"error,omitempty"`
 }

@@ -17,7 +17,15 @@ var mutants = mutant.Set{
 	"a partial copy counts":         mutant.New("volumes/restic/snapshots.go", "s.complete() && ", "", "volumes/node", "TestAnEmptyOrFailedCopyDisplacesNothing"),
 	"a failed restore is mounted":   mutant.New("volumes/node/job.go", "mirror.SyncDisk(repo.Dir)); err != nil", "nil); false", "volumes/node", "TestADamagedCopyIsFoundAndNeverMounted"),
 	"a cut-off node goes on":        mutant.New("volumes/node/node.go", "time.Since(a.confirmed) < unconfirmedFor", "true", "volumes/node", "TestANodeOnlyCopiesWhatIsItsOwn"),
-	"a volume leaves a live node":   mutant.New("agent/storage/move.go", ", nodes[v.Node()].Alive()", "", "agent/storage", "TestAVolumeOnlyMovesToItsData"),
+	"a volume leaves a live node":   mutant.New("agent/storage/move.go", ", leaves && nodes[v.Node()].Alive()", "", "agent/storage", "TestANodeThatReturnsKeepsItsVolumes"),
+	"a restore ends a kept volume":  mutant.New("agent/storage/plan.go", "w.now.Sub(w.restored)", "w.KeepDeleted", "agent/storage", "TestWhenAVolumeIsLeftToTheProvisioner"),
+	"a journal is trusted":          mutant.New("agent/storage/move.go", "if off {", "if off && false {", "agent/storage", "TestANodeThatReturnsKeepsItsVolumes"),
+	"volumes move one by one":       mutant.New("agent/storage/move.go", "if waits[node]", "if false", "agent/storage", "TestANodesVolumesMoveTogether"),
+	"a pod keeps a dead directory":  mutant.New("agent/storage/move.go", "answer.At", "time.Time{}", "agent/storage", "TestNoPodKeepsTheFormerDirectory"),
+	"an alias is not probed":        mutant.New("agent/storage/store.go", "s3 = job.Options(&there, c.Layout).S3", "if host != `` { return nil }", "agent/storage", "TestNoNodeGetsKeysToTheControlPlanesBackups"),
+	"a job costs a kept volume":     mutant.New("volumes/node/node.go", "!next.GivenUpAt.Equal(a.report.GivenUpAt)", "false", "volumes/node", "TestMirrorsGoBeforeKeptVolumes"),
+	"an outdated directory counts":  mutant.New("volumes/node/job.go", "j.checkCurrent(last)", "nil", "volumes/node", "TestAnOutdatedDirectoryDisplacesNothing"),
+	"an emptied volume is present":  mutant.New("volumes/node/job.go", "hasFiles(j.Path)", "true", "volumes/node", "TestAnEmptiedVolumeIsRestored"),
 	"nodes get wide keys":           mutant.New("agent/storage/store.go", "else if opens", "else if opens && false", "agent/storage", "TestNoNodeGetsKeysToTheControlPlanesBackups"),
 }
 

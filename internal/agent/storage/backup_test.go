@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -53,10 +54,12 @@ func TestWhatNodesAreTold(t *testing.T) {
 
 // server is an API with one volume, the journal, and one pod of the volume. It fails one request.
 type server struct {
-	volume, journal []byte
-	ready           string // w1's condition
-	podDeleted      bool
-	failIn          int
+	volume, journal       []byte
+	ready                 string // w1's condition
+	podDeleted, withdrawn bool
+	journaled             int  // volumes in the last journal
+	refuses               bool // to delete a volume
+	failIn                int
 }
 
 func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
@@ -69,16 +72,24 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 		object = &s.journal
 	}
 	switch s.failIn--; {
-	case s.failIn == 0:
+	case s.failIn == 0, s.refuses && r.Method == http.MethodDelete && has("persistentvolumes"):
 		return nil, errors.New("the master is lost")
+	case strings.Contains(string(body), volumes.RestoreRequest+`":null`):
+		s.withdrawn = true
 	case has("nodes"):
 		fmt.Fprintf(w, `{"items": [{"metadata": {"name": "w1"}, "status": {"conditions": [{"type": "Ready", "status": %q}]}},
 			{"metadata": {"name": "w2", "labels": {"kubernetes.io/hostname": "host2"}}}]}`, s.ready)
 	case has("pods"):
 		s.podDeleted = s.podDeleted || has("pods/db")
-		fmt.Fprint(w, `{"items": [{"metadata": {"name": "db"}, "spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "db"}}]}}]}`)
+		fmt.Fprint(w, `{"items": [{"metadata": {"name": "db"},
+			"status": {"conditions": [{"type": "PodReadyToStartContainers", "status": "True", "lastTransitionTime": "1970-01-01T00:01:00Z"}]},
+			"spec": {"volumes": [{"persistentVolumeClaim": {"claimName": "db"}}]}}]}`)
 	case r.Method == http.MethodPost && *object == nil:
 		*object = body
+		var secret corev1.Secret
+		if has("secrets") && json.Unmarshal(body, &secret) == nil {
+			s.journaled = strings.Count(string(secret.Data[journalKey]), "host2")
+		}
 	case *object == nil:
 		w.WriteHeader(http.StatusNotFound)
 	case r.Method == http.MethodGet:
@@ -93,13 +104,10 @@ func (s *server) RoundTrip(r *http.Request) (*http.Response, error) {
 
 func TestAVolumeOnlyMovesToItsData(t *testing.T) {
 	try := func(s *server, answer volumes.Restored) (hasMoved bool) {
-		w, v := oneVolume(corev1.VolumeBound)
-		v.UID, v.Annotations[volumes.RestoreRequest] = "old", toW2
-		w.reports["w2"], s.volume = volumes.Report{Volumes: map[string]volumes.State{v.Name: {Restored: answer}}}, must.Get(json.Marshal(v))(t)
-		api := apiclient.Over(&http.Client{Transport: s}, "https://cluster.invalid")
-		err := settle(t.Context(), api, *w)
+		w := s.ask(t, toW2, answer)
+		err := s.settle(t, w)
 		if err != nil {
-			err = settle(t.Context(), api, *w)
+			err = s.settle(t, w)
 		}
 		if err != nil || s.volume == nil || s.journal != nil || s.podDeleted != strings.Contains(string(s.volume), "host2") {
 			t.Errorf("%v: volume %s, journal %s", err, s.volume, s.journal)
@@ -107,13 +115,61 @@ func TestAVolumeOnlyMovesToItsData(t *testing.T) {
 		return s.podDeleted
 	}
 	done := volumes.Restored{ID: "1"}
-	for n := range 12 {
+	for n := range 14 {
 		if !try(&server{ready: "Unknown", failIn: n}, done) {
 			t.Errorf("it has not moved after request %d failed", n)
 		}
 	}
 	if try(&server{ready: "True"}, done) || try(&server{ready: "Unknown"}, volumes.Restored{ID: "0"}) || try(&server{ready: "Unknown"}, volumes.Restored{ID: "1", Error: "damaged"}) {
 		t.Error("it has left a node that is back, or moved without its data")
+	}
+}
+
+// ask returns a view whose volume has a request, which its node has answered like this.
+func (s *server) ask(t *testing.T, request string, answer volumes.Restored) *view {
+	w, v := oneVolume(corev1.VolumeBound)
+	v.UID, v.Annotations[volumes.RestoreRequest] = "old", request
+	w.reports[v.Request().Node], s.volume = volumes.Report{Volumes: map[string]volumes.State{v.Name: {Restored: answer}}}, must.Get(json.Marshal(v))(t)
+	return w
+}
+
+func (s *server) settle(t *testing.T, w *view) error {
+	return settle(t.Context(), apiclient.Over(&http.Client{Transport: s}, "https://cluster.invalid"), *w)
+}
+
+func TestANodeThatReturnsKeepsItsVolumes(t *testing.T) {
+	for name, id := range map[string]string{"unanswered": "", "interrupted": "1"} {
+		s := &server{ready: "Unknown", refuses: true}
+		w := s.ask(t, toW2, volumes.Restored{ID: id})
+		if err := s.settle(t, w); s.withdrawn || (s.journal == nil) != (id == "") {
+			t.Fatalf("%s, while it is away: %v, journal %s", name, err, s.journal)
+		}
+		s.ready, s.refuses = "True", false
+		if err := s.settle(t, w); err != nil || !s.withdrawn || s.podDeleted || s.journal != nil {
+			t.Errorf("%s: %v, withdrawn %v, volume %s", name, err, s.withdrawn, s.volume)
+		}
+	}
+}
+
+func TestANodesVolumesMoveTogether(t *testing.T) {
+	for answer, want := range map[volumes.Restored]int{{}: 0, {ID: "1"}: 2, {ID: "1", Error: "no copy"}: 1} {
+		s := &server{ready: "Unknown"}
+		w := s.ask(t, toW2, volumes.Restored{ID: "1"})
+		large := *w.volumes[0]
+		large.Name = "large"
+		w.volumes, w.reports["w2"].Volumes[large.Name] = append(w.volumes, &large), volumes.State{Restored: answer}
+		if err := s.settle(t, w); err != nil || s.journaled != want {
+			t.Errorf("%+v: %d move, want %d: %v", answer, s.journaled, want, err)
+		}
+	}
+}
+
+func TestNoPodKeepsTheFormerDirectory(t *testing.T) {
+	for at, want := range map[time.Time]bool{{}: false, time.Unix(59, 0): false, time.Unix(61, 0): true} {
+		s := &server{ready: "True"}
+		if err := s.settle(t, s.ask(t, `{"id": "1", "node": "w1"}`, volumes.Restored{ID: "1", At: at})); err != nil || !s.withdrawn || s.podDeleted != want {
+			t.Errorf("restored at %v: deleted %v, %v", at, s.podDeleted, err)
+		}
 	}
 }
 
@@ -133,10 +189,13 @@ func TestNoNodeGetsKeysToTheControlPlanesBackups(t *testing.T) {
 		}
 		return config.S3{Endpoint: s3.URL, Region: "lab", CredentialsFile: file}
 	}
-	for key, want := range map[string]error{"masters": errSharedKeys, "wide": errSharedKeys, "narrow": nil} {
+	for key, want := range map[string]error{"masters": errSharedKeys, "wide": errSharedKeys, "narrow": nil, "wide-alias": errSharedKeys, "narrow-alias": nil} {
 		c := &Controller{Cluster: config.Default(), Layout: layout.Layout{Root: t.TempDir()}}
 		c.Cluster.Etcd.Backup.To, c.Cluster.Etcd.Backup.S3 = []string{"s3://backups/etcd"}, with("masters")
 		c.Cluster.Addons.Storage.Backup = config.VolumeBackup{To: "s3://backups/volumes", S3: with(key)}
+		if strings.HasSuffix(key, "alias") {
+			c.Cluster.Etcd.Backup.S3.Endpoint = strings.Replace(s3.URL, "127.0.0.1", "localhost", 1)
+		}
 		if _, err := c.store(t.Context(), c.Cluster.Addons.Storage.Backup); !errors.Is(err, want) {
 			t.Errorf("%s: %v, want %v", key, err, want)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/status"
@@ -101,7 +102,7 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 		return false, err
 	}
 	defer api.Close()
-	w := view{LocalStorage: c.Cluster.Addons.Storage, now: time.Now()}
+	w := view{LocalStorage: c.Cluster.Addons.Storage, now: time.Now(), restored: c.lastRestore()}
 	if w.volumes, err = volumes.List(ctx, api); err != nil {
 		return false, err
 	}
@@ -124,6 +125,15 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 		c.summary.Store(summary)
 	}
 	return traces, err
+}
+
+// lastRestore returns when etcd's generation began. If that is unknown, it may have been just now.
+func (c *Controller) lastRestore() time.Time {
+	g, err := etcddata.ReadGeneration(c.Layout.State())
+	if err != nil {
+		return time.Now()
+	}
+	return g.Began
 }
 
 // hold gives each volume its deleter.

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -16,33 +17,51 @@ import (
 	"github.com/hactl/hactl/internal/volumes"
 )
 
-// A volume's node cannot change, so a move deletes the object and creates it again. Meanwhile this Secret has the new one.
-const journalName, journalKey = "hactl-volume-move", "volume.json"
+// A volume's node cannot change, so a move deletes the object and creates it again. Meanwhile this Secret has the new ones.
+const journalName, journalKey = "hactl-volume-move", "volumes.json"
 
-// settle ends the requests for a restore that their nodes have answered.
+// settle ends the requests for a restore that are answered or overtaken. A node's volumes move together, since a pod may need several.
 func settle(ctx context.Context, api *apiclient.Client, w view) error {
-	if err := finishMove(ctx, api); err != nil {
+	asked := slices.DeleteFunc(slices.Clone(w.volumes), func(v *volumes.Volume) bool { return v.Request().ID == "" })
+	if err := finishMove(ctx, api); err != nil || len(asked) == 0 {
 		return err
 	}
-	for _, v := range w.volumes {
+	nodes, err := volumes.Nodes(ctx, api)
+	if err != nil {
+		return err
+	}
+	ready, waits := map[string][]*volumes.Volume{}, map[string]bool{}
+	for _, v := range asked {
 		r := v.Request()
-		answer := w.reports[r.Node].Volumes[v.Name].Restored
-		if r.ID == "" || answer.ID != r.ID {
+		answer, host := w.reports[r.Node].Volumes[v.Name].Restored, nodes[r.Node].Metadata.Labels[corev1.LabelHostname]
+		var failed error
+		switch leaves := r.Node != v.Node(); {
+		case !v.InUse(), leaves && nodes[v.Node()].Alive(): // a node that is back has newer data
+		case answer.ID != r.ID:
+			waits[v.Node()] = waits[v.Node()] || leaves
+			continue
+		case !leaves:
+			failed = deleteStalePods(ctx, api, v, answer.At)
+		case answer.Error == "" && host != "":
+			ready[v.Node()] = append(ready[v.Node()], moved(v, host))
 			continue
 		}
-		nodes, err := volumes.Nodes(ctx, api)
-		switch host := nodes[r.Node].Metadata.Labels[corev1.LabelHostname]; {
-		case err != nil:
-		case answer.Error != "", r.Node == v.Node(), host == "", !v.InUse(), nodes[v.Node()].Alive(): // a node that is back has newer data
-			err = v.Annotate(ctx, api, volumes.RestoreRequest, nil)
-		default:
-			err = move(ctx, api, moved(v, host))
+		if failed == nil {
+			failed = v.Annotate(ctx, api, volumes.RestoreRequest, nil)
 		}
-		if apiclient.Ignore(err, http.StatusConflict) != nil {
-			return fmt.Errorf("finish the restore of %s: %w", v.Claim(), err)
+		if apiclient.Ignore(failed, http.StatusConflict) != nil {
+			err = fmt.Errorf("finish the restore of %s: %w", v.Claim(), failed)
 		}
 	}
-	return nil
+	for node, all := range ready {
+		if waits[node] {
+			continue
+		}
+		if err := move(ctx, api, all); apiclient.Ignore(err, http.StatusConflict) != nil {
+			return fmt.Errorf("move the volumes of %s: %w", node, err)
+		}
+	}
+	return err
 }
 
 // moved returns v as its request wants it. It still has the old UID.
@@ -57,7 +76,7 @@ func moved(v *volumes.Volume, host string) *volumes.Volume {
 	return next
 }
 
-func move(ctx context.Context, api *apiclient.Client, next *volumes.Volume) error {
+func move(ctx context.Context, api *apiclient.Client, next []*volumes.Volume) error {
 	text, err := json.Marshal(next)
 	if err == nil {
 		err = api.Create(ctx, apiclient.Secrets.System(), corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: journalName}, Data: map[string][]byte{journalKey: text}}, nil)
@@ -74,17 +93,39 @@ func finishMove(ctx context.Context, api *apiclient.Client) error {
 	if err := api.Get(ctx, apiclient.Secrets.System(), journalName, &journal); err != nil {
 		return apiclient.Ignore(err, http.StatusNotFound)
 	}
-	next := &volumes.Volume{}
-	if err := json.Unmarshal(journal.Data[journalKey], next); err != nil {
+	var all []*volumes.Volume
+	if err := json.Unmarshal(journal.Data[journalKey], &all); err != nil {
 		return fmt.Errorf("secret kube-system/%s: %w", journalName, err)
 	}
-	if err := replace(ctx, api, *next); err != nil {
+	off, err := calledOff(ctx, api, all)
+	if err != nil {
 		return err
 	}
-	if err := deleteOldPods(ctx, api, next); err != nil {
-		return err
+	if off {
+		all = nil
+	}
+	for _, next := range all {
+		if err := replace(ctx, api, *next); err != nil {
+			return err
+		}
+		if err := deleteOldPods(ctx, api, next); err != nil {
+			return err
+		}
 	}
 	return api.DeleteIf(ctx, apiclient.Secrets.System(), journalName, metav1.Preconditions{UID: &journal.UID})
+}
+
+// calledOff reports whether the volumes' node is back before the first of them was touched.
+func calledOff(ctx context.Context, api *apiclient.Client, all []*volumes.Volume) (bool, error) {
+	if len(all) == 0 {
+		return true, nil
+	}
+	var old volumes.Volume
+	if err := api.Get(ctx, apiclient.Volumes, all[0].Name, &old); err != nil {
+		return false, apiclient.Ignore(err, http.StatusNotFound)
+	}
+	nodes, err := volumes.Nodes(ctx, api)
+	return old.UID == all[0].UID && old.DeletionTimestamp == nil && nodes[old.Node()].Alive(), err
 }
 
 func replace(ctx context.Context, api *apiclient.Client, next volumes.Volume) error {
@@ -104,15 +145,36 @@ func replace(ctx context.Context, api *apiclient.Client, next volumes.Volume) er
 
 // deleteOldPods deletes the volume's pods on its former node, whose kubelet cannot confirm that.
 func deleteOldPods(ctx context.Context, api *apiclient.Client, v *volumes.Volume) error {
+	return eachPod(ctx, api, v, v.Annotations[volumes.MovedFrom], func(in apiclient.Resource, pod corev1.Pod) error {
+		return api.ForceDelete(ctx, in, pod.Name)
+	})
+}
+
+// deleteStalePods deletes the pods that have mounted the volume before it was restored, and so hold its former directory.
+// A kubelet makes a pod's sandbox after its mounts. Both times are from the node's clock.
+func deleteStalePods(ctx context.Context, api *apiclient.Client, v *volumes.Volume, restored time.Time) error {
+	stale := func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue && c.LastTransitionTime.Unix() < restored.Unix()
+	}
+	return eachPod(ctx, api, v, v.Node(), func(in apiclient.Resource, pod corev1.Pod) error {
+		if !slices.ContainsFunc(pod.Status.Conditions, stale) {
+			return nil
+		}
+		return apiclient.Ignore(api.Delete(ctx, in, pod.Name), http.StatusNotFound)
+	})
+}
+
+// eachPod calls do for the volume's pods on a node.
+func eachPod(ctx context.Context, api *apiclient.Client, v *volumes.Volume, node string, do func(apiclient.Resource, corev1.Pod) error) error {
 	claim := v.Spec.ClaimRef
 	in := apiclient.Pods.In(claim.Namespace)
-	pods, err := apiclient.List[corev1.Pod](ctx, api, in, url.Values{"fieldSelector": {"spec.nodeName=" + v.Annotations[volumes.MovedFrom]}})
+	pods, err := apiclient.List[corev1.Pod](ctx, api, in, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
 	mounts := func(m corev1.Volume) bool {
 		return m.PersistentVolumeClaim != nil && m.PersistentVolumeClaim.ClaimName == claim.Name
 	}
 	for _, pod := range pods {
 		if err == nil && slices.ContainsFunc(pod.Spec.Volumes, mounts) {
-			err = api.ForceDelete(ctx, in, pod.Name)
+			err = do(in, pod)
 		}
 	}
 	return err

@@ -19,6 +19,7 @@ const warnFor = 24 * time.Hour
 type view struct {
 	config.LocalStorage
 	now      time.Time
+	restored time.Time // the control plane, which has then forgotten any undelete since its backup
 	volumes  []*volumes.Volume
 	reports  map[string]volumes.Report
 	optedOut map[string]bool
@@ -43,7 +44,7 @@ func (w view) deleter(v *volumes.Volume) (who, why string) {
 		return volumes.Provisioner, "addons.storage.keepDeleted is not set"
 	case !v.Held() && v.Status.Phase == corev1.VolumeReleased: // the provisioner may have begun
 		return volumes.Provisioner, ""
-	case v.Kept() && w.now.Sub(v.Deleted()) >= w.KeepDeleted:
+	case v.Kept() && min(w.now.Sub(v.Deleted()), w.now.Sub(w.restored)) >= w.KeepDeleted:
 		return volumes.Provisioner, "addons.storage.keepDeleted is over"
 	case v.Kept() && w.state(v).GiveUp:
 		return volumes.Provisioner, "the disk of " + v.Node() + " is short of space"

@@ -37,6 +37,7 @@ func TestWhenAVolumeIsLeftToTheProvisioner(t *testing.T) {
 			"new":                  func() { bound(); unheld() },
 			"in use":               func() { bound(); over(); short("w1") },
 			"reserved by undelete": func() { over(); v.Spec.ClaimRef.UID = "" },
+			"just restored":        func() { over(); w.restored = w.now.Add(-time.Minute) },
 			"retained":             func() { over(); v.Spec.PersistentVolumeReclaimPolicy = corev1.PersistentVolumeReclaimRetain },
 			"another node asks":    func() { short("w2") },
 		},

@@ -73,8 +73,15 @@ func (c *Controller) checkConfined(ctx context.Context, host, keyID string) erro
 	if env, err := s3.Environ(); err == nil && env[0] == keyID {
 		return errSharedKeys
 	}
-	if server, err := s3.Server(); err != nil || server.Host != host {
+	server, err := s3.Server()
+	if err != nil {
 		return err
+	}
+	if server.Host != host { // it may be another name of the same server; the keys are only shown to their own
+		there := *c.Cluster
+		there.Etcd.Backup.S3 = c.Cluster.Addons.Storage.Backup.S3
+		s3 = job.Options(&there, c.Layout).S3
+		s3.Region = "" // that bucket may be in another one
 	}
 	ctx, cancel := context.WithTimeout(ctx, probeTime)
 	defer cancel()
@@ -86,7 +93,7 @@ func (c *Controller) checkConfined(ctx context.Context, host, keyID string) erro
 		if opens, err := s3.Opens(ctx, to); err != nil {
 			return fmt.Errorf("check that the volumes' keys do not open the control plane's backups: %w", err)
 		} else if opens {
-			return errSharedKeys
+			return fmt.Errorf("%w, which cannot list %s at %s", errSharedKeys, to, host)
 		}
 	}
 	return nil

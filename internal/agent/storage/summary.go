@@ -49,7 +49,7 @@ func (w view) problem(v *volumes.Volume) (code, why string) {
 	case v.Spec.Local == nil:
 		return status.CodeVolumeBackupFailing, "it is a hostPath volume, which Kubernetes would mount empty after a loss"
 	case s.Missing:
-		return status.CodeVolumeMissing, s.Restored.Error
+		return status.CodeVolumeMissing, cmp.Or(s.Restored.Error, s.Error)
 	case s.Error != "":
 		return status.CodeVolumeBackupFailing, s.Error
 	case s.TestError != "":

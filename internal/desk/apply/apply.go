@@ -255,22 +255,31 @@ func (r *run) settle(ctx context.Context, report *status.Report) *status.Report 
 }
 
 func (r *run) change(ctx context.Context) error {
+	through, err := r.runStages(ctx)
+	if through && err != nil && ctx.Err() == nil { // one worker's failure must not cost the others their volumes
+		return errors.Join(err, r.protectVolumes(ctx))
+	}
+	return err
+}
+
+// runStages reports whether all stages have succeeded that are not optional.
+func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 	if err := r.ask(); err != nil {
-		return err
+		return false, err
 	}
 	defer r.board.live()() // only now: all questions have been asked
 	err := r.prepare(ctx)
 	if r.board.prepared(err); err != nil {
-		return err
+		return false, err
 	}
 	if err := r.withCopies(ctx, r.Files.bring); err != nil {
-		return err
+		return false, err
 	}
 	var failed []error
 	for _, s := range r.plan.Stages {
 		err := r.runStage(ctx, s)
 		if failed = append(failed, err); err != nil && !s.Optional {
-			return errors.Join(failed...)
+			return false, errors.Join(failed...)
 		}
 	}
 	r.tidy(ctx)
@@ -278,7 +287,7 @@ func (r *run) change(ctx context.Context) error {
 	if r.result.see("", nil); r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
 		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
-	return errors.Join(failed...)
+	return true, errors.Join(failed...)
 }
 
 // errOthersFailed ends the tasks that would wait for one that has failed.

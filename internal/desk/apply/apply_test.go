@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -97,5 +98,26 @@ func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
 				t.Errorf("%s: %q after %d questions, %v; want %q after %d", name, r.result.Health, m1.asked, err, c.want, c.asked)
 			}
 		})
+	}
+}
+
+func TestAFailedOptionalStageCostsNoVolumes(t *testing.T) {
+	for _, optional := range []bool{false, true} {
+		restored := false
+		m1 := answers(func(c remote.Command) string {
+			restored = restored || strings.Contains(strings.Join(c.Args, " "), "volume restore")
+			return ""
+		})
+		cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
+		cfg.Backup, cfg.Progress, cfg.Cluster.Addons.Storage.Backup.To = &plan.Backup{}, io.Discard, "dir:///share"
+		r := &run{
+			Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
+			plan: &plan.Plan{Stages: []plan.Stage{{Optional: optional, Tasks: []plan.Task{{Machine: "m1", Action: "fails"}}}}},
+		}
+		r.add(cfg.Cluster.Machines())
+		r.result.planned(r.plan)
+		if err := r.change(t.Context()); err == nil || restored != optional {
+			t.Errorf("optional %v: restored %v, %v", optional, restored, err)
+		}
 	}
 }

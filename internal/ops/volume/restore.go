@@ -62,7 +62,7 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 	case o.To != "" && (len(o.Lost) == 0 || !c.nodes[o.To].Alive()):
 		return nil, exitcode.Errorf(exitcode.Usage, "--to %s needs --lost, and must name a node that is alive", plain.Word(o.To)).WithHint("kubectl get nodes")
 	case len(plan) == 0 && !o.All:
-		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").WithHint("hactl volume ls")
+		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").WithHint("hactl volume ls; for one that was just emptied: hactl volume restore --all")
 	}
 	if count(plan, planned) > 0 {
 		if yes, err := o.Confirm(plan); err != nil || !yes {
@@ -102,7 +102,7 @@ func carryOut(ctx context.Context, api *apiclient.Client, plan []*Step, progress
 			switch v := byName[s.name]; {
 			case s.State != planned:
 			case time.Since(cmp.Or(busy[s.To], began)) > beginTime:
-				s.State, s.Why = failed, fmt.Sprintf("%s has not done it yet; see hactl status, or if that node is gone for good: hactl volume restore --lost %[1]s", s.To)
+				s.State, s.Why = failed, fmt.Sprintf("%s has not done it yet, and is still asked to; see hactl status, or if that node is gone for good: hactl volume restore --lost %[1]s", s.To)
 			case v == nil: // it is being moved
 			case s.asked:
 				c.judge(s, v)

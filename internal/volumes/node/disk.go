@@ -18,6 +18,7 @@ import (
 type disk struct {
 	device uint64
 	spare  int64 // the bytes that can be written before it is short; negative: it is
+	margin int64 // the part of them that is left for restic's cache and temporary files
 }
 
 // diskOf returns the disk of dir; zero: it is unknown. A disk is short some way before the kubelet evicts pods, since a
@@ -29,7 +30,7 @@ func diskOf(dir string) disk {
 		return disk{}
 	}
 	percent := int64(fs.Blocks) * int64(fs.Bsize) / 100
-	return disk{uint64(st.Dev), int64(fs.Bavail)*int64(fs.Bsize) - max(eviction.Reserve(dir), 3*percent) - 2*percent}
+	return disk{uint64(st.Dev), int64(fs.Bavail)*int64(fs.Bsize) - max(eviction.Reserve(dir), 3*percent) - 2*percent, min(2*percent, 256<<20)}
 }
 
 // usage returns how many bytes dir takes on its disk, as far as it can be read.
@@ -43,13 +44,23 @@ func usage(dir string) (bytes int64) {
 	return bytes
 }
 
+// hasFiles reports whether a copy of dir would have more than directories. What cannot be read may be a file.
+func hasFiles(dir string) bool {
+	return filepath.WalkDir(dir, func(_ string, d fs.DirEntry, err error) error {
+		if err == nil && d.Type()&^fs.ModeSymlink == 0 {
+			return fs.ErrExist
+		}
+		return err
+	}) != nil
+}
+
 // survey returns the report that follows the last one. It gives up as few deleted volumes as their disks need, the oldest first.
 func survey(spec volumes.Spec, last volumes.Report, diskOf func(string) disk, now time.Time) volumes.Report {
 	next, freed := last, map[uint64]int64{}
 	next.Volumes = map[string]volumes.State{}
 	for _, v := range slices.SortedStableFunc(slices.Values(spec.Volumes), func(a, b volumes.Entry) int { return a.Deleted.Compare(b.Deleted) }) {
 		s := last.Volumes[v.Name]
-		s.Missing = v.Copy && !ondisk.Exists(v.Path)
+		s.Missing = v.Copy && (!ondisk.Exists(v.Path) || s.Missing && !hasFiles(v.Path))
 		if v.Deleted.IsZero() {
 			s.Bytes, s.GiveUp = 0, false
 		} else {

@@ -8,5 +8,5 @@
 //
 //   - It never deletes or overwrites a volume's directory, and only creates one that is complete, on request.
 //   - It only writes to a repository while the masters confirm that the volume is this node's.
-//   - An empty or failed copy does not become the latest one, and old copies only go after the latest has passed a test.
+//   - An empty, outdated or failed copy does not become the latest one, and old copies only go after the latest has passed a test.
 package node

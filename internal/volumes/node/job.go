@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -25,6 +26,8 @@ const (
 var (
 	errEmpty  = errors.New("it has no files, but its last copy has, and so stays the latest; if that is right, create any file in it")
 	errNoCopy = errors.New("it has no copy that this recovery key opens")
+	errStale  = errors.New("its directory may be outdated")
+	errSparse = errors.New("a restore would fill the holes of its sparse files")
 )
 
 func workDir(v volumes.Entry) string { return filepath.Join(filepath.Dir(v.Path), workName, v.Name) }
@@ -46,14 +49,15 @@ func (j *job) run(ctx context.Context) (err error) {
 	case j.Restore != "":
 		s.Restored = volumes.Restored{ID: j.Restore}
 		err = j.restore(ctx)
-		s.Restored.Error = text(err)
+		s.Restored.Error, s.Missing = text(err), s.Missing && err != nil
 	case j.Expired:
 		err = j.expire(ctx)
 		s.Expired = err == nil
 	default:
 		err = j.save(ctx)
-		s.Error = text(err)
-		if since := time.Since(s.Tested).Abs(); err == nil && (since > testEvery || s.TestError != "" && since > retestEvery) {
+		s.Error, s.Missing = text(err), errors.Is(err, errEmpty)
+		broken := s.TestError != "" && !strings.HasPrefix(s.TestError, errSparse.Error())
+		if since := time.Since(s.Tested).Abs(); err == nil && (since > testEvery || broken && since > retestEvery) {
 			err = j.maintain(ctx)
 			s.Tested, s.TestError = time.Now().UTC(), text(err)
 		}
@@ -72,7 +76,10 @@ func (j *job) repository(password string) restic.Repository {
 	return restic.Repository{Store: j.Store, Volume: j.Name, Password: password, Dir: workDir(j.Entry)}
 }
 
-func (j *job) room() int64 { return j.diskOf(workDir(j.Entry)).spare }
+func (j *job) room() int64 {
+	d := j.diskOf(workDir(j.Entry))
+	return d.spare - d.margin
+}
 
 // prepare makes the work directory, and refuses a share that is not mounted.
 func (j *job) prepare() error {
@@ -98,6 +105,20 @@ func (j *job) latest(ctx context.Context) (in restic.Repository, latest restic.S
 	return in, latest, nil
 }
 
+// successorMark names a file which says that the directory continues another one's copy.
+func (j *job) successorMark(s restic.Snapshot) string {
+	return fmt.Sprintf("%s.follows-%.8s", j.Path, s.ID)
+}
+
+// checkCurrent refuses a directory that the volume has left, as when the control plane has gone back to before a move.
+func (j *job) checkCurrent(latest restic.Snapshot) error {
+	if latest.ID == "" || latest.Of(filepath.Base(j.Path)) || ondisk.Exists(j.successorMark(latest)) {
+		return nil
+	}
+	return fmt.Errorf("%w: the latest copy, of %s, is of another one. To take that copy, run on the node: mv %s %[3]s.old, and then: hactl volume restore --all. To keep the directory: touch %s",
+		errStale, latest.Time.UTC().Format(time.RFC3339), j.Path, j.successorMark(latest))
+}
+
 func (j *job) save(ctx context.Context) error {
 	if err := j.prepare(); err != nil {
 		return err
@@ -107,21 +128,24 @@ func (j *job) save(ctx context.Context) error {
 	if errors.Is(err, restic.ErrNoRepository) {
 		err = repo.Init(ctx)
 	}
-	if err != nil {
+	last := parent
+	if err == nil && last.ID == "" {
+		_, last, err = j.latest(ctx)
+	}
+	if err := cmp.Or(err, j.checkCurrent(last)); err != nil {
 		return err
 	}
 	taken, err := j.capture(ctx)
 	if err != nil {
 		return fmt.Errorf("it cannot be copied at one instant: %w", err)
 	}
-	if taken.Files == 0 {
-		if _, last, err := j.latest(ctx); err != nil || last.HasFiles() {
-			return cmp.Or(err, errEmpty)
-		}
+	if taken.Files == 0 && last.HasFiles() {
+		return errEmpty
 	}
-	if err := repo.Save(ctx, restic.Source{Name: mirror.Data, Claim: j.Claim, At: taken.At, Empty: taken.Files == 0}, parent); err != nil {
+	if err := repo.Save(ctx, restic.Source{Name: mirror.Data, Claim: j.Claim, Origin: filepath.Base(j.Path), At: taken.At, Empty: taken.Files == 0}, parent); err != nil {
 		return err
 	}
+	_ = os.Remove(j.successorMark(last)) // if there is one, it means nothing any more
 	j.state.Copied, j.state.Paused = taken.At.UTC(), taken.Paused.Seconds()
 	return nil
 }
@@ -152,7 +176,20 @@ func (j *job) maintain(ctx context.Context) error {
 	for _, former := range j.Passwords[1:] {
 		err = errors.Join(err, j.repository(former).Expire(ctx, time.Now().AddDate(0, 0, -j.Daily)))
 	}
-	return err
+	return cmp.Or(err, j.checkFits(ctx, repo))
+}
+
+// checkFits fails if the latest copy could not be restored to this disk. restic 0.14 writes holes as zeros.
+func (j *job) checkFits(ctx context.Context, repo restic.Repository) error {
+	s, err := repo.Latest(ctx)
+	if err != nil {
+		return err
+	}
+	size, err := repo.Size(ctx, s)
+	if err != nil || size <= j.room() || size <= max(0, j.room())+usage(j.Path)+usage(filepath.Dir(repo.Dir)) {
+		return err
+	}
+	return fmt.Errorf("%w, and need %d MiB, which this disk lacks: make room, or plan to restore it by hand, with restore --sparse of restic 0.15 or later", errSparse, size>>20)
 }
 
 // expire removes the copies of a volume that has long been gone. They stay if only Kubernetes has forgotten it.
@@ -169,30 +206,60 @@ func (j *job) expire(ctx context.Context) error {
 	return err
 }
 
-// restore creates the volume's directory from its latest copy, unless it exists. The kubelet mounts no local volume
+// restore creates the volume's directory from its latest copy, unless it has its data. The kubelet mounts no local volume
 // whose directory is missing.
 func (j *job) restore(ctx context.Context) error {
-	if ondisk.Exists(j.Path) {
-		return nil
-	}
-	if err := errors.Join(mirror.Remove(workDir(j.Entry)), j.prepare()); err != nil {
+	if err := j.prepare(); err != nil {
 		return err
 	}
 	repo, s, err := j.latest(ctx)
-	if err != nil || s.ID == "" {
-		return cmp.Or(err, errNoCopy)
+	switch exists := ondisk.Exists(j.Path); {
+	case err != nil:
+	case exists && (!s.HasFiles() || hasFiles(j.Path)):
+		return j.checkCurrent(s)
+	case exists: // a pod may yet write to it
+		err = os.Rename(j.Path, fmt.Sprintf("%s.empty-%d", j.Path, time.Now().Unix()))
+	case s.ID == "":
+		err = errNoCopy
 	}
-	if size, err := repo.Size(ctx, s); err != nil || size > j.room() {
-		return cmp.Or(err, fmt.Errorf("it needs %d MiB, and the disk can spare %d", size>>20, max(0, j.room()>>20)))
+	if err != nil {
+		return err
+	}
+	if err := j.makeRoom(ctx, repo, s); err != nil {
+		return err
 	}
 	aside := filepath.Join(repo.Dir, "restore")
 	defer func() { _, _ = mounts.RemoveAll(aside) }() // the next restore begins with that, too
 	if err := errors.Join(repo.Restore(ctx, s, aside), mirror.SyncDisk(repo.Dir)); err != nil {
 		return err
 	}
+	if !s.Of(filepath.Base(j.Path)) {
+		if err := atomicfile.Write(j.successorMark(s), nil, 0o600); err != nil {
+			return err
+		}
+	}
 	if err := os.Rename(filepath.Join(aside, mirror.Data), j.Path); err != nil {
 		return err
 	}
 	j.state.Restored.From, j.state.Copied, j.state.Error = s.Time.UTC(), s.Time.UTC(), ""
+	j.state.Restored.At = time.Now().UTC()
 	return atomicfile.SyncDir(filepath.Dir(j.Path))
+}
+
+// makeRoom removes the volume's mirror, and as many others as a restore needs.
+func (j *job) makeRoom(ctx context.Context, repo restic.Repository, s restic.Snapshot) error {
+	size, err := repo.Size(ctx, s)
+	if err := errors.Join(err, mirror.Remove(repo.Dir), j.prepare()); err != nil {
+		return err
+	}
+	others, err := os.ReadDir(filepath.Dir(repo.Dir))
+	for _, e := range others {
+		if e.Name() != j.Name && size > j.room() {
+			err = errors.Join(err, mirror.Remove(filepath.Join(repo.Dir, "..", e.Name())))
+		}
+	}
+	if size > j.room() {
+		return errors.Join(fmt.Errorf("it needs %d MiB, and the disk can spare %d", size>>20, max(0, j.room()>>20)), err)
+	}
+	return nil
 }

@@ -34,7 +34,7 @@ func newSite(t *testing.T, parent string) *site {
 		Entry:  volumes.Entry{Name: "pvc-1", Claim: "shop/db", Path: parent + "/pvc-1_shop_db", Passwords: []string{restic.Password(recoveryKey, "pvc-1")}},
 		Backup: volumes.Backup{Store: restic.Store{URL: share}, MaxPause: time.Minute, Daily: 7},
 		state:  volumes.State{Tested: time.Now()}, record: t.TempDir() + "/paused", groups: func() []string { return nil },
-		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == share], 1 << 40} },
+		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == share], 1 << 40, 0} },
 	}
 	s.ok(os.Mkdir(s.Path, 0o755))
 	return s
@@ -121,6 +121,55 @@ func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
 	}
 }
 
+func TestAnOutdatedDirectoryDisplacesNothing(t *testing.T) {
+	old := newSite(t, t.TempDir())
+	old.ok(old.saveAfter("echo old >x"))
+	moved := *old
+	moved.Path = must.Get(old.elsewhere())(t)
+	moved.ok(moved.saveAfter("echo new >x"))
+	saving, restoring := old.run(t.Context()), old.restore(t.Context())
+	if !errors.Is(saving, errStale) || !errors.Is(restoring, errStale) {
+		t.Fatalf("a copy: %v; a restore: %v", saving, restoring)
+	}
+	_, keep, _ := strings.Cut(saving.Error(), "To keep the directory: ")
+	old.ok(old.saveAfter(keep))
+}
+
+func TestAnEmptiedVolumeIsRestored(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.Copy = true
+	missing := func() bool {
+		return survey(volumes.Spec{Volumes: []volumes.Entry{s.Entry}}, volumes.Report{Volumes: map[string]volumes.State{s.Name: s.state}}, s.diskOf, time.Now()).Volumes[s.Name].Missing
+	}
+	s.ok(s.saveAfter("echo good >x"))
+	if err := s.saveAfter("rm x; mkdir d"); !missing() {
+		t.Errorf("it is not missing: %v", err)
+	}
+	s.Restore = "1"
+	s.ok(s.run(t.Context()))
+	if s.sh(s.Path, "cat x") != "good" || missing() || s.state.Restored.At.IsZero() {
+		t.Errorf("after the restore: %+v", s.state)
+	}
+}
+
+func TestRoomForARestore(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("truncate -s 20M x"))
+	roomy, other := s.diskOf, filepath.Join(workDir(s.Entry), "../other")
+	s.ok(os.Mkdir(other, 0o700))
+	s.diskOf = func(dir string) disk {
+		d := roomy(dir)
+		if ondisk.Exists(other) {
+			d.spare = 1 << 20
+		}
+		return d
+	}
+	if err := s.maintain(t.Context()); !errors.Is(err, errSparse) {
+		t.Errorf("the daily test: %v", err)
+	}
+	s.ok(errors.Join(os.RemoveAll(s.Path), s.restore(t.Context())))
+}
+
 func TestADeadWritersLockStopsNothing(t *testing.T) {
 	s := newSite(t, t.TempDir())
 	s.ok(s.saveAfter("echo 1 >x"))
@@ -163,12 +212,12 @@ func TestWhatIsRefused(t *testing.T) {
 	s := newSite(t, mounted(t, "ext4"))
 	s.sh(s.Path, "echo live >x")
 	s.ok(s.restore(t.Context()))
-	s.diskOf = func(string) disk { return disk{1, 0} }
+	s.diskOf = func(string) disk { return disk{1, 0, 0} }
 	if err := s.run(t.Context()); err == nil || s.sh(s.URL, "ls") != "" {
 		t.Errorf("a share that is not mounted: %v", err)
 	}
 	for _, spare := range []int64{0, 1 << 20} {
-		s.diskOf = func(string) disk { return disk{1, spare} }
+		s.diskOf = func(string) disk { return disk{1, spare, 0} }
 		if _, err := s.capture(t.Context()); !errors.Is(err, mirror.ErrNoRoom) || s.sh(workDir(s.Entry), "ls") != "" {
 			t.Errorf("a disk with %d bytes to spare: %v", spare, err)
 		}

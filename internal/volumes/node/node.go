@@ -31,6 +31,7 @@ type agent struct {
 	layout layout.Layout
 	node   string
 	log    *slog.Logger
+	diskOf func(string) disk
 
 	spec      volumes.Spec
 	confirmed time.Time
@@ -46,7 +47,7 @@ type agent struct {
 // Run works until ctx ends.
 func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) error {
 	a := &agent{
-		layout: l, node: node, log: log, cancel: func() {}, done: make(chan error),
+		layout: l, node: node, log: log, diskOf: diskOf, cancel: func() {}, done: make(chan error),
 		failed: map[string]time.Time{}, parents: map[string]bool{l.Under(config.LocalStorage{}.Dir()): true},
 	}
 	for said := ""; ctx.Err() == nil; {
@@ -94,7 +95,7 @@ func (a *agent) exchange(ctx context.Context) error {
 		clear(a.failed)
 	}
 	a.spec, a.confirmed = spec, time.Now()
-	a.report = survey(spec, a.report, diskOf, time.Now())
+	a.look(time.Now())
 	a.report.Restoring = spec.Backup != nil && slices.ContainsFunc(spec.Volumes, a.awaitsRestore)
 	if len(spec.Volumes) == 0 || reflect.DeepEqual(a.report, sent) {
 		return nil
@@ -102,6 +103,20 @@ func (a *agent) exchange(ctx context.Context) error {
 	sending, cancel := context.WithTimeout(ctx, requestTime)
 	defer cancel()
 	return volumes.Send(sending, api, a.node, a.report)
+}
+
+// look updates the report. Before a deleted volume is given up, the job ends and the mirrors go, since those can be made again.
+func (a *agent) look(now time.Time) {
+	if a.running == nil {
+		a.sweep()
+	}
+	next := survey(a.spec, a.report, a.diskOf, now)
+	if a.running != nil && !next.GivenUpAt.Equal(a.report.GivenUpAt) {
+		a.cancel()
+		a.failed[a.running.Name] = now
+		return
+	}
+	a.report = next
 }
 
 // wanted reports whether a job may go on. A restore only reads its repository, and no other job keeps it waiting.
@@ -138,14 +153,13 @@ func (a *agent) start(ctx context.Context) {
 	if a.running != nil {
 		return
 	}
-	a.sweep()
 	v, found := a.due(time.Now())
 	if !found {
 		return
 	}
 	j := &job{
 		Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], record: a.layout.Under(pauseRecord),
-		diskOf: diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
+		diskOf: a.diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
 	}
 	ctx, a.cancel = context.WithTimeout(ctx, jobTime)
 	a.running = j
@@ -172,15 +186,14 @@ func (a *agent) finish(err error) {
 	}
 }
 
-// sweep removes the mirrors that are not needed, and those on a short disk that has no deleted volume to give up.
+// sweep removes the mirrors that are not needed, and those on a short disk.
 func (a *agent) sweep() {
-	needed, relieved := map[string]bool{}, map[string]bool{}
+	needed := map[string]bool{}
 	for _, v := range a.spec.Volumes {
-		parent := filepath.Dir(v.Path)
-		a.parents[parent], needed[workDir(v)], relieved[parent] = true, v.Copy, relieved[parent] || !v.Deleted.IsZero()
+		a.parents[filepath.Dir(v.Path)], needed[workDir(v)] = true, v.Copy
 	}
 	for parent := range a.parents {
-		short := diskOf(parent).spare < 0 && !relieved[parent]
+		short := a.diskOf(parent).spare < 0
 		entries, _ := os.ReadDir(filepath.Join(parent, workName)) // it may not exist
 		for _, e := range entries {
 			if dir := filepath.Join(parent, workName, e.Name()); short || !needed[dir] {

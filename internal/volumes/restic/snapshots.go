@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-const tagComplete, tagEmpty = "complete", "empty"
+const tagComplete, tagEmpty, tagOrigin = "complete", "empty", "of:"
 
 // Snapshot is one copy. The zero value stands for none.
 type Snapshot struct {
@@ -23,6 +23,9 @@ type Snapshot struct {
 
 // HasFiles reports whether there is more in it than directories.
 func (s Snapshot) HasFiles() bool { return s.ID != "" && !slices.Contains(s.Tags, tagEmpty) }
+
+// Of reports whether that was the Origin of its Source.
+func (s Snapshot) Of(origin string) bool { return slices.Contains(s.Tags, tagOrigin+origin) }
 
 func (s Snapshot) complete() bool { return slices.Contains(s.Tags, tagComplete) }
 
@@ -52,6 +55,7 @@ func (r Repository) Init(ctx context.Context) error { return r.run(ctx, nil, "in
 // Source is a directory in Repository.Dir that does not change.
 type Source struct {
 	Name, Claim string
+	Origin      string // the name of the volume's directory, which each move changes
 	At          time.Time
 	Empty       bool
 }
@@ -59,7 +63,7 @@ type Source struct {
 // Save makes a snapshot that follows the latest one.
 func (r Repository) Save(ctx context.Context, s Source, latest Snapshot) error {
 	at := slices.MaxFunc([]time.Time{s.At, latest.Time.Add(time.Second)}, time.Time.Compare) // also if a clock was wrong
-	attempt, tags := rand.Text(), tagComplete
+	attempt, tags := rand.Text(), tagComplete+","+tagOrigin+s.Origin
 	args := []string{"backup", s.Name, "--host", s.Claim, "--tag", attempt, "--time", at.UTC().Format(time.DateTime)}
 	if latest.ID != "" {
 		args = append(args, "--parent", latest.ID)
