@@ -80,6 +80,16 @@ func (k *checker) localStorage(s LocalStorage) {
 	}
 }
 
+// idleProtection warns of settings that protect less than they seem to.
+func (k *checker) idleProtection(s LocalStorage, b Backup) {
+	reach := max(b.Every.Hours()*float64(b.Keep), float64(b.Hourly), 24*float64(b.Daily), 7*24*float64(b.Weekly))
+	if s.Tended() && !s.Enabled {
+		k.bad("addons.storage", "", "it is off, so it makes no volumes to keep or to copy: add enabled: true")
+	} else if s.KeepDeleted.Hours() > reach {
+		k.bad("addons.storage.keepDeleted", formatDuration(s.KeepDeleted), "hactl undelete also needs a backup that is as old: add daily: %.0f below etcd.backup", s.KeepDeleted.Hours()/24+1)
+	}
+}
+
 // ByName returns the built-in add-on with the name; nil if there is none.
 func (a *Addons) ByName(name string) *Addon {
 	return map[string]*Addon{

@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -194,6 +195,10 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 			msg := "unknown field"
 			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "helm" || key.Value == "chart") {
 				msg = name + " is built in: give your own add-on another name"
+			} else if first, rest, dotted := strings.Cut(key.Value, "."); dotted && slices.Contains(names, first) {
+				msg += "; a dot stands for nesting: write " + first + ": {" + strings.ReplaceAll(rest, ".", ": {") + ": …" + strings.Repeat("}", strings.Count(key.Value, "."))
+			} else if v.Type() == reflect.TypeFor[OwnAddon]() && key.Value == "set" {
+				msg += "; put the values into a file, and write values: [FILE]"
 			} else if near := nearest(key.Value, names); near != "" {
 				msg += "; did you mean " + near + "?"
 			} else if places := placesOf(sub); len(places) > 0 && len(places) <= 3 {

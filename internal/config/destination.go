@@ -45,7 +45,7 @@ func ParseDestination(text string) (d Destination, err error) {
 	case err != nil || strings.ContainsAny(host+m[3], "?#") || strings.Contains(host, "%"):
 		return d, errors.New("write ? and # in a name as %3F and %23, and % as %25; a region or an endpoint goes into etcd.backup.s3")
 	case scheme == "dir" && (host != "" || !path.IsAbs(name)):
-		return d, errors.New("must be dir:// and an absolute directory, three slashes in all: dir:///var/backups/hactl")
+		return d, errors.New("must be dir:// and an absolute directory, three slashes in all: dir://" + path.Join("/", host, m[3]))
 	case scheme == "dir":
 		return Destination{Path: path.Clean(name)}, nil
 	case host == "":

@@ -423,15 +423,17 @@ func TestMinTTL(t *testing.T) {
 
 func TestWarnings(t *testing.T) {
 	for path, change := range map[string]func(c *Cluster){
-		"etcd.quota":             func(c *Cluster) { c.Etcd.Quota = 9 << 30 },
-		"kubernetes.clusterCIDR": func(c *Cluster) { six(c); c.Kubernetes.ClusterCIDR = "10.244.0.0/16" },
-		"masters":                func(c *Cluster) { c.Masters = c.Masters[:2] },
-		"masters[1].address":     func(c *Cluster) { c.Masters[1].Address = "2001:db8::12" },
-		"singletons[1].ttl":      func(c *Cluster) { c.Singletons[1].TTL = 2 * time.Minute },
-		"singletons":             func(c *Cluster) { c.Singletons = c.Singletons[:1] },
-		"etcd.election":          func(c *Cluster) { c.Etcd.Election = 900 * time.Millisecond },
-		"etcd.backup.to":         func(c *Cluster) { c.Etcd.Backup.To = nil },
-		"etcd.replaceAfter":      func(c *Cluster) { c.Etcd.ReplaceAfter = time.Hour }, // and nobody is a spare
+		"addons.storage":             func(c *Cluster) { c.Addons.Storage.KeepDeleted = time.Hour },
+		"addons.storage.keepDeleted": func(c *Cluster) { c.Addons.Storage.Enabled, c.Addons.Storage.KeepDeleted = true, 1000*time.Hour },
+		"etcd.quota":                 func(c *Cluster) { c.Etcd.Quota = 9 << 30 },
+		"kubernetes.clusterCIDR":     func(c *Cluster) { six(c); c.Kubernetes.ClusterCIDR = "10.244.0.0/16" },
+		"masters":                    func(c *Cluster) { c.Masters = c.Masters[:2] },
+		"masters[1].address":         func(c *Cluster) { c.Masters[1].Address = "2001:db8::12" },
+		"singletons[1].ttl":          func(c *Cluster) { c.Singletons[1].TTL = 2 * time.Minute },
+		"singletons":                 func(c *Cluster) { c.Singletons = c.Singletons[:1] },
+		"etcd.election":              func(c *Cluster) { c.Etcd.Election = 900 * time.Millisecond },
+		"etcd.backup.to":             func(c *Cluster) { c.Etcd.Backup.To = nil },
+		"etcd.replaceAfter":          func(c *Cluster) { c.Etcd.ReplaceAfter = time.Hour }, // and nobody is a spare
 	} {
 		c, err := Parse("example", []byte(example))
 		if err != nil {

@@ -17,6 +17,7 @@ func (c *Cluster) Warnings() []*FieldError {
 	if err := c.CheckMasterCount(); err != nil {
 		k.faults = append(k.faults, FieldErrors(err)...)
 	}
+	k.idleProtection(c.Addons.Storage, c.Etcd.Backup)
 	has := map[string]bool{}
 	for i, s := range c.Singletons {
 		has[s.Name] = true

@@ -75,7 +75,7 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 	}
 	if n := count(plan, failed); n > 0 {
 		return plan, exitcode.Errorf(exitcode.Failed, "%d of %d volumes are not restored", n, len(plan)).
-			WithHint("mend the cause, and run the same command again; to start empty instead, delete the claim and its pod")
+			WithHint("the same command again, once the cause above is mended; see docs/volumes.md")
 	}
 	return plan, nil
 }

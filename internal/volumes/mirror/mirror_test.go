@@ -73,9 +73,16 @@ func TestAWriteThroughAMemoryMapIsSeen(t *testing.T) {
 	defer f.Close()
 	page := must.Get(unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_WRITE, unix.MAP_SHARED))(t)
 	defer func() { _ = unix.Munmap(page) }()
+	c, top := &copier{Mirror: m, credit: paceEvery, ours: make([]byte, chunk), theirs: make([]byte, chunk)}, &entry{}
 	for range 3 {
 		page[0]++
-		matches(t, m)
+		testwait.For(t, "a pass without changes", time.Minute, func() error {
+			if err := c.pass(t.Context(), top); err != nil || c.changes == 0 {
+				return err
+			}
+			return ErrMoving
+		})
+		sh(t, m.Source, "cmp db "+m.Dir+"/data/db")
 	}
 }
 
