@@ -31,7 +31,7 @@ func (j *journey) readme(s site) {
 // internet lets the lab's registry answer for the public ones.
 const internet = `printf '[plugins."io.containerd.grpc.v1.cri".registry]\nconfig_path = "/etc/containerd/certs.d"\n' >>/etc/containerd/config.toml
 for r in docker.io ghcr.io quay.io registry.k8s.io example.com %s; do
-	mkdir -p /etc/containerd/certs.d/$r; echo 'server = %q' >/etc/containerd/certs.d/$r/hosts.toml
+	mkdir -p /etc/containerd/certs.d/$r; printf 'server = %[2]q\n[host.%[2]q]\n' >/etc/containerd/certs.d/$r/hosts.toml
 done
 systemctl try-restart containerd`
 
