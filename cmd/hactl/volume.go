@@ -51,7 +51,7 @@ func volumeCommand(e *env) *cli.Command {
 				"It says what is lost, and asks. Without --lost, it restores the volumes whose directories are missing on their\n" +
 				"nodes. It overwrites no data. See docs/volumes.md",
 			Flags: []cli.Flag{
-				&cli.StringSliceFlag{Name: "lost", Usage: "put the volumes of `NODE`, which is gone for good, on another node (repeatable)"},
+				&cli.StringSliceFlag{Name: "lost", Usage: "put the volumes of the permanently lost `NODE` on another node (repeatable)"},
 				&cli.StringFlag{Name: "to", Usage: "that other `NODE`; by default, the one with the fewest volumes"},
 				&cli.BoolFlag{Name: "all", Usage: "after hactl restore: have each node look for its volumes, and restore those that it lacks"},
 				rootFlag(), jsonFlag("text"), volumeTimeout(24 * time.Hour), dryRunFlag(), yesFlag(),

@@ -34,16 +34,16 @@ func (j *judge) storage() {
 		j.add(Warning, CodeVolumesUnprotected, "volumes", j.hint.anywhere("volume ls"), "the volumes may be unprotected: %s", v.Error)
 	}
 	for _, p := range v.Problems {
-		hint, text := "on "+p.Node+": journalctl -u hactl-volumes; see docs/volumes.md", "the volume of %s on %s is not being copied%s"
+		hint, text := j.hint.process(p.Node, "hactl-volumes")+"; see docs/volumes.md", "the volume of %s on %s is not being copied%s"
 		switch p.Code {
 		case CodeVolumeGivenUp:
 			hint, text = "free some space on "+p.Node+"; all such volumes are in "+j.hint.anywhere("events"), "the deleted volume of %s was given up early, because the disk of %s ran short%s"
 		case CodeVolumeMissing:
-			hint, text = "mount its disk; or if the data is gone: hactl volume restore", "the volume of %s has no directory on %s, or an empty one%s"
+			hint, text = "mount its disk; or if the data is gone: "+j.hint.anywhere("volume restore"), "the volume of %s has no directory on %s, or an empty one%s"
 		case CodeVolumeBackupBroken:
 			text = "the copies of the volume of %s on %s have failed their daily check%s"
 		case CodeVolumeBackupLate:
-			hint, text = j.hint.anywhere("volume ls")+"; if "+p.Node+" is gone for good: hactl volume restore --lost "+p.Node, "the volume of %s on %s has no recent copy%s"
+			hint, text = j.hint.anywhere("volume ls")+"; if "+p.Node+" is gone for good: "+j.hint.anywhere("volume restore --lost "+p.Node), "the volume of %s on %s has no recent copy%s"
 		}
 		j.add(Warning, p.Code, "volume/"+p.Claim, hint, text, p.Claim, p.Node, because(p.Why))
 	}

@@ -124,7 +124,7 @@ func TestWritersAreAlwaysThawed(t *testing.T) {
 	}
 }
 
-// HACTL_VOLUME=100000x100000 makes it that many files of that size: 10 GB, which take 22 GB of the disk.
+// HACTL_VOLUME=100000x100000 makes it that many files of that size: 10 GB, which take 40 GB of the disk.
 func TestCostFollowsTheChanges(t *testing.T) {
 	files, size := 500, 100_000
 	_, _ = fmt.Sscanf(os.Getenv("HACTL_VOLUME"), "%dx%d", &files, &size)
@@ -134,7 +134,7 @@ func TestCostFollowsTheChanges(t *testing.T) {
 	s.sh(plain, "restic -q -r repo init")
 	for _, changed := range []int{files, files / 100} {
 		for i := range changed {
-			_, _ = random.Read(data[:size/10]) // the rest compresses
+			_, _ = random.Read(data)
 			name := fmt.Sprintf("%s/%d/%d", s.Path, i/100, i)
 			s.ok(errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, data, 0o644)))
 		}
