@@ -25,7 +25,7 @@ func (c *continuousBackup) configure(s site) {
 	for _, h := range c.masters {
 		c.s3.Equip(s.t, h)
 	}
-	setting := strings.Replace(c.s3.Setting(), "to: [", `continuous: true, to: ["dir:///var/backups/hactl", `, 1)
+	setting := strings.Replace(c.s3.Setting(), "to: [", `continuous: true, daily: 8, to: ["dir:///var/backups/hactl", `, 1)
 	s.must("desk", atDesk("sed -i '/^etcd:/,/^$/d' cluster.yaml; cat >>cluster.yaml <<'END'\n"+setting+"END\n"))
 }
 

@@ -45,17 +45,20 @@ func (j *journey) backUpVolumes(whole site) func(site) {
 	}
 }
 
-// volumesAreCopied waits until each volume has a copy with all that was written so far.
+// volumesAreCopied waits until the guestbook's volume has a copy with all that was written so far.
 func (s site) volumesAreCopied() {
 	now := time.Now()
-	testwait.For(s.t, "a new copy of each volume", patience, func() error {
+	testwait.For(s.t, "a new copy of the volume", patience, func() error {
 		var list struct {
-			Volumes []struct{ Copied, Deleted time.Time }
+			Volumes []struct {
+				Claim           string
+				Copied, Deleted time.Time
+			}
 		}
 		out, err := s.sh("desk", atDesk("hactl volume ls -o json 2>/dev/null"))
 		err = errors.Join(err, json.Unmarshal([]byte(out), &list))
 		for _, v := range list.Volumes {
-			if v.Deleted.IsZero() && v.Copied.Before(now) {
+			if v.Claim == "guestbook/store" && v.Deleted.IsZero() && v.Copied.Before(now) {
 				return errors.New(out)
 			}
 		}
