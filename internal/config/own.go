@@ -2,7 +2,6 @@ package config
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -68,7 +67,7 @@ func (k *checker) ownAddons(all []OwnAddon) {
 		case a.Helm != "" && (len(a.Files) > 0 || a.Chart != ""):
 			k.bad(path+".helm", "", "an add-on has only one of helm, files and chart")
 		case a.Helm != "" && len(a.Name) > maxReleaseName:
-			k.bad(path, "", fmt.Sprintf("the name of a Helm release has at most %d characters", maxReleaseName))
+			k.bad(path, "", "the name of a Helm release has at most %d characters", maxReleaseName)
 		case chart == "" && len(a.Values) > 0:
 			k.bad(path+".values", "", "only a chart has values")
 		case chart == "" && a.Version != "":

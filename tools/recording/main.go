@@ -54,7 +54,7 @@ var (
 	// recorded matches the first line of what the journey logs for the picture: a command or a comment.
 	recorded = regexp.MustCompile(`^(.*    )\w+\.go:\d+: recording: (.*)`)
 	// shown matches the lines of output that the picture has room for. It leaves out plans, progress and most warnings.
-	shown  = regexp.MustCompile(`  done: |^add-on \S+ is ready|^(prod is|etcd:|nodes:|MASTER|m\d +[\d.]+|warning +node) |<h1>`)
+	shown  = regexp.MustCompile(`  done: |^add-on \S+ is ready|^(prod is|etcd:|nodes:|MASTER|m\d +[\d.]+|warning +node) |Hello from `)
 	commit = regexp.MustCompile(`-git\d+\.g\w+`) // in a version
 )
 
