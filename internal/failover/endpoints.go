@@ -1,7 +1,12 @@
 package failover
 
 import (
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
 
@@ -28,4 +33,31 @@ func LastEndpoints(all []discoveryv1.EndpointSlice, silent func(node string) boo
 		}
 	}
 	return last
+}
+
+// A database's primary is the only endpoint of its Service. But its operator promotes a standby only when the primary
+// is no longer ready, so keeping that endpoint would hold up the failover.
+
+// Operated reports whether an object's controller is a custom resource. Only their groups have a dot.
+func Operated(o metav1.Object) bool {
+	controller := metav1.GetControllerOfNoCopy(o)
+	return controller != nil && strings.Contains(controller.APIVersion, ".")
+}
+
+// StatefulSetOf returns the name of a pod's StatefulSet; empty if it has none.
+func StatefulSetOf(p *corev1.Pod) string {
+	if controllerOf(p) != statefulSet {
+		return ""
+	}
+	return metav1.GetControllerOfNoCopy(p).Name
+}
+
+// HasStandby reports whether one of pods has the same controller as p, and is ready on a node that is heard.
+func HasStandby(p *corev1.Pod, pods []corev1.Pod, silent func(node string) bool) bool {
+	controller := metav1.GetControllerOfNoCopy(p)
+	return controller != nil && slices.ContainsFunc(pods, func(other corev1.Pod) bool {
+		its := metav1.GetControllerOfNoCopy(&other)
+		return its != nil && its.UID == controller.UID && other.DeletionTimestamp == nil && !silent(other.Spec.NodeName) &&
+			Condition(&other, corev1.PodReady).Status == corev1.ConditionTrue
+	})
 }

@@ -8,14 +8,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
-	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/fencer"
@@ -66,23 +63,20 @@ func (in *incident) setReady(ctx context.Context, p *corev1.Pod, status corev1.C
 		object{"metadata": object{"resourceVersion": p.ResourceVersion}, "status": object{"conditions": all}}, nil)
 }
 
-// unready takes the pods out of their Services, except a Service's last endpoints. It is done if there was none.
+// unready takes the pods out of their Services, except the last endpoints that must stay. It is done if there was none.
 func (in *incident) unready(ctx context.Context, silent func(node string) bool) (done bool, err error) {
 	pods, err := running(ctx, in.api, in.name)
 	if err != nil {
 		return false, err
 	}
 	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return failover.Condition(&p, corev1.PodReady).Status != corev1.ConditionTrue })
-	last := map[string]func() (map[types.UID]bool, error){}
+	namespaces := map[string]namespace{}
 	for _, p := range pods {
-		last[p.Namespace] = sync.OnceValues(func() (map[types.UID]bool, error) {
-			all, err := apiclient.List[discoveryv1.EndpointSlice](ctx, in.api, apiclient.EndpointSlices.In(p.Namespace), nil)
-			return failover.LastEndpoints(all, silent), err
-		})
+		namespaces[p.Namespace] = in.namespace(ctx, p.Namespace, silent)
 	}
 	var left atomic.Bool
 	err = each(pods, func(p *corev1.Pod) error {
-		if stays, err := last[p.Namespace](); err != nil || stays[p.UID] {
+		if stays, err := in.staysReady(ctx, p, namespaces[p.Namespace], silent); err != nil || stays {
 			left.Store(true)
 			return err
 		}
