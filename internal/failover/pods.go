@@ -69,7 +69,8 @@ func (p Pod) NeedsReset() bool {
 
 // BlocksOutOfService reports whether the out-of-service taint would make Kubernetes move the pod away from its data.
 func (p Pod) BlocksOutOfService() bool {
-	return p.Storage == HostPath && controllerOf(p.Pod) == statefulSet
+	_, stateful := p.Labels[appsv1.StatefulSetPodNameLabel] // other projects' StatefulSets set it, too
+	return p.Storage == HostPath && (stateful || controllerOf(p.Pod) == statefulSet)
 }
 
 const forever = time.Duration(math.MaxInt64)
@@ -102,6 +103,7 @@ const (
 	NoRollout     Obstacle = "it has no Deployment that allows a second copy"
 	TooMany       Obstacle = "more than a third of the nodes that could take them are silent"
 	NoRoom        Obstacle = "no other node has room for it"
+	WouldPreempt  Obstacle = "its replacement could preempt other pods"
 )
 
 // Absence is what the masters know about a silent node.
@@ -129,6 +131,8 @@ func (a Absence) Obstacle(p Pod) Obstacle {
 		return DataOnNode
 	case p.tolerates(a.DefaultToleration) > patience:
 		return Tolerating
+	case p.Kind == Replaceable && preemptsDespiteRoom(p.Pod):
+		return WouldPreempt
 	case p.Kind == Exclusive && !a.Fenced:
 		return MayStillRun
 	case p.Storage == NetworkVolume && !a.Off:

@@ -45,6 +45,7 @@ func volumeAt(key, value string) *corev1.PersistentVolume {
 
 func TestKindsOfPods(t *testing.T) {
 	const stays = "tolerations: [{key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: %d}]"
+	const hostPort, itself = "containers: [{ports: [{hostPort: 80}]}]", "{matchExpressions: [{key: other, operator: DoesNotExist}]}"
 	for _, tc := range []struct {
 		controller, spec string
 		kind             Kind
@@ -77,6 +78,17 @@ func TestKindsOfPods(t *testing.T) {
 		{replicaSet, mount("hostPath: {}", false), Replaceable, DataOnNode},
 		{replicaSet, mount("hostPath: {path: /srv/site}", true), Replaceable, DataOnNode},
 		{replicaSet, mount("hostPath: {path: /etc/localtime}", true), Replaceable, ""},
+		{replicaSet, mount("hostPath: {path: /etc/ssl/certs/ca-certificates.crt}", true), Replaceable, ""},
+		{replicaSet, mount("hostPath: {path: /etc/shop}", true), Replaceable, DataOnNode},
+		{replicaSet, mount("hostPath: {path: /usr/share/nginx/html}", true), Replaceable, DataOnNode},
+		{replicaSet, mount("hostPath: {path: /run/media/films}", true), Replaceable, DataOnNode},
+		{replicaSet, "priority: 1", Replaceable, ""},
+		{replicaSet, hostPort, Replaceable, ""},
+		{replicaSet, "priority: 1, preemptionPolicy: Never, " + hostPort, Replaceable, ""},
+		{replicaSet, "priority: 1, " + hostPort, Replaceable, WouldPreempt},
+		{replicaSet, "priority: 1, affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{}]}}", Replaceable, WouldPreempt},
+		{replicaSet, "priority: 1, topologySpreadConstraints: [{whenUnsatisfiable: DoNotSchedule}]", Replaceable, WouldPreempt},
+		{replicaSet, "priority: 1, topologySpreadConstraints: [{whenUnsatisfiable: DoNotSchedule, labelSelector: " + itself + "}]", Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 30), Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 5), Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 300), Replaceable, Tolerating},
@@ -93,5 +105,10 @@ func TestKindsOfPods(t *testing.T) {
 	orphan.Labels = map[string]string{appsv1.StatefulSetPodNameLabel: "db-0"}
 	if Classify(orphan, nil).Kind != Exclusive {
 		t.Error("a StatefulSet's orphan may run twice")
+	}
+	foreign := podOf(t, "example.com/v1 StatefulSet", mount("hostPath: {}", false))
+	foreign.Labels = orphan.Labels
+	if !Classify(foreign, nil).BlocksOutOfService() {
+		t.Error("the pod of another project's StatefulSet may lose its directory")
 	}
 }

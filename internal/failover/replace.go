@@ -9,6 +9,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/component-helpers/resource"
 	scheduling "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
@@ -132,4 +133,34 @@ func (r Room) Without(p *corev1.Pod) (rest Room, fits bool) {
 		rest[name], fits = left, fits && (left.Sign() >= 0 || wanted.IsZero())
 	}
 	return rest, fits
+}
+
+// preemptsDespiteRoom reports whether a pod outranks ordinary ones, and needs more of a node than Room can tell.
+func preemptsDespiteRoom(p *corev1.Pod) bool {
+	s := &p.Spec
+	if s.Priority == nil || *s.Priority <= 0 || s.PreemptionPolicy != nil && *s.PreemptionPolicy == corev1.PreemptNever {
+		return false
+	}
+	hostPort := func(c corev1.Container) bool {
+		return slices.ContainsFunc(c.Ports, func(port corev1.ContainerPort) bool { return port.HostPort != 0 })
+	}
+	return slices.ContainsFunc(slices.Concat(s.InitContainers, s.Containers), hostPort) || slices.ContainsFunc(avoided(s), func(others *metav1.LabelSelector) bool {
+		selector, err := metav1.LabelSelectorAsSelector(others)
+		return err != nil || selector.Empty() || !selector.Matches(labels.Set(p.Labels)) // its own replicas have its priority
+	})
+}
+
+// avoided returns the selectors of the pods that can keep a pod off a node.
+func avoided(s *corev1.PodSpec) (all []*metav1.LabelSelector) {
+	if s.Affinity != nil && s.Affinity.PodAntiAffinity != nil {
+		for _, term := range s.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
+			all = append(all, term.LabelSelector)
+		}
+	}
+	for _, c := range s.TopologySpreadConstraints {
+		if c.WhenUnsatisfiable == corev1.DoNotSchedule {
+			all = append(all, c.LabelSelector)
+		}
+	}
+	return all
 }

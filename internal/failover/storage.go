@@ -19,7 +19,7 @@ const (
 )
 
 // systemPath matches what every node has, such as its time zone and its CAs.
-var systemPath = regexp.MustCompile(`^/(dev|etc|lib|proc|run|sys|usr|var/run)(/|$)`)
+var systemPath = regexp.MustCompile(`^/(dev|proc|sys|(usr/)?lib/modules|etc/(localtime|timezone|machine-id|os-release|ssl/certs|ca-certificates|pki/(ca-trust|tls/certs))|usr/share/(zoneinfo|ca-certificates))(/|$)`)
 
 // storageOf also reports whether any of that storage is more than a hostPath in the pod itself.
 func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all Storage, persistent bool) {
