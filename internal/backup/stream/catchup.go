@@ -17,6 +17,12 @@ const (
 	backlogTries = 120
 )
 
+// pace spreads a backlog over the ticks. A page cannot be split, so what it exceeds counts for the next ticks.
+type pace struct {
+	spent time.Duration // on pages, and not yet made up for; at most a tick, which limits the rest after a slow page
+	owed  int64         // revisions that are read whatever they cost; negative: read in advance
+}
+
 // follow reads the backlog, and watches once that is done. written is the number of revisions since the last tick.
 func (t *term) follow(ctx context.Context, written int64) error {
 	if t.read == t.latest {
@@ -25,15 +31,17 @@ func (t *term) follow(ctx context.Context, written int64) error {
 	if t.stalled() || t.latest-t.read > maxWatchLag {
 		t.stopWatching()
 	}
+	share := t.cfg.Tick / catchUpShare
+	t.spent = max(t.spent-share, 0)
+	t.owed = min(t.owed, 0) + 2*written // so it catches up however busy the cluster is
 	if t.changes != nil || t.queued > t.cfg.Buffer/2 {
 		return nil
 	}
-	began, least := time.Now(), t.read+2*written // so it catches up however busy the cluster is
-	for t.read < t.latest {
-		spent := time.Since(began)
-		if t.full() || spent > callWait || spent > t.cfg.Tick/catchUpShare && t.read > least {
+	for began := time.Now(); t.read < t.latest; {
+		if t.full() || time.Since(began) > callWait || t.spent >= share && t.owed <= 0 {
 			return nil
 		}
+		asked, from := time.Now(), t.read
 		page, err := t.nextPage(ctx)
 		if err != nil {
 			return t.withoutBacklog(ctx, err)
@@ -42,6 +50,7 @@ func (t *term) follow(ctx context.Context, written int64) error {
 		if err := t.receive(ctx, page, true); err != nil {
 			return err
 		}
+		t.spent, t.owed = min(t.spent+time.Since(asked), t.cfg.Tick), max(t.owed-(t.read-from), -maxWatchLag)
 	}
 	t.watch(ctx)
 	return nil

@@ -35,6 +35,7 @@ type term struct {
 	unwatch    context.CancelFunc
 	progress   time.Time // when the watch last delivered, or had nothing to deliver
 	unreadable int       // for how many ticks the backlog could not be read
+	pace
 
 	filesRead time.Time
 	files     map[string][]byte // as last seen on the disk
