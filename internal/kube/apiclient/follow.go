@@ -12,11 +12,12 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// The pauses before the next attempt, unless the server asks for a longer one. Each refusal in a row
-// doubles the pause, so that many clients do not keep a server busy with refusing them.
+// The pauses before the next attempt, unless the server asks for a longer one. Each failure in a row
+// doubles the pause, so that many clients do not keep a server or a balancer busy with refusing them.
 const (
 	again      = 10 * time.Millisecond
-	againLater = time.Second
+	againSoon  = 200 * time.Millisecond // the most without an answer: how late a server's return is noticed
+	againLater = time.Second            // the most after a refusal
 )
 
 // Follow tells of the objects at path until ctx ends, like the informers of Kubernetes' own programs.
@@ -29,7 +30,9 @@ const (
 func (c *Client) Follow(ctx context.Context, path string, listed func(version string, objects []json.RawMessage), changed func(kind string, object json.RawMessage)) {
 	version := ""
 	refusals := backoff.Backoff{Base: again, Max: againLater, Jitter: -1}
+	breaks := backoff.Backoff{Base: again, Max: againSoon, Jitter: -1}
 	for ctx.Err() == nil {
+		began, from := time.Now(), version
 		var err error
 		if version == "" {
 			var all []json.RawMessage
@@ -49,9 +52,13 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 				return nil
 			})
 		}
-		pause := again
+		if version != from || time.Since(began) > againSoon {
+			breaks.Reset()
+		}
+		var pause time.Duration
 		if refused := (*Error)(nil); !errors.As(err, &refused) {
 			refusals.Reset()
+			pause = breaks.Next()
 		} else if pause = refusals.Next(); refused.After > 0 {
 			pause = refused.After
 		} else {

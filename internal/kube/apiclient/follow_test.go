@@ -70,7 +70,27 @@ func TestFollow(t *testing.T) {
 		if want := []string{"5", `{"a": 1}`, "ADDED", "12"}; !slices.Equal(told, want) {
 			t.Errorf("told %q, want %q", told, want)
 		}
-		want := []string{"0s list", "10ms list", "10ms watch 5", "20ms watch 9", "30ms watch 9", "2.03s watch 9", "2.05s list", "2.09s list", "2.17s list", "2.17s watch 12"}
+		want := []string{"0s list", "10ms list", "10ms watch 5", "20ms watch 9", "40ms watch 9", "2.04s watch 9", "2.06s list", "2.1s list", "2.18s list", "2.18s watch 12"}
+		if !slices.Equal(s.asked, want) {
+			t.Errorf("asked for %q, want %q", s.asked, want)
+		}
+	})
+}
+
+func TestFollowBacksOffWithoutAServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &script{began: time.Now(), answers: []answer{
+			{code: 200, text: `{"metadata": {"resourceVersion": "5"}}`},
+			{}, {}, {}, {},
+			{code: 200}, {code: 200}, {code: 200}, // a watch that ends at once is no better
+			{code: 200, text: `{"type": "ADDED", "object": {"metadata": {"resourceVersion": "6"}}}`},
+		}}
+		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+		defer stop()
+		Over(&http.Client{Transport: s}, "https://a").Follow(ctx, "/", func(string, []json.RawMessage) {}, func(string, json.RawMessage) {})
+		want := []string{
+			"0s list", "0s watch 5", "10ms watch 5", "30ms watch 5", "70ms watch 5", "150ms watch 5", "310ms watch 5", "510ms watch 5", "710ms watch 5", "720ms watch 6",
+		}
 		if !slices.Equal(s.asked, want) {
 			t.Errorf("asked for %q, want %q", s.asked, want)
 		}
