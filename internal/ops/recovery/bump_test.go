@@ -148,6 +148,7 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 		}
 		return err
 	})
+	warnsOfCronJobs(t, cfg, func(o Options) error { _, err := Merge(t.Context(), o, "m2"); return err })
 	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,9 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
+// repeats is the warning that goes with discarded writes: they may be all that records a run.
+const repeats = "CronJobs and Jobs whose runs are only recorded in those writes may run again"
+
 // Options are those of the whole command, hactl recover.
 type Options struct {
 	Config // without Manager; see Connect
@@ -85,6 +88,7 @@ func (o Options) assess(ctx context.Context, report *Report) error {
 		return refusal
 	}
 	o.Say("%s has the newest data. Writes after %s may be lost", f.Newest, f.LostSince.Local().Format(time.DateTime+" MST"))
+	o.Say(repeats)
 	if len(o.Lost) > 0 {
 		o.Say("Permanently lost, as you say: %s. If they are only unreachable from here, everything written there will be lost", strings.Join(o.Lost, ", "))
 		o.Say("To find out, run hactl status at their consoles")
@@ -141,6 +145,7 @@ func Merge(ctx context.Context, o Options, name string) (*MergeReport, error) {
 	}
 	report, discard := &MergeReport{ms, choice, o.DryRun}, strings.Join(choice.Discard, ", ")
 	o.Say("Keep the data of %s. Discard what was written only on %s; it stays there, in etcd.replaced-*", strings.Join(choice.Keep, ", "), discard)
+	o.Say(repeats)
 	for _, ahead := range Ahead(ms, name) {
 		o.Say("Warning: %[1]s has diverged too, and has later writes than %[2]s, which this discards. To keep them, on %[1]s: hactl recover --keep %[1]s", ahead, name)
 	}

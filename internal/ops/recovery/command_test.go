@@ -1,6 +1,23 @@
 package recovery
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
+
+// warnsOfCronJobs runs a command up to its question, and declines.
+func warnsOfCronJobs(t *testing.T, cfg Config, command func(Options) error) {
+	t.Helper()
+	said, warned := "", false
+	cfg.Say = func(format string, _ ...any) { said += format + "\n" }
+	err := command(Options{Config: cfg, Confirm: func(string) (bool, error) {
+		warned = strings.Contains(said, "CronJobs")
+		return false, nil
+	}})
+	if err != nil || !warned {
+		t.Errorf("no warning of CronJobs before the question: %v\n%s", err, said)
+	}
+}
 
 // Users who name masters as lost have to confirm it. Masters that themselves report lost data
 // need no confirmation.

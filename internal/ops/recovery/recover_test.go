@@ -326,6 +326,7 @@ func recoverFrom(t *testing.T, n int) {
 	cfg.Self, cfg.Layout, cfg.Manager = newest.name, newest.l, newest
 	newest.end(syscall.SIGKILL) // only its disk matters
 	have := logged(t, newest)
+	warnsOfCronJobs(t, cfg, func(o Options) error { _, err := Recover(t.Context(), o); return err })
 
 	r, err := Run(t.Context(), cfg)
 	if err != nil {

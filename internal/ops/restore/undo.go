@@ -176,6 +176,7 @@ func (s session) announceUndo(u *undoPlan) {
 		s.say("etcd's data stays: the restore has not replaced it")
 	} else {
 		s.say("etcd's data comes back from %s (%s): what was written since the restore is moved aside", u.data.Dir, u.data)
+		s.say("CronJobs that have fired since then fire once more, and Jobs that had not finished may run again")
 	}
 	if u.files == nil {
 		if more := filesAside(s.layout); len(more) > 0 {

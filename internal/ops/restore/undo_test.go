@@ -66,7 +66,15 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		}
 		undo, err := planUndo(l, "")
 		if err == nil {
-			err = Undo(t.Context(), Options{Machine: m.config(nil)})
+			var said strings.Builder
+			o := Options{Machine: m.config(nil), Confirm: func(string) (bool, error) {
+				if strings.Contains(said.String(), "CronJobs") != (undo.data != nil) {
+					t.Errorf("undo at %s must warn of CronJobs if it replaces the data: %s", c.until, &said)
+				}
+				return true, nil
+			}}
+			o.Machine.Progress = &said
+			err = Undo(t.Context(), o)
 		}
 		if err != nil {
 			t.Fatalf("undo at %s: %v", c.until, err)
