@@ -82,5 +82,8 @@ func storeOf(c *config.Cluster, namespace, name string, s config.Storage) store 
 	case len(c.Masters) > 0 && c.MastersAsNodes == config.MastersSchedulable:
 		st.Home = c.Masters[0].Name
 	}
+	if c.Kubernetes.ShutdownGracePeriod > 0 { // a reboot then ends the pod, and its successor must wait for the node
+		st.Node = cmp.Or(st.Node, st.Home)
+	}
 	return st
 }

@@ -18,12 +18,16 @@ import (
 
 func TestTheSettingsOfLoggingAndMonitoringArrive(t *testing.T) {
 	const workers = "workers: [{name: w1, address: 10.0.1.1}]\n"
+	const graceful = workers + "kubernetes: {shutdownGracePeriod: 30s}\n"
 	for _, k := range []struct {
 		addon, more string
 		has, lacks  []string
 	}{
 		{config.AddonLogging, "", []string{`"/var/lib/private/hactl-logging/store"`, `"values":["m1"]`, "-retentionPeriod=168h"}, []string{"Claim", "opensearch"}},
 		{config.AddonLogging, workers, []string{"preferredDuring", `"values":["w1"]`}, []string{"requiredDuring"}},
+		{config.AddonMonitoring, graceful, []string{"requiredDuring", `"values":["w1"]`}, []string{"preferredDuring"}},
+		{config.AddonLogging, graceful + "addons: {logging: {storage: {node: w2}}}", []string{"requiredDuring", `"values":["w2"]`}, []string{`"w1"`}},
+		{config.AddonLogging, graceful + "addons: {logging: {storage: {class: ssd}}}", nil, []string{"affinity"}},
 		{config.AddonLogging, "addons: {logging: {storage: {node: \"123\", size: 5Gi, retention: 48h}}}",
 			[]string{"requiredDuring", `"values":["123"]`, "UsageBytes=4294967296", "Period=48h"}, []string{"preferredDuring"}},
 		{config.AddonLogging, workers + "addons: {logging: {storage: {class: ssd}}}",

@@ -19,6 +19,8 @@ import (
 const (
 	// margin is how far above the kubelet's threshold a store is capped. Merging its files needs that much.
 	margin = 2 << 30
+	// lastMargin is where it is capped even if the restart takes it away from its data. The kubelet would soon evict pods.
+	lastMargin = margin / 2
 	// cappedAnnotation marks a Deployment whose command is the agents', and not a user's.
 	cappedAnnotation = "hactl.dev/capped"
 )
@@ -50,7 +52,8 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 	if patch := capPatch(&d, s, short, reserve); patch != nil {
 		var n corev1.Node
 		err = api.Get(ctx, apiclient.Nodes, node, &n)
-		if err == nil && !n.Spec.Unschedulable && (capped || returnsTo(node, pods[0].Spec)) {
+		harmless := !n.Spec.Unschedulable && (capped || returnsTo(node, pods[0].Spec))
+		if err == nil && (harmless || short && free < reserve+lastMargin) {
 			err = apiclient.Ignore(api.Do(ctx, http.MethodPatch, path, patch, nil), http.StatusConflict) // another master was first
 		}
 	}

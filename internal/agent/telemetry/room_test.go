@@ -2,13 +2,19 @@ package telemetry
 
 import (
 	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"path"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 func TestWhenAStoreIsCapped(t *testing.T) {
@@ -42,7 +48,7 @@ func TestWhenAStoreIsCapped(t *testing.T) {
 	}
 }
 
-func TestNoCapMovesAStoreAwayFromItsData(t *testing.T) {
+func TestWhereAStoreReturnsTo(t *testing.T) {
 	prefers := func(node string) string {
 		return `{"affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": [{"preference": {"matchFields": [{"values": ["` + node + `"]}]}}]}}}`
 	}
@@ -52,6 +58,42 @@ func TestNoCapMovesAStoreAwayFromItsData(t *testing.T) {
 		var pod corev1.PodSpec
 		if err := json.Unmarshal([]byte(spec), &pod); err != nil || returnsTo("w1", pod) != want {
 			t.Errorf("%s: want %t; %v", spec, want, err)
+		}
+	}
+}
+
+func TestOnlyTheLastMarginMovesAStore(t *testing.T) {
+	const mib, threshold = 1 << 20, 5 << 30
+	for name, c := range map[string]struct {
+		above            int64 // MiB above the threshold; the reserve takes 512 of them
+		prefers          string
+		cordoned, capped bool
+	}{
+		"on its preferred node":     {above: 2000, prefers: "w1", capped: true},
+		"away from it":              {above: 2000, prefers: "w2"},
+		"away, and nearly full":     {above: 1000, prefers: "w2", capped: true},
+		"cordoned":                  {above: 2000, prefers: "w1", cordoned: true},
+		"cordoned, and nearly full": {above: 1000, prefers: "w1", cordoned: true, capped: true},
+	} {
+		pages := map[string]string{
+			"prometheus": `{"spec": {"template": {"spec": {"containers": [{"name": "prometheus", "image": "prometheus/prometheus:v3"}]}}}}`,
+			"pods": `{"items": [{"spec": {"nodeName": "w1", "affinity": {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution":
+				[{"preference": {"matchFields": [{"values": ["` + c.prefers + `"]}]}}]}}}}]}`,
+			"w1":      fmt.Sprintf(`{"spec": {"unschedulable": %t}}`, c.cordoned),
+			"summary": fmt.Sprintf(`{"node": {"fs": {"availableBytes": %d, "capacityBytes": %d}}}`, threshold+c.above*mib, int64(10*threshold)),
+			"configz": `{"kubeletconfig": {"evictionHard": {"nodefs.available": "5Gi"}}}`,
+		}
+		var capped atomic.Bool
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.Method == http.MethodPatch {
+				capped.Store(true)
+			}
+			fmt.Fprint(w, pages[path.Base(r.URL.Path)])
+		}))
+		err := checkRoom(t.Context(), apiclient.Over(server.Client(), server.URL), builtin.MetricsStore(), true)
+		server.Close()
+		if capped.Load() != c.capped || !strings.Contains(fmt.Sprint(err), "eviction threshold") {
+			t.Errorf("%s: capped: %t; %v", name, capped.Load(), err)
 		}
 	}
 }
