@@ -289,9 +289,18 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 	}
 	defer session.Close()
 	cfg.Host = func(m config.Machine) apply.Host { return session.Host(m) }
+	cfg.Adapt = applyHints(c, e, cfg.Cluster, file)
 	r, err := apply.Run(c.Context, cfg)
 	if r.MachinesDone && !cfg.DryRun && r.Lead != "" { // also if an add-on has failed, so that the user can look into it
 		err = cmp.Or(err, keepAccess(c.Context, session, r, access))
+	}
+	return reportApplied(c, e, cfg, r, err)
+}
+
+// reportApplied prints the result of a run that has ended with err, and returns the command's error.
+func reportApplied(c *cli.Context, e *env, cfg apply.Config, r *apply.Result, err error) error {
+	for i, note := range r.Notes {
+		r.Notes[i] = cfg.Adapt(note)
 	}
 	if asJSON(c) {
 		err = cmp.Or(err, writeJSON(e.stdout, r))
@@ -302,9 +311,9 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 		printKubeconfig(e, r)
 	}
 	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
-		return exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
+		err = exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
 	}
-	return err
+	return adaptError(cfg.Adapt, err)
 }
 
 // keepAccess writes the kubeconfig and the context.

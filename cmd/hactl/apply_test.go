@@ -1,11 +1,17 @@
 package main
 
 import (
+	"errors"
+	"flag"
 	"strings"
 	"testing"
 
+	"github.com/urfave/cli/v2"
+
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/desk/apply"
+	"github.com/hactl/hactl/internal/desk/contexts"
 )
 
 func TestApplyStopsAtAMasterThatIsDown(t *testing.T) {
@@ -35,5 +41,37 @@ func TestValidateReadsTheDropInsThatApplyReads(t *testing.T) {
 	}
 	if out, err := d.run(t.Context(), "", "config", "validate", "-f", "prod.yaml"); err == nil || !strings.Contains(err.Error(), "typo.yaml") {
 		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestApplysHintsAddressItsOwnCluster(t *testing.T) {
+	d := newDesk(t, "exit 1")
+	d.write("staging.yaml", clusterAt("s"))
+	d.write("nameless.yaml", clusterAt("n"))
+	d.write("contexts.yaml", "current: prod\ncontexts: {prod: prod.yaml, staging: staging.yaml}\n")
+	const text = "shop waits on m2: it is off\n    try: hactl volume restore --lost m2"
+	for file, want := range map[string]string{
+		"staging.yaml":  "try: hactl volume restore --context staging --lost m2\n",
+		"nameless.yaml": "try: hactl volume restore --lost m2 (type hactl volume restore on a machine of the cluster)\n",
+	} {
+		var said strings.Builder
+		e := &env{stdout: &said, stderr: &said, getenv: func(name string) string { return map[string]string{"HACTL_CONTEXTS": "contexts.yaml"}[name] }}
+		flags := flag.NewFlagSet("apply", flag.ContinueOnError)
+		flags.String("config", "", "")
+		cluster, err := contexts.Context{File: file}.Cluster()
+		if err = errors.Join(err, flags.Set("config", file)); err != nil {
+			t.Fatal(err)
+		}
+		c := cli.NewContext(newApp(e), flags, nil)
+		cfg := apply.Config{Adapt: applyHints(c, e, cluster, file)}
+		cause := exitcode.Errorf(exitcode.Unhealthy, text).WithHint("hactl volume restore --lost m2")
+		err = reportApplied(c, e, cfg, &apply.Result{MachinesDone: true, Notes: []string{text, "hactl apply --finalize goes on"}}, cause)
+		exitcode.Print(&said, "hactl", err)
+		if strings.Count(said.String(), want) != 3 || !strings.Contains(said.String(), "hactl apply -f "+file+" --finalize") {
+			t.Errorf("%s:\n%s", file, &said)
+		}
+		if exitcode.Of(err) != exitcode.Unhealthy || !errors.Is(err, cause) {
+			t.Errorf("%s: %#v", file, err)
+		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/desk/relay"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -17,13 +19,19 @@ import (
 
 // deskHints returns the Hints for the cluster that the user has selected.
 func deskHints(c *cli.Context, e *env) *relay.Hints {
-	h := &relay.Hints{}
+	h := commandHints(c)
 	if selected, err := contexts.Get(e.getenv, contextName(c, e)); err == nil && !c.IsSet("config") {
 		h.Flags, h.File = "--context "+selected.Name, selected.File
 		if cluster, err := selected.Cluster(); err == nil {
 			h.Machines = cluster.Machines()
 		}
 	}
+	return h
+}
+
+// commandHints returns Hints that know the commands, but no cluster.
+func commandHints(c *cli.Context) *relay.Hints {
+	h := &relay.Hints{}
 	walk("", c.App.Commands, func(path string, command *cli.Command) {
 		switch {
 		case slices.ContainsFunc(command.Subcommands, func(sub *cli.Command) bool { return sub.Name != "help" }):
@@ -34,6 +42,48 @@ func deskHints(c *cli.Context, e *env) *relay.Hints {
 		}
 	})
 	return h
+}
+
+// applyHints returns a function that points the commands in a text at the cluster of file, whichever context is the
+// current one. It looks for the file's context each time, because a new cluster gets one only at the end.
+func applyHints(c *cli.Context, e *env, cluster *config.Cluster, file string) func(string) string {
+	return func(text string) string {
+		var flags string
+		if own := contexts.Naming(e.getenv, file); len(own) > 0 && !cluster.IsPractice() {
+			flags = "--context " + own[0].Name
+		}
+		if c.IsSet("config") {
+			text = strings.ReplaceAll(text, "hactl apply --", "hactl apply -f "+plain.Word(file)+" --")
+		}
+		lines, commands := strings.Split(text, "\n"), commandHints(c).Relayed
+		for i, line := range lines {
+			h := &relay.Hints{Flags: flags, Relayed: commands, Machines: cluster.Machines()}
+			if lines[i] = h.Adapt(line); h.Note() != "" {
+				lines[i] += " (" + h.Note() + ")"
+			}
+		}
+		return strings.Join(lines, "\n")
+	}
+}
+
+// rewordedError is an error with another text.
+type rewordedError struct {
+	text  string
+	cause error
+}
+
+func (e rewordedError) Error() string { return e.text }
+func (e rewordedError) Unwrap() error { return e.cause }
+
+// adaptError passes err's text and hint through adapt.
+func adaptError(adapt func(string) string, err error) error {
+	coded, ok := errors.AsType[*exitcode.Error](err)
+	if !ok {
+		return err
+	}
+	adapted := *coded
+	adapted.Err, adapted.Hint = rewordedError{adapt(err.Error()), err}, adapt(coded.Hint)
+	return &adapted
 }
 
 // adaptHint returns err with a hint for this machine.

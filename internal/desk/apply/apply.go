@@ -40,7 +40,9 @@ type Config struct {
 	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
 	Kubeconfigs []string
 	// Forget makes one of Desired.Contexts accept other keys.
-	Forget   func(context string)
+	Forget func(context string)
+	// Adapt makes the commands in a hint of Progress address this cluster; nil: they stay as they are.
+	Adapt    func(hint string) string
 	Progress io.Writer
 	Verbose  bool // Progress gets every line of every machine, and no summary
 }
@@ -79,6 +81,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 		Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
 		copies: map[string][]string{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
+	r.board.adapt = cfg.Adapt
 	defer r.releases.close()
 	return r.result, r.result.fail(r.apply(ctx))
 }

@@ -28,6 +28,8 @@ type board struct {
 	verbose  bool     // it never becomes live
 	screen   *screen  // nil: w is no terminal
 	summary  *summary // nil: it is not live
+
+	adapt func(string) string // Config.Adapt
 }
 
 func newBoard(w io.Writer, c *config.Cluster, verbose bool) *board {
@@ -169,7 +171,9 @@ func (r *row) Write(p []byte) (int, error) {
 		}
 		text := string(line)
 		if strings.HasPrefix(bare(text), "try: ") {
-			text = fromDesk(r.machines, r.machine, text)
+			if text = fromDesk(r.machines, r.machine, text); r.adapt != nil {
+				text = r.adapt(text)
+			}
 		}
 		switch r.rest, r.kind = rest, kindOf(text, r.kind); {
 		case r.kind == omitted || r.kind == blank:

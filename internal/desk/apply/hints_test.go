@@ -25,3 +25,13 @@ func TestAFailingUnitIsShownWithACommandForTheDesk(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestHintsDuringAWaitAreAdapted(t *testing.T) {
+	var out strings.Builder
+	b := newBoard(&out, clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]"), true)
+	b.adapt = func(hint string) string { return hint + " --context staging" }
+	fmt.Fprint(b.of("m1"), "warning: add-on shop is not ready\n    try: hactl volume restore\n")
+	if !strings.Contains(out.String(), "try: hactl volume restore --context staging\n") {
+		t.Error(&out)
+	}
+}
