@@ -16,6 +16,9 @@ import (
 // settleTime is how long a state that only the user can change must last. A node that has just started looks the same.
 const settleTime = 15 * time.Second
 
+// moveTime is twice what Kubernetes needs to remove the pods of a deleted node, such as a master that was just replaced.
+const moveTime = 2 * time.Minute
+
 // obstacle is why an add-on is not ready.
 type obstacle struct {
 	addon      string
@@ -24,6 +27,7 @@ type obstacle struct {
 	patience time.Duration
 	excused  bool // it is no fault of the add-on, and so ends as a note
 	urgent   bool // the user may want to act during the wait
+	mayMove  bool // its pods start elsewhere if their node has been deleted
 }
 
 func (o obstacle) String() string {
@@ -85,7 +89,7 @@ func obstacleOf(a addons.Addon, u workload.Unready, networkComes bool) obstacle 
 	case u.Cause == workload.Starting && (a.BuiltIn || a.Status.State != addons.Degraded),
 		u.Cause == workload.NoNetwork && networkComes && a.Status.State != addons.Degraded:
 	case u.Cause == workload.NodeLost:
-		o.patience, o.excused = settleTime, a.BuiltIn || u.Serves && !u.Outdated
+		o.patience, o.excused, o.mayMove = settleTime, u.Serves && (a.BuiltIn || !u.Outdated), a.BuiltIn
 	case u.Cause == workload.NoNode, u.Cause == workload.NoNetwork && !networkComes:
 		o.patience, o.excused = settleTime, a.BuiltIn
 	case u.Cause == workload.VolumeLost:
@@ -103,6 +107,9 @@ func patienceFor(all []obstacle) (longest time.Duration) {
 			return 0
 		}
 		longest = max(longest, o.patience)
+		if o.mayMove && !o.excused {
+			longest = max(longest, moveTime)
+		}
 	}
 	return longest
 }

@@ -55,6 +55,9 @@ func TestWaitingForAll(t *testing.T) {
 			states: states{"shop": addons.Progressing}, takes: settleTime, code: exitcode.Unhealthy,
 			unready: []workload.Unready{{Label: "shop", Cause: workload.NodeLost, Serves: true, Outdated: true, Text: "the cause", Hint: "the cure"}},
 		},
+		"a built-in add-on's only pod is lost": {
+			states: states{"storage": addons.Progressing}, unready: lacks("storage", workload.NodeLost, false), takes: moveTime, code: exitcode.Unhealthy,
+		},
 		"a lost volume": {
 			states: states{"shop": addons.Progressing}, unready: append(lacks("shop", workload.Starting, false), lacks("shop", workload.VolumeLost, false)...),
 			takes: settleTime, code: exitcode.Unhealthy,
@@ -73,7 +76,7 @@ func TestWaitingForAll(t *testing.T) {
 				switch since := time.Since(began); {
 				case c.takes == heals && since >= heals:
 					return nil, nil
-				case since > 2*time.Minute:
+				case since > moveTime+15*time.Second:
 					return nil, errors.New("a master is lost")
 				}
 				return obstacles(all, !c.noNodes, c.unready), nil
