@@ -44,8 +44,11 @@ func (c Client) Do(ctx context.Context, p *Plan) error {
 		if timedOut.MatchString(err.Error()) {
 			code = exitcode.TimedOut
 		}
-		return exitcode.Errorf(code, "the %s of release %s is not complete: %w", p.Release.Action, p.id, err).
-			WithHint("%s; correct the cause, and apply again%s", c.command("kubectl events", p.id), p.wayBack)
+		failure := exitcode.Errorf(code, "the %s of release %s is not complete: %w", p.Release.Action, p.id, err)
+		if p.Release.Action == Upgrade && fieldConflict.MatchString(err.Error()) { // a rollback could meet it, too
+			return failure.WithHint("put the current values of those fields into your files, and apply again; or, to overwrite them, apply with --take-over %s", p.id.Name)
+		}
+		return failure.WithHint("%s; correct the cause, and apply again%s", c.command("kubectl events", p.id), p.wayBack)
 	}
 	if p.Release.Action == Uninstall {
 		_, err = c.Kubectl(ctx, nil, "delete", inKubeSystem, "configmap", p.id.marker())
@@ -72,6 +75,8 @@ func (c Client) helm(ctx context.Context, id ID, args ...string) ([]byte, error)
 var (
 	timedOut     = regexp.MustCompile(`deadline exceeded|context deadline|timed out waiting`)
 	quotedObject = regexp.MustCompile(`Invalid value: \\?"(\{|map\[).*[}\]]\\?"`) // a refused patch, which may be a Secret's
+	// fieldConflict is the API server's answer if Helm 4 would change a field that kubectl or a controller has set.
+	fieldConflict = regexp.MustCompile(`Apply failed with \d+ conflict`)
 )
 
 // Run returns helm's output. It adds env to the user's variables, less those that choose a cluster or print values.

@@ -103,3 +103,36 @@ func TestAnotherStorageDriverIsRefused(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestATakeOverEndsAConflictOverFields(t *testing.T) {
+	const script = `#!/bin/sh
+case "$*" in
+version*) echo v4.2.0 ;;
+*--output=json* | *--server-side=false*) echo {} ;;
+*) echo 'Error: UPGRADE FAILED: Apply failed with 1 conflict: conflict with "kubectl" using apps/v1: .spec.replicas' >&2; exit 1 ;;
+esac
+`
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "helm"), []byte(script), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", dir)
+	client := Client{
+		Kubeconfig: func() (string, error) { return filepath.Join(dir, "kubeconfig"), nil },
+		Kubectl:    func(context.Context, []byte, ...string) ([]byte, error) { return nil, nil },
+	}
+	upgrade := func(takeOver bool) error {
+		s := &Spec{ID: ID{"shop", "db"}}
+		p := s.Outline()
+		if err := client.upgrade(t.Context(), p, s, history{last: 1, good: 1}, takeOver); err != nil {
+			t.Fatal(err)
+		}
+		return client.Do(t.Context(), p)
+	}
+	if err := upgrade(false); !strings.HasSuffix(exitcode.HintOf(err), "--take-over db") {
+		t.Errorf("%v; %s", err, exitcode.HintOf(err))
+	}
+	if err := upgrade(true); err != nil {
+		t.Error(err)
+	}
+}

@@ -198,8 +198,13 @@ func (c Client) install(ctx context.Context, p *Plan, s *Spec, takeOver bool) er
 	} else {
 		p.runs(next.hooks(Install))
 	}
+	return p.overwriteFields(ctx)
+}
+
+// overwriteFields makes Helm 4 patch objects as Helm 3 does, whoever manages their fields. Later upgrades inherit that.
+func (p *Plan) overwriteFields(ctx context.Context) error {
 	version, err := Run(ctx, nil, "version", "--short")
-	if !bytes.HasPrefix(version, []byte("v3.")) { // later upgrades inherit it, and would otherwise conflict with the fields' old manager
+	if !bytes.HasPrefix(version, []byte("v3.")) {
 		p.args = append(p.args, "--server-side=false")
 	}
 	return err
@@ -217,6 +222,7 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, takeOv
 	}
 	if takeOver {
 		_, err = c.takeOver(ctx, p, next)
+		err = cmp.Or(err, p.overwriteFields(ctx))
 	}
 	p.compare(current.objects, next.objects)
 	p.runs(next.hooks(Upgrade))
