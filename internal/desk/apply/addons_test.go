@@ -57,6 +57,17 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 		"{chart: 'https://r.test/assets/123', version: 1.0.0}":   "<nil>",
 		"{chart: 'plugin://charts/db', version: 1.0.0}":          "<nil>",
 
+		"{helm: 'https://artifacthub.io/packages/helm/bitnami/postgresql/15.5.0', version: 15.5.0}": "a web page",
+		"{helm: 'https://github.com/a/b/tree/v1.2.3/charts/b', version: 1.2.3}":                     "a web page",
+		"{helm: 'https://r.test/api/v4/projects/123/packages/helm/stable', version: 1.2.3}":         "helm repo add",
+		"{helm: 'https://r.test/api/v4/projects/123/packages/helm/stable/charts/db-1.2.3.tgz'}":     "<nil>",
+
+		"{helm: repo/db, version: xyz}":                            "helm cannot read",
+		"{helm: 'oci://r.test/db', version: 1.22.3.4}":             "helm cannot read",
+		"{helm: 'https://r.test/assets/123', version: 1.2.3.4}":    "<nil>",
+		"{helm: repo/db, version: v1.2.3-rc.1.2+b7}":               "<nil>",
+		"{helm: repo/db, version: '>= 1.2, <2 || 3.x || 4 - 5.*'}": "<nil>",
+
 		"{chart: 'oci://r.test/db@sha256:" + strings.Repeat("0", 64) + "'}": "<nil>",
 	} {
 		_, err := ReadAddons(clusterOf(t, oneMaster+"addons: {a: "+entry+"}"), "testdata/addons")

@@ -23,6 +23,15 @@ var (
 	chartArchive    = regexp.MustCompile(`(?:-v?(\d+\.\d+\.\d+)[^/]*)?\.(?:tgz|tar\.gz)\b`)
 	exactVersion    = regexp.MustCompile(`^v?\d+\.\d+\.\d+\S*$`)
 	versionOrRange  = regexp.MustCompile(`^[v=<>~^! ]*[\dxX*]`)
+	// constraint matches at least all that helm can look up in a repository or a registry.
+	constraint = regexp.MustCompile(`^` + operator + `*` + oneVersion + `(?:` + operator + `+` + oneVersion + `)*` + operator + `*$`)
+	// noChart matches Artifact Hub's pages, directories on GitHub and GitLab, and GitLab's chart repositories.
+	noChart = regexp.MustCompile(`^https?://(?:artifacthub\.io/packages/|github\.com/[^/]+/[^/]+/tree/|.*/-/tree/|.*/api/v4/projects/[^/]+/packages/helm/[^/]+/?$)`)
+)
+
+const (
+	operator   = `[\s,|=<>~^!-]`
+	oneVersion = `v?[\dxX*]+(?:\.[\dxX*]+){0,2}(?:[-+_][\w.+-]*)?`
 )
 
 // findChart returns helm's argument for a chart: its path on this machine, or what helm downloads. Errors begin with field.
@@ -44,7 +53,7 @@ func checkLocalChart(field, path, version string, isDir bool) error {
 	if isDir {
 		text, err := os.ReadFile(filepath.Join(path, "Chart.yaml"))
 		if err != nil {
-			return fmt.Errorf("%s: %w; for plain manifests, write files: instead, with a list", field, err)
+			return fmt.Errorf("%s: %w; for plain manifests, write files: instead", field, err)
 		}
 		_ = yaml.Unmarshal(text, &own) // helm says what else is wrong with a chart
 		_, err = helm.ReadValues(filepath.Join(path, "values.yaml"))
@@ -74,10 +83,12 @@ func checkRemoteChart(field, chart, version string) error {
 	case web && archive != nil && exactVersion.MatchString(version) && !strings.HasPrefix(strings.TrimPrefix(version, "v"), archive[1]): // helm would ignore it
 		return fmt.Errorf(other, version, archive[1])
 	case oci != nil && (oci[2] != "" || versionOrRange.MatchString(oci[1])), isURL && archive != nil:
-	case web && !downloadURL.MatchString(chart) && (version == "" || !strings.Contains(chart, version)):
+	case noChart.MatchString(chart), web && !downloadURL.MatchString(chart) && (version == "" || !strings.Contains(chart, version)):
 		return errors.New(field + ": this URL is that of a repository or a web page: " + forms)
 	case !versionOrRange.MatchString(version):
 		return errors.New("version: a chart that is downloaded needs its version, such as 1.2.3, so that every run gets the same one")
+	case (oci != nil || !isURL) && !constraint.MatchString(version): // helm looks up no version for another URL
+		return fmt.Errorf("version: helm cannot read %q: write a version such as 1.2.3, or a range such as ^1.2", version)
 	}
 	return nil
 }
