@@ -239,13 +239,22 @@ func (d *decoder) pairs(n *yaml.Node, path string, f func(key, val *yaml.Node, s
 	}
 }
 
-// list decodes a sequence, which replaces the previous value.
+// commandLine matches the paths of lists in which one text could be a program, or a line for a shell.
+var commandLine = regexp.MustCompile(`^fenceHook$|\.command$|\.vipHooks\.`)
+
+// isOneItem reports whether a text in place of a list of texts can only be its one item.
+func isOneItem(text, path string) bool {
+	return text != "" && !strings.ContainsAny(text, ", \t\n") && !commandLine.MatchString(path)
+}
+
+// list decodes a sequence or its only item, which replaces the previous value.
 func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
 	switch isValues := strings.HasSuffix(path, ".values"); {
 	case n.Kind != yaml.ScalarNode:
 	case isValues && n.Value == "":
 		n = &yaml.Node{Kind: yaml.SequenceNode}
-	case isValues, path == "proxy.noProxy": // one file, or the value of NO_PROXY
+	case isValues, path == "proxy.noProxy", // one file, or the value of NO_PROXY
+		v.Type().Elem().Kind() == reflect.String && isOneItem(n.Value, path):
 		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
 	}
 	if n.Kind != yaml.SequenceNode {

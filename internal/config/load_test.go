@@ -168,6 +168,11 @@ func TestStrictness(t *testing.T) {
 		{"list for mapping", "etcd: []\n", "etcd: must be a mapping of fields, not a list"},
 		{"mapping for list", "singletons: {}\n", "singletons: must be a list, not a mapping"},
 		{"text for list", "singletons: kube-scheduler\n", `singletons: "kube-scheduler": must be a list, not a text`},
+		{"two items in a text", "etcd: {backup: {to: 'dir:///a,dir:///b'}}\n", "must be a list, not a text"},
+		{"empty text for list", "etcd: {backup: {to: ''}}\n", "must be a list, not a text"},
+		{"text for fenceHook", "fenceHook: /bin/off\n", "must be a list, not a text"},
+		{"text for a VIP's hook", "frontDoor: {vipHooks: {take: /bin/take}}\n", "must be a list, not a text"},
+		{"text for a command", "singletons: [{name: a, command: /bin/a}]\n", "must be a list, not a text"},
 		{"mapping for text", "token: {file: {}}\n", "token.file: must be a text, not a mapping"},
 		{"list for number", "agent: {port: [1]}\n", "agent.port: must be a whole number, not a list"},
 		{"text for number", "agent: {port: \"94x\"}\n", `agent.port: "94x": must be a whole number, not a text`},
@@ -223,6 +228,19 @@ func TestLeniency(t *testing.T) {
 		if c, err := Parse("f", []byte(text)); err != nil || c.FrontDoor.Port != 7443 {
 			t.Errorf("%s: %v", name, err)
 		}
+	}
+}
+
+func TestOneTextIsAListOfOne(t *testing.T) {
+	const text = newFormat + `etcd: {backup: {to: <s3://bkt/p>}, disable: <detour>}
+frontDoor: {sans: <api.test>}
+images: {mirrors: {docker.io: <mirror.test>}}
+addons: {shop: {files: <a.yaml>}, loadBalancer: {enabled: true, addresses: <10.0.0.200-10.0.0.210>}}
+`
+	short, errShort := merged(t, strings.NewReplacer("<", "'", ">", "'").Replace(text))
+	long, errLong := merged(t, strings.NewReplacer("<", "['", ">", "']").Replace(text))
+	if err := errors.Join(errShort, errLong); err != nil || !reflect.DeepEqual(short, long) {
+		t.Errorf("%v\n%+v\n%+v", err, short, long)
 	}
 }
 

@@ -43,7 +43,7 @@ func TestMistakesAmongAddons(t *testing.T) {
 		"shop: ./shop":                           "write {files: [PATH]} or {helm: CHART}",
 		"shop:":                                  "write {files: [PATH]} or {helm: CHART}",
 		"shop: {file: [a]}":                      "addons.shop.file: unknown field; did you mean files?",
-		"shop: {files: a}":                       `addons.shop.files: "a": must be a list`,
+		"shop: {files: a b}":                     `addons.shop.files: "a b": must be a list`,
 		"shop: {files: ['']}":                    "addons.shop.files: has an empty path",
 		"shop: {files: []}":                      "addons.shop: an add-on of your own needs files or a chart",
 		"Shop: {files: [a]}":                     "must be a DNS label",
