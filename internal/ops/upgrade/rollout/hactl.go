@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -53,9 +54,12 @@ func (m *host) hactl(ctx context.Context) (work, error) {
 	in := filepath.Dir(strings.TrimSuffix(path, " (deleted)"))
 	return hactlWork{
 		Store: store, In: in, Manager: artifacts.PackageManagerOf(ctx, filepath.Join(in, "hactl")),
-		Running:   func(ctx context.Context) (map[string]string, error) { return m.running(ctx, in) },
-		Try:       func(ctx context.Context, file string) error { return m.exec(ctx, file, "config", "validate") },
-		Bootstrap: m.bootstrap, Prove: m.awaitAgent, Say: m.say,
+		Running: func(ctx context.Context) (map[string]string, error) { return m.running(ctx, in) },
+		Try:     func(ctx context.Context, file string) error { return m.exec(ctx, file, "config", "validate") },
+		Prove: func(ctx context.Context, version string) error {
+			return m.awaitAgent(ctx, unitwatch.New(m.units, m.say), version)
+		},
+		Bootstrap: m.bootstrap, Say: m.say,
 	}, nil
 }
 
@@ -141,12 +145,15 @@ func (m *host) bootstrap(ctx context.Context, file string) error {
 	return m.exec(ctx, file, "bootstrap", "--name", m.self.Name, "--allow-even", "--ignore-preflight", "all")
 }
 
-// awaitAgent waits until this master's agent reports the version.
-func (m *host) awaitAgent(ctx context.Context, version string) error {
-	return steps.Wait{Every: time.Second}.Retry(ctx, func(ctx context.Context) error {
+// awaitAgent waits until this master's agent reports the version, or watch gives up on it.
+func (m *host) awaitAgent(ctx context.Context, watch *unitwatch.Watcher, version string) error {
+	return steps.Wait{Every: time.Second, Passing: unitwatch.Passing}.Retry(ctx, func(ctx context.Context) error {
 		is, err := artifacts.AgentVersion(ctx, m.Layout, m.cluster, m.self)
 		if err == nil && is == version {
 			return nil
+		}
+		if err := watch.Check(ctx, master.Agent); err != nil {
+			return err
 		}
 		return errors.Join(fmt.Errorf("its agent reports version %s, not %s", cmp.Or(plain.Text(is), "-"), version), err)
 	})

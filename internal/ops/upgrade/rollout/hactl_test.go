@@ -12,13 +12,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/ops/unitwatch"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/units"
 )
 
 const oldHactl, youngHactl = "v0.1.0+aaaaaaaaaaaa", "v0.2.0+bbbbbbbbbbbb"
@@ -224,4 +227,20 @@ func TestAMasterWithoutSingletonsRunsNoPodmaster(t *testing.T) {
 	if m.cluster.Singletons = nil; m.podmasterUnit() != "" {
 		t.Errorf("it runs %s", m.podmasterUnit())
 	}
+}
+
+func TestAnAgentThatKeepsFailingEndsTheWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), changeTimeout)
+		defer cancel()
+		state := units.State{LastExit: "exit status 1"}
+		watch := &unitwatch.Watcher{Say: t.Logf, State: func(context.Context, string) (units.State, error) {
+			state.Restarts++
+			return state, nil
+		}}
+		m := &host{Options: Options{Layout: layout.Layout{Root: t.TempDir()}}, cluster: &config.Cluster{}} // without keys, it asks nobody
+		if err := m.awaitAgent(ctx, watch, youngHactl); ctx.Err() != nil || !strings.Contains(fmt.Sprint(err), "hactl-agent keeps failing") {
+			t.Error(err, ctx.Err())
+		}
+	})
 }
