@@ -26,6 +26,7 @@ var mutants = mutant.Set{
 	"a job costs a kept volume":     mutant.New("volumes/node/node.go", "!next.GivenUpAt.Equal(a.report.GivenUpAt)", "false", "volumes/node", "TestMirrorsGoBeforeKeptVolumes"),
 	"an outdated directory counts":  mutant.New("volumes/node/job.go", "j.checkCurrent(last)", "nil", "volumes/node", "TestAnOutdatedDirectoryDisplacesNothing"),
 	"an emptied volume is present":  mutant.New("volumes/node/job.go", "hasFiles(j.Path)", "true", "volumes/node", "TestAnEmptiedVolumeIsRestored"),
+	"an unreadable copy is skipped": mutant.New("volumes/restic/restic.go", "skipped.Match(said)", "false", "volumes/node", "TestAnUnreadableCopyIsNotPassedOver"),
 	"nodes get wide keys":           mutant.New("agent/storage/store.go", "else if opens", "else if opens && false", "agent/storage", "TestNoNodeGetsKeysToTheControlPlanesBackups"),
 }
 

@@ -208,6 +208,23 @@ func TestCopiesFollowTheRecoveryKey(t *testing.T) {
 	}
 }
 
+func TestAnUnreadableCopyIsNotPassedOver(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("echo old >x"))
+	s.ok(s.saveAfter("echo new >x"))
+	repo := s.repository(s.Passwords[0])
+	file := repo.String() + "/snapshots/" + must.Get(repo.Latest(t.Context()))(t).ID
+	s.sh(repo.Dir, "rm -r cache; chmod u+w "+file+"; echo damage | dd status=none conv=notrunc bs=1 seek=50 of="+file)
+	if dir, err := s.elsewhere(); err == nil || ondisk.Exists(dir) {
+		t.Errorf("an older copy was restored: %v", err)
+	}
+	if err := s.run(t.Context()); err == nil || !strings.Contains(err.Error(), filepath.Dir(file)) {
+		t.Errorf("the next copy: %v", err)
+	}
+	s.ok(os.Remove(file))
+	s.restores("old")
+}
+
 func TestWhatIsRefused(t *testing.T) {
 	s := newSite(t, mounted(t, "ext4"))
 	s.sh(s.Path, "echo live >x")

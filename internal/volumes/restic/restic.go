@@ -47,6 +47,9 @@ func (r Repository) String() string { return r.URL + "/" + r.Volume + "/" + dige
 
 var absent = regexp.MustCompile(`unable to open config file: .*(no such file or directory|key does not exist)|repository does not exist`)
 
+// skipped matches the warning about a snapshot that restic cannot read, after which it goes on and exits with 0.
+var skipped = regexp.MustCompile(`(could not load snapshot |Ignoring ")[0-9a-f]{8}.*`)
+
 // run runs a command, once more if a lock was in its way.
 func (r Repository) run(ctx context.Context, stdout io.Writer, args ...string) error {
 	err := r.once(ctx, stdout, args...)
@@ -81,6 +84,8 @@ func (r Repository) once(ctx context.Context, stdout io.Writer, args ...string) 
 		"PATH=" + os.Getenv("PATH"), "TMPDIR=" + r.Dir, "TZ=UTC", "GOMAXPROCS=2", // its buffers grow with the processors
 	})
 	switch err := cmd.Run(); {
+	case err == nil && skipped.Match(said):
+		return fmt.Errorf("restic %s: %s; if that lasts, give up this copy: move its file out of %s/snapshots", args[0], skipped.Find(said), r)
 	case err == nil:
 		return nil
 	case absent.Match(said):

@@ -37,7 +37,7 @@ func (r Repository) query(ctx context.Context, answer any, args ...string) error
 	return json.Unmarshal(out.Bytes(), answer)
 }
 
-// Latest returns the newest complete snapshot.
+// Latest returns the newest complete snapshot. It fails if any cannot be read, since that may be the one.
 func (r Repository) Latest(ctx context.Context) (latest Snapshot, err error) {
 	var all []Snapshot
 	err = r.query(ctx, &all, "snapshots")
