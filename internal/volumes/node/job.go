@@ -129,8 +129,9 @@ func (j *job) save(ctx context.Context) error {
 		err = repo.Init(ctx)
 	}
 	last := parent
-	if err == nil && last.ID == "" {
+	if err == nil && len(j.Passwords) > 1 {
 		_, last, err = j.latest(ctx)
+		parent.Time = last.Time // the new copy must follow that one, too
 	}
 	if err := cmp.Or(err, j.checkCurrent(last)); err != nil {
 		return err

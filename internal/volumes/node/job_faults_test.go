@@ -225,6 +225,19 @@ func TestAnUnreadableCopyIsNotPassedOver(t *testing.T) {
 	s.restores("old")
 }
 
+// A former key's repository has the newest copy if a master that did not have the new key yet has led in between.
+func TestAnOutdatedDirectoryIsFoundUnderAnyKey(t *testing.T) {
+	old := newSite(t, t.TempDir())
+	old.ok(old.saveAfter("echo old >x"))
+	moved := *old
+	moved.Path, moved.Passwords = must.Get(old.elsewhere())(t), []string{restic.Password("former", old.Name)}
+	moved.ok(moved.saveAfter("echo new >x"))
+	old.Passwords = append(old.Passwords, moved.Passwords...)
+	if err := old.run(t.Context()); !errors.Is(err, errStale) {
+		t.Errorf("a copy: %v", err)
+	}
+}
+
 func TestWhatIsRefused(t *testing.T) {
 	s := newSite(t, mounted(t, "ext4"))
 	s.sh(s.Path, "echo live >x")
