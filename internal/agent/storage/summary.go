@@ -50,6 +50,8 @@ func (w view) problem(v *volumes.Volume) (code, why string) {
 		return status.CodeVolumeBackupFailing, "it is a hostPath volume, which Kubernetes would mount empty after a loss"
 	case s.Missing:
 		return status.CodeVolumeMissing, cmp.Or(s.Restored.Error, s.Error)
+	case s.Error != "" && s.TestError != "":
+		return status.CodeVolumeBackupBroken, s.TestError + "; new copies fail, too: " + s.Error
 	case s.Error != "":
 		return status.CodeVolumeBackupFailing, s.Error
 	case s.TestError != "":

@@ -57,9 +57,8 @@ func (j *job) run(ctx context.Context) (err error) {
 		err = j.save(ctx)
 		s.Error, s.Missing = text(err), errors.Is(err, errEmpty)
 		broken := s.TestError != "" && !strings.HasPrefix(s.TestError, errSparse.Error())
-		if since := time.Since(s.Tested).Abs(); err == nil && (since > testEvery || broken && since > retestEvery) {
-			err = j.maintain(ctx)
-			s.Tested, s.TestError = time.Now().UTC(), text(err)
+		if since := time.Since(s.Tested).Abs(); since > testEvery || broken && since > retestEvery {
+			err = errors.Join(err, j.maintain(ctx))
 		}
 	}
 	return err
@@ -167,25 +166,32 @@ func (j *job) capture(ctx context.Context) (mirror.Result, error) {
 	return mirror.Mirror{Source: j.Path, Dir: dir, Room: j.room, Pause: pause}.Update(ctx)
 }
 
-// maintain tests the latest copy, and then removes old ones.
+// maintain tests the latest copy, and notes the result. Old ones only go if it passes, and the last attempt to copy has worked.
 func (j *job) maintain(ctx context.Context) error {
-	repo := j.repository(j.Passwords[0])
-	if err := repo.Test(ctx); err != nil {
+	repo, s, err := j.latest(ctx)
+	if err != nil || s.ID == "" { // the copies report that, and the test stays due
 		return err
 	}
-	err := repo.Thin(ctx, j.Daily)
+	if err = repo.Test(ctx, s); err == nil && j.state.Error == "" {
+		err = j.thin(ctx)
+	}
+	if err == nil {
+		err = j.checkFits(ctx, repo, s)
+	}
+	j.state.Tested, j.state.TestError = time.Now().UTC(), text(err)
+	return err
+}
+
+func (j *job) thin(ctx context.Context) error {
+	err := j.repository(j.Passwords[0]).Thin(ctx, j.Daily)
 	for _, former := range j.Passwords[1:] {
 		err = errors.Join(err, j.repository(former).Expire(ctx, time.Now().AddDate(0, 0, -j.Daily)))
 	}
-	return cmp.Or(err, j.checkFits(ctx, repo))
+	return err
 }
 
 // checkFits fails if the latest copy could not be restored to this disk. restic 0.14 writes holes as zeros.
-func (j *job) checkFits(ctx context.Context, repo restic.Repository) error {
-	s, err := repo.Latest(ctx)
-	if err != nil {
-		return err
-	}
+func (j *job) checkFits(ctx context.Context, repo restic.Repository, s restic.Snapshot) error {
 	size, err := repo.Size(ctx, s)
 	if err != nil || size <= j.room() || size <= max(0, j.room())+usage(j.Path)+usage(filepath.Dir(repo.Dir)) {
 		return err

@@ -115,6 +115,7 @@ func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
 	}
 	s.sh(workDir(s.Entry), "echo partial >data/x; restic backup -q data --time '2999-01-01 00:00:00'") // as after unreadable files
 	s.restores("good")
+	s.state.Error = "" // or nothing is pruned
 	s.ok(s.maintain(t.Context()))
 	if all := s.sh("/", "restic snapshots"); strings.Contains(all, "2999-") || strings.Count(all, "complete") != 2 {
 		t.Errorf("after pruning:\n%s", all)
@@ -236,6 +237,17 @@ func TestAnOutdatedDirectoryIsFoundUnderAnyKey(t *testing.T) {
 	if err := old.run(t.Context()); !errors.Is(err, errStale) {
 		t.Errorf("a copy: %v", err)
 	}
+}
+
+func TestTheLastCopyIsTestedWhileNewOnesFail(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("echo good >x"))
+	s.Passwords, s.Daily = []string{restic.Password("next", s.Name), s.Passwords[0]}, 0 // by its age, the only copy would go
+	s.state.Tested = time.Time{}
+	if err := s.saveAfter("rm x"); !errors.Is(err, errEmpty) || s.state.Tested.IsZero() || s.state.TestError != "" {
+		t.Errorf("%v: %+v", err, s.state)
+	}
+	s.restores("good")
 }
 
 func TestWhatIsRefused(t *testing.T) {

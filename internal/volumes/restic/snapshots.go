@@ -98,13 +98,9 @@ func (r Repository) Restore(ctx context.Context, s Snapshot, into string) error 
 	return r.run(ctx, nil, "restore", s.ID, "--target", into, "--verify", "--no-lock")
 }
 
-// Test checks the structure of all snapshots, and restores the latest one from the storage into nothing.
-func (r Repository) Test(ctx context.Context) error {
-	s, err := r.Latest(ctx)
-	if err == nil {
-		err = r.run(ctx, nil, "check")
-	}
-	if err != nil {
+// Test checks the structure of all snapshots, and restores one from the storage into nothing.
+func (r Repository) Test(ctx context.Context, s Snapshot) error {
+	if err := r.run(ctx, nil, "check"); err != nil {
 		return err
 	}
 	return r.run(ctx, io.Discard, "dump", s.ID, "/", "--no-cache", "--no-lock")
