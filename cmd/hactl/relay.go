@@ -127,7 +127,7 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 		return nil, nil
 	case isList:
 		values = c.StringSlice(name)
-	case (name == "at" || name == "from") && slices.Contains([]string{"undelete", "backup get", "backup history"}, command):
+	case (name == "at" || name == "from") && slices.Contains([]string{"undelete", "backup get", "backup history", "volume restore"}, command):
 		if values[0], err = pastFlagForMaster(c, name); err != nil {
 			return nil, err
 		}

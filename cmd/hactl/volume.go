@@ -8,6 +8,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -47,13 +48,15 @@ func volumeCommand(e *env) *cli.Command {
 			}),
 		}, {
 			Name: "restore", Usage: "bring back lost volumes from their last copies",
-			Description: "    hactl volume restore --lost w1\n\n" +
-				"It says what is lost, and asks. Without --lost, it restores the volumes whose directories are missing on their\n" +
-				"nodes. It overwrites no data. See docs/volumes.md",
+			Description: "    hactl volume restore --lost w1\n    hactl volume restore --claim shop/db --at '2h ago'\n\n" +
+				"It says what is lost, and asks. Without --lost or --claim, it restores the volumes whose directories are missing\n" +
+				"on their nodes. It overwrites no data. See docs/volumes.md",
 			Flags: []cli.Flag{
 				&cli.StringSliceFlag{Name: "lost", Usage: "put the volumes of the permanently lost `NODE` on another node (repeatable)"},
 				&cli.StringFlag{Name: "to", Usage: "that other `NODE`; by default, the one with the fewest volumes"},
 				&cli.BoolFlag{Name: "all", Usage: "after hactl restore: have each node look for its volumes, and restore those that it lacks"},
+				&cli.StringFlag{Name: "claim", Usage: "take the volume of `NAMESPACE/NAME` back to an earlier copy; its present directory is renamed"},
+				&cli.StringFlag{Name: "at", Usage: "with --claim: the copy that was the latest at this `TIME`: '2h ago', or '2026-12-29 14:02:11' in local time"},
 				rootFlag(), jsonFlag("text"), volumeTimeout(24 * time.Hour), dryRunFlag(), yesFlag(),
 			},
 			Action: withAPI(func(ctx context.Context, c *cli.Context, api *apiclient.Client) error {
@@ -84,7 +87,17 @@ func volumeRestoreOptions(c *cli.Context, e *env) (o volume.Options, err error) 
 	if !cluster.Addons.Storage.Backup.On() {
 		return o, exitcode.Errorf(exitcode.Refused, "this cluster has no copies of its volumes: addons.storage.backup is not set").WithHint("docs/volumes.md")
 	}
+	var at chain.Moment
+	if c.IsSet("at") {
+		if at, err = chain.ParseMoment(c.String("at"), time.Now()); err != nil {
+			return o, err
+		}
+		if at.Time.IsZero() {
+			return o, exitcode.Errorf(exitcode.Usage, "--at needs a time, because the copies of volumes have no revisions").WithHint("--at '2h ago'")
+		}
+	}
 	return volume.Options{
+		Claim: c.String("claim"), At: at.Time,
 		Lost: c.StringSlice("lost"), To: c.String("to"), All: c.Bool("all"), Dir: cluster.Addons.Storage.Dir(), Progress: e.stderr,
 		Confirm: func(plan []*volume.Step) (bool, error) {
 			for _, s := range plan {

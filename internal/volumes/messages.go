@@ -30,6 +30,7 @@ type Entry struct {
 	Copy      bool      `json:"copy,omitempty"`
 	Passwords []string  `json:"passwords,omitempty"` // one for each recovery key, the current one first
 	Restore   string    `json:"restore,omitempty"`   // the ID of a Request
+	RestoreAt time.Time `json:"restoreAt,omitzero"`  // its At
 	Gone      time.Time `json:"gone,omitzero"`       // since when Kubernetes has no such volume
 	Expired   bool      `json:"expired,omitempty"`   // that is so long ago that its copies are to be removed
 }

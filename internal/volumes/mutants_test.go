@@ -29,6 +29,7 @@ var mutants = mutant.Set{
 	"an unreadable copy is skipped": mutant.New("volumes/restic/restic.go", "skipped.Match(said)", "false", "volumes/node", "TestAnUnreadableCopyIsNotPassedOver"),
 	"a former key is overlooked":    mutant.New("volumes/node/job.go", "len(j.Passwords) > 1", "last.ID == ``", "volumes/node", "TestAnOutdatedDirectoryIsFoundUnderAnyKey"),
 	"the only copy ages out":        mutant.New("volumes/node/job.go", " && j.state.Error == \"\"", "", "volumes/node", "TestTheLastCopyIsTestedWhileNewOnesFail"),
+	"no earlier copy is restored":   mutant.New("volumes/restic/snapshots.go", "!s.Time.After(at)", "true", "volumes/node", "TestAWipedVolumeGoesBack"),
 	"nodes get wide keys":           mutant.New("agent/storage/store.go", "else if opens", "else if opens && false", "agent/storage", "TestNoNodeGetsKeysToTheControlPlanesBackups"),
 }
 

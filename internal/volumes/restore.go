@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -26,6 +27,8 @@ type Request struct {
 	ID   string `json:"id"`
 	Node string `json:"node"`
 	Path string `json:"path"`
+	// At asks for the copy that was the latest then, also in place of a directory that has files. It is in UTC.
+	At time.Time `json:"at,omitzero"`
 }
 
 // Request returns the open one; zero: there is none.

@@ -41,6 +41,10 @@ func TestWhatNodesAreTold(t *testing.T) {
 	if next("w1").Copy || w.summary().Problems != nil {
 		t.Error("the claim has opted out")
 	}
+	v.Annotations[volumes.RestoreRequest] = `{"id": "1", "node": "w1", "at": "1970-01-01T00:01:00Z"}`
+	if e := next("w1"); e.RestoreAt.Unix() != 60 {
+		t.Errorf("asked for an earlier copy: %+v", e)
+	}
 	v.Annotations[volumes.RestoreRequest] = toW2
 	next("w2")
 	w.volumes = nil

@@ -73,7 +73,7 @@ func (w view) specs() map[string]volumes.Spec {
 	for _, v := range w.volumes {
 		node, e := v.Node(), volumes.Entry{Name: v.Name, Claim: v.Claim(), Path: v.Path(), Deleted: v.Deleted(), Copy: w.protects(v) && v.Spec.Local != nil}
 		if r := v.Request(); r.ID != "" {
-			node, e.Path, e.Restore = r.Node, r.Path, r.ID
+			node, e.Path, e.Restore, e.RestoreAt = r.Node, r.Path, r.ID, r.At
 		}
 		exists[v.Name] = true
 		add(node, e)

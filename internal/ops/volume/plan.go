@@ -50,6 +50,9 @@ func (s *Step) String() string {
 		return fmt.Sprintf("volume %s is restored on %s, from its copy of %s", s.Claim, s.To, at)
 	case s.State != planned:
 		return fmt.Sprintf("volume %s of %s is NOT restored: %s", s.Claim, s.From, s.Why)
+	case !s.request.At.IsZero():
+		return fmt.Sprintf("volume %s on %s will go back to its last copy of %s or earlier, and its pods will be deleted; its present files stay on the node, in %s.replaced-*",
+			s.Claim, s.To, s.request.At.Format(time.RFC3339), s.request.Path)
 	case s.Copied.IsZero():
 		return fmt.Sprintf("volume %s of %s has no known copy; if there is one, it goes to %s, and all later writes are lost", s.Claim, s.From, s.To)
 	}
@@ -68,14 +71,15 @@ func (c cluster) plan(o Options) []*Step {
 	steps, targets := []*Step{}, c.targets(o)
 	for _, v := range c.volumes {
 		state, lost, open := c.reports[v.Node()].Volumes[v.Name], slices.Contains(o.Lost, v.Node()), v.Request()
-		if !v.InUse() || !lost && !o.All && (!state.Missing || len(o.Lost) > 0) {
+		chosen := lost || o.All || v.Claim() == o.Claim || state.Missing && len(o.Lost) == 0 && o.Claim == ""
+		if !chosen || !v.InUse() {
 			continue
 		}
-		r := volumes.Request{ID: rand.Text(), Node: v.Node(), Path: v.Path()}
+		r := volumes.Request{ID: rand.Text(), Node: v.Node(), Path: v.Path(), At: o.At.UTC()}
 		if lost { // a new name, since the target may have a directory from when the volume was there before
 			r.Node, r.Path = targets[v.Node()], path.Join(o.Dir, fmt.Sprintf("%s-%x_%s_%s", v.Name, r.ID[:4], v.Spec.ClaimRef.Namespace, v.Spec.ClaimRef.Name))
 		}
-		if open.ID != "" && open.Node == r.Node { // an interrupted run has made it
+		if open.ID != "" && open.Node == r.Node && open.At.Equal(r.At) { // an interrupted run has made it
 			r = open
 		}
 		s := &Step{Claim: v.Claim(), From: v.Node(), To: r.Node, Copied: state.Copied, State: planned, name: v.Name, request: r, asked: r == open}

@@ -2,7 +2,9 @@ package volume
 
 import (
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -24,10 +26,12 @@ func TestWhereVolumesGo(t *testing.T) {
 		v.Spec.Local, v.Spec.ClaimRef = &corev1.LocalVolumeSource{Path: "/old"}, &corev1.ObjectReference{Namespace: "shop", Name: v.Name}
 		c.volumes = append(c.volumes, v)
 	}
+	var o Options
 	expect := func(want string, lost ...string) {
 		t.Helper()
 		got := ""
-		for _, s := range c.plan(Options{Lost: lost}) {
+		o.Lost = lost
+		for _, s := range c.plan(o) {
 			got += fmt.Sprintf("%s %s %s;", s.name, s.To, s.State)
 		}
 		if got != want {
@@ -39,4 +43,20 @@ func TestWhereVolumesGo(t *testing.T) {
 	expect("0 n1 planned;1 n1 planned;2 n2 planned;3 n2 skipped;", "w1", "w2")
 	c.volumes[0].Annotations = map[string]string{volumes.SelectedNode: "n2", volumes.MovedFrom: "w1"}
 	expect("1 n2 planned;", "w1")
+
+	o = Options{Claim: "shop/0", At: time.Unix(60, 0)}
+	c.volumes[0].Annotations[volumes.RestoreRequest] = `{"id": "1", "node": "n2"}`
+	expect("0 n2 planned;")
+	if s := c.plan(o)[0]; s.asked || !s.request.At.Equal(o.At) || !strings.Contains(s.String(), "/old.replaced-") {
+		t.Errorf("an earlier copy: %+v: %s", s.request, s)
+	}
+}
+
+func TestOnlyOneNamedVolumeGoesBack(t *testing.T) {
+	at := time.Unix(60, 0)
+	for _, o := range []Options{{At: at}, {Claim: "shop/db"}, {Claim: "shop/db", At: at, All: true}, {Claim: "shop/db", At: at, Lost: []string{"w1"}}} {
+		if _, err := Restore(t.Context(), nil, o); err == nil {
+			t.Errorf("%+v is accepted", o)
+		}
+	}
 }

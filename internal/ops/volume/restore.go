@@ -25,12 +25,14 @@ const (
 	beginTime = 5 * time.Minute
 )
 
-// Options say which volumes to restore. Without Lost and All, those are the ones whose nodes report them missing.
+// Options say which volumes to restore. Without Lost, All and Claim, those are the ones whose nodes report them missing.
 type Options struct {
 	Lost     []string // nodes that are gone for good
 	To       string   // the node for their volumes; empty: hactl chooses
 	All      bool     // ask each volume's node, since the reports may come from a backup
-	Dir      string   // addons.storage.path
+	Claim    string   // NAMESPACE/NAME: only this volume, which goes back to At
+	At       time.Time
+	Dir      string // addons.storage.path
 	Progress io.Writer
 	// Confirm gets the plan before anything is written; false ends the run without an error.
 	Confirm func([]*Step) (bool, error)
@@ -50,6 +52,10 @@ func read(ctx context.Context, api *apiclient.Client) (c cluster, err error) {
 // Restore has nodes restore volumes from their last copies. It overwrites no data. Once the nodes are asked, the cluster
 // finishes the work without it. The steps are also valid with an error.
 func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Step, err error) {
+	if (o.Claim == "") != o.At.IsZero() || o.Claim != "" && (o.All || len(o.Lost) > 0) {
+		return nil, exitcode.Errorf(exitcode.Usage, "--claim and --at need each other, and go with neither --all nor --lost").
+			WithHint("hactl volume restore --claim NAMESPACE/NAME --at '2h ago'")
+	}
 	var c cluster
 	steps.Wait{Every: askEvery, Patience: noticeTime}.For(ctx, func(context.Context) bool { // the nodes' states may come from a backup, too
 		c, err = read(ctx, api)
@@ -61,6 +67,8 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 		return nil, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
 	case o.To != "" && (len(o.Lost) == 0 || !c.nodes[o.To].Alive()):
 		return nil, exitcode.Errorf(exitcode.Usage, "--to %s needs --lost, and must name a node that is alive", plain.Word(o.To)).WithHint("kubectl get nodes")
+	case len(plan) == 0 && o.Claim != "":
+		return nil, exitcode.Errorf(exitcode.Refused, "the claim %s has no volume of the add-on storage", plain.Word(o.Claim)).WithHint("hactl volume ls")
 	case len(plan) == 0 && !o.All:
 		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").WithHint("hactl volume ls; for one that was just emptied: hactl volume restore --all")
 	}
@@ -107,7 +115,7 @@ func carryOut(ctx context.Context, api *apiclient.Client, plan []*Step, progress
 			case s.asked:
 				c.judge(s, v)
 			default:
-				request, _ := json.Marshal(s.request) // it has only strings
+				request, _ := json.Marshal(s.request) // it has only strings, and a time in the past
 				err = v.Annotate(ctx, api, volumes.RestoreRequest, string(request))
 				s.asked = err == nil
 			}

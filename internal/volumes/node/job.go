@@ -92,9 +92,13 @@ func (j *job) prepare() error {
 }
 
 // latest returns the newest copy under any recovery key.
-func (j *job) latest(ctx context.Context) (in restic.Repository, latest restic.Snapshot, _ error) {
+func (j *job) latest(ctx context.Context) (restic.Repository, restic.Snapshot, error) {
+	return j.latestAt(ctx, time.Time{})
+}
+
+func (j *job) latestAt(ctx context.Context, at time.Time) (in restic.Repository, latest restic.Snapshot, _ error) {
 	for _, password := range j.Passwords {
-		switch s, err := j.repository(password).Latest(ctx); {
+		switch s, err := j.repository(password).LatestAt(ctx, at); {
 		case err != nil && !errors.Is(err, restic.ErrNoRepository): // it may have the newest
 			return in, latest, err
 		case s.Time.After(latest.Time):
@@ -222,6 +226,8 @@ func (j *job) restore(ctx context.Context) error {
 	repo, s, err := j.latest(ctx)
 	switch exists := ondisk.Exists(j.Path); {
 	case err != nil:
+	case !j.RestoreAt.IsZero():
+		return j.rollBack(ctx, s)
 	case exists && (!s.HasFiles() || hasFiles(j.Path)):
 		return j.checkCurrent(s)
 	case exists: // a pod may yet write to it
@@ -232,6 +238,28 @@ func (j *job) restore(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	return j.install(ctx, repo, s, s)
+}
+
+// rollBack restores the copy that was the latest at RestoreAt, whatever the directory has.
+func (j *job) rollBack(ctx context.Context, latest restic.Snapshot) error {
+	switch repo, s, err := j.latestAt(ctx, j.RestoreAt); {
+	case err != nil:
+		return err
+	case s.ID == "":
+		return fmt.Errorf("%w from %s or earlier", errNoCopy, j.RestoreAt.Format(time.RFC3339))
+	case ondisk.Exists(j.replaced()) && ondisk.Exists(j.Path): // only the answer was lost
+		return j.noteRestored(s)
+	default:
+		return j.install(ctx, repo, s, latest)
+	}
+}
+
+// replaced is where the directory stays that a rollBack has replaced.
+func (j *job) replaced() string { return fmt.Sprintf("%s.replaced-%.8s", j.Path, j.Restore) }
+
+// install makes the copy s the volume's directory, whose next copy follows latest.
+func (j *job) install(ctx context.Context, repo restic.Repository, s, latest restic.Snapshot) error {
 	if err := j.makeRoom(ctx, repo, s); err != nil {
 		return err
 	}
@@ -240,14 +268,23 @@ func (j *job) restore(ctx context.Context) error {
 	if err := errors.Join(repo.Restore(ctx, s, aside), mirror.SyncDisk(repo.Dir)); err != nil {
 		return err
 	}
-	if !s.Of(filepath.Base(j.Path)) {
-		if err := atomicfile.Write(j.successorMark(s), nil, 0o600); err != nil {
+	if !j.RestoreAt.IsZero() && ondisk.Exists(j.Path) {
+		if err := os.Rename(j.Path, j.replaced()); err != nil {
+			return err
+		}
+	}
+	if !latest.Of(filepath.Base(j.Path)) {
+		if err := atomicfile.Write(j.successorMark(latest), nil, 0o600); err != nil {
 			return err
 		}
 	}
 	if err := os.Rename(filepath.Join(aside, mirror.Data), j.Path); err != nil {
 		return err
 	}
+	return j.noteRestored(s)
+}
+
+func (j *job) noteRestored(s restic.Snapshot) error {
 	j.state.Restored.From, j.state.Copied, j.state.Error = s.Time.UTC(), s.Time.UTC(), ""
 	j.state.Restored.At = time.Now().UTC()
 	return atomicfile.SyncDir(filepath.Dir(j.Path))

@@ -250,6 +250,28 @@ func TestTheLastCopyIsTestedWhileNewOnesFail(t *testing.T) {
 	s.restores("good")
 }
 
+// The application has started on the emptied directory, so that the node had no reason to refuse the copy.
+func TestAWipedVolumeGoesBack(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	s.ok(s.saveAfter("echo good >x"))
+	good := s.state.Copied
+	s.ok(s.saveAfter("rm x; echo fresh >x"))
+	s.Restore, s.RestoreAt = "1", good.Add(-time.Hour)
+	if err := s.run(t.Context()); !errors.Is(err, errNoCopy) || s.sh(s.Path, "cat x") != "fresh" {
+		t.Errorf("before the first copy: %v", err)
+	}
+	s.RestoreAt = good
+	for _, want := range []string{"good\nfresh", "good\nlater\nfresh"} { // the node restarts before it has answered
+		s.ok(s.run(t.Context()))
+		if got := s.sh(s.Path, "cat x $PWD.replaced-*/x; echo later >>x"); got != want || s.state.Restored.At.IsZero() {
+			t.Errorf("the volume and its former directory have %q, want %q: %+v", got, want, s.state)
+		}
+	}
+	s.Restore, s.RestoreAt = "", time.Time{}
+	s.ok(s.run(t.Context()))
+	s.restores("good\nlater\nlater")
+}
+
 func TestWhatIsRefused(t *testing.T) {
 	s := newSite(t, mounted(t, "ext4"))
 	s.sh(s.Path, "echo live >x")

@@ -38,11 +38,16 @@ func (r Repository) query(ctx context.Context, answer any, args ...string) error
 }
 
 // Latest returns the newest complete snapshot. It fails if any cannot be read, since that may be the one.
-func (r Repository) Latest(ctx context.Context) (latest Snapshot, err error) {
+func (r Repository) Latest(ctx context.Context) (Snapshot, error) {
+	return r.LatestAt(ctx, time.Time{})
+}
+
+// LatestAt is Latest without the snapshots after a time, unless that is zero.
+func (r Repository) LatestAt(ctx context.Context, at time.Time) (latest Snapshot, err error) {
 	var all []Snapshot
 	err = r.query(ctx, &all, "snapshots")
 	for _, s := range all {
-		if s.complete() && s.Time.After(latest.Time) {
+		if s.complete() && s.Time.After(latest.Time) && (at.IsZero() || !s.Time.After(at)) {
 			latest = s
 		}
 	}
