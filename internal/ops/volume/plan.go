@@ -72,7 +72,13 @@ func (c cluster) plan(o Options) []*Step {
 	for _, v := range c.volumes {
 		state, lost, open := c.reports[v.Node()].Volumes[v.Name], slices.Contains(o.Lost, v.Node()), v.Request()
 		chosen := lost || o.All || v.Claim() == o.Claim || state.Missing && len(o.Lost) == 0 && o.Claim == ""
-		if !chosen || !v.InUse() {
+		if !chosen {
+			continue
+		}
+		if !v.InUse() {
+			if v.Kept() || v.Spec.ClaimRef != nil && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
+				steps = append(steps, unclaimed(v, lost))
+			}
 			continue
 		}
 		r := volumes.Request{ID: rand.Text(), Node: v.Node(), Path: v.Path(), At: o.At.UTC()}
@@ -94,6 +100,18 @@ func (c cluster) plan(o Options) []*Step {
 		steps = append(steps, s)
 	}
 	return steps
+}
+
+// unclaimed returns the step of a volume that has outlasted its claim.
+func unclaimed(v *volumes.Volume, lost bool) *Step {
+	ref, again := v.Spec.ClaimRef, "--all"
+	if lost {
+		again = "--lost " + v.Node()
+	}
+	return &Step{
+		Claim: v.Claim(), From: v.Node(), To: v.Node(), State: skipped, name: v.Name,
+		Why: fmt.Sprintf("its claim was deleted; to get it back: hactl undelete -n %s pvc/%s, and then: hactl volume restore %s", ref.Namespace, ref.Name, again),
+	}
 }
 
 // targets chooses a node for each lost one. A node's volumes stay together, since a pod may need several, and those of

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/volumes"
 )
@@ -57,6 +58,23 @@ func TestOnlyOneNamedVolumeGoesBack(t *testing.T) {
 	for _, o := range []Options{{At: at}, {Claim: "shop/db"}, {Claim: "shop/db", At: at, All: true}, {Claim: "shop/db", At: at, Lost: []string{"w1"}}} {
 		if _, err := Restore(t.Context(), nil, o); err == nil {
 			t.Errorf("%+v is accepted", o)
+		}
+	}
+}
+
+func TestAVolumeWithoutItsClaimIsNamed(t *testing.T) {
+	released := func(deleter string, policy corev1.PersistentVolumeReclaimPolicy) *volumes.Volume {
+		v := &volumes.Volume{}
+		v.Annotations = map[string]string{volumes.SelectedNode: "w1", volumes.ProvisionedBy: deleter}
+		v.Spec.ClaimRef, v.Spec.PersistentVolumeReclaimPolicy = &corev1.ObjectReference{Namespace: "shop", Name: "db", UID: "1"}, policy
+		v.Status.Phase, v.Status.LastPhaseTransitionTime = corev1.VolumeReleased, &metav1.Time{Time: time.Now()}
+		return v
+	}
+	c := cluster{volumes: []*volumes.Volume{released(volumes.Keeper, "Delete"), released(volumes.Provisioner, "Retain"), released(volumes.Provisioner, "Delete")}}
+	for flag, o := range map[string]Options{"--all": {All: true}, "--lost w1": {All: true, Lost: []string{"w1"}}} {
+		plan := c.plan(o)
+		if len(plan) != 2 || count(plan, skipped) != 2 || !strings.HasSuffix(plan[0].String(), "hactl undelete -n shop pvc/db, and then: hactl volume restore "+flag) {
+			t.Errorf("%s: %v", flag, plan)
 		}
 	}
 }
