@@ -330,6 +330,17 @@ func TestWhichVolumeAClaimGets(t *testing.T) {
 	}
 }
 
+func TestALostBuiltInVolumeMayHaveCopies(t *testing.T) {
+	for metadata, want := range map[string]bool{"": false, ", metadata: {name: pv, uid: pv, annotations: {local.path.provisioner/selected-node: w1}}": true} {
+		c := afterDeletion(t)
+		delete(c.objects, pv)
+		p, err := c.undelete(t, strings.Replace(before, retained, strings.Replace(retained, "Retain", "Delete", 1)+metadata, 1), "pvc/data")
+		if err != nil || strings.Contains(p.Steps[len(p.Steps)-1].Note, "docs/volumes.md") != want {
+			t.Errorf("%q: %v, %+v", metadata, err, p)
+		}
+	}
+}
+
 // Each rule holds in its situation, and its mutant, which is told something else, breaks it.
 func TestMutants(t *testing.T) {
 	const theirs = "spec: {persistentVolumeReclaimPolicy: Retain, local: {path: /data}, claimRef: {namespace: shop, name: theirs, uid: theirs}}"

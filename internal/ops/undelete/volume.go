@@ -147,6 +147,9 @@ func (s *session) planClaim(ctx context.Context, step *Step, name string) error 
 		s.steps[key] = &Step{Action: Lost, Object: key.Word("PersistentVolume"), Note: err.Error(), old: &past.Object{Key: key}}
 		step.spec = map[string]string{"volumeName": ""}
 		step.note("it comes back EMPTY, without volume %s", old.Name)
+		if (*local.Volume)(old).Node() != "" {
+			step.note(`addons.storage.backup may still have copies: see "With restic alone" in docs/volumes.md`)
+		}
 		return nil
 	case live == nil:
 		_, err = s.add(ctx, s.found.State[key])
