@@ -4,10 +4,13 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,12 +32,12 @@ type site struct {
 }
 
 func newSite(t *testing.T, parent string) *site {
-	s, share := &site{t: t}, t.TempDir()
+	s := &site{t: t}
 	s.job = job{
 		Entry:  volumes.Entry{Name: "pvc-1", Claim: "shop/db", Path: parent + "/pvc-1_shop_db", Passwords: []string{restic.Password(recoveryKey, "pvc-1")}},
-		Backup: volumes.Backup{Store: restic.Store{URL: share}, MaxPause: time.Minute, Daily: 7},
+		Backup: volumes.Backup{Store: restic.Store{URL: t.TempDir()}, MaxPause: time.Minute, Daily: 7},
 		state:  volumes.State{Tested: time.Now()}, record: t.TempDir() + "/paused", groups: func() []string { return nil },
-		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == share], 1 << 40, 0} },
+		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == s.URL], 1 << 40, 0} },
 	}
 	s.ok(os.Mkdir(s.Path, 0o755))
 	return s
@@ -50,7 +53,7 @@ func (s *site) ok(err error) {
 func (s *site) command(dir, script string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-ec", script)
 	cmd.Dir, cmd.Stderr = dir, s.t.Output()
-	cmd.Env = append(os.Environ(), "RESTIC_REPOSITORY="+s.repository(s.Passwords[0]).String(), "RESTIC_PASSWORD="+s.Passwords[0], "RESTIC_CACHE_DIR="+s.t.TempDir())
+	cmd.Env = append(os.Environ(), "RESTIC_REPOSITORY="+s.repository(s.Passwords[0]).String(), "RESTIC_PASSWORD="+s.Passwords[0], "RESTIC_CACHE_DIR="+s.t.TempDir(), "GOMAXPROCS=2")
 	return cmd
 }
 
@@ -270,6 +273,33 @@ func TestAWipedVolumeGoesBack(t *testing.T) {
 	s.Restore, s.RestoreAt = "", time.Time{}
 	s.ok(s.run(t.Context()))
 	s.restores("good\nlater\nlater")
+}
+
+func TestRetention(t *testing.T) {
+	s := newSite(t, t.TempDir())
+	repo := s.repository(s.Passwords[0])
+	s.ok(errors.Join(s.prepare(), repo.Init(t.Context())))
+	s.sh(s.Path, "touch x")
+	kept := []string{"05 12:00", "09 23:00"} // with the 10th, three days that have a copy
+	for hour := range 23 {
+		kept = append(kept, fmt.Sprintf("10 %02d:00", hour))
+	}
+	for minute := range 8 {
+		kept = append(kept, fmt.Sprintf("10 23:1%d", minute))
+	}
+	for i, at := range append([]string{"04 12:00", "09 22:00", "10 23:09"}, kept...) {
+		s.sh(s.Path, fmt.Sprintf("TZ=UTC restic backup -q . --force --tag complete --host claim-%d --time '2020-01-%s:00'", i, at))
+	}
+	s.ok(repo.Thin(t.Context(), 3))
+	var left []restic.Snapshot
+	s.ok(json.Unmarshal([]byte(s.sh("/", "restic snapshots --json")), &left))
+	var got []string
+	for _, c := range left {
+		got = append(got, c.Time.UTC().Format("02 15:04"))
+	}
+	if slices.Sort(got); !slices.Equal(got, kept) {
+		t.Errorf("these are left:\n%q\nwant\n%q", got, kept)
+	}
 }
 
 func TestWhatIsRefused(t *testing.T) {

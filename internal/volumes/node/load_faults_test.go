@@ -154,6 +154,9 @@ func TestCostFollowsTheChanges(t *testing.T) {
 		if taken.Read > int64(3*changed*size) || own.HeapSys > uint64(40<<20+files<<10) {
 			t.Errorf("it has read %d bytes, with a heap of %d", taken.Read, own.HeapSys)
 		}
+		if most := int64(160<<10 + 2*files); children.Maxrss > most { // in KiB, of the largest child so far
+			t.Errorf("restic has needed %d MiB, want at most %d", children.Maxrss>>10, most>>10)
+		}
 	}
 	s.pod("while sleep 0.01; do echo >>busy; done")
 	testwait.For(t, "a writer", time.Minute, func() error { _, err := os.Stat(s.Path + "/busy"); return err })
