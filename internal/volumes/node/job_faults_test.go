@@ -303,7 +303,7 @@ func TestRetention(t *testing.T) {
 }
 
 func TestWhatIsRefused(t *testing.T) {
-	s := newSite(t, mounted(t, "ext4"))
+	s := newSite(t, mounted(t, "ext4", 2000))
 	s.sh(s.Path, "echo live >x")
 	s.ok(s.restore(t.Context()))
 	s.diskOf = func(string) disk { return disk{1, 0, 0} }
@@ -319,14 +319,14 @@ func TestWhatIsRefused(t *testing.T) {
 }
 
 // mounted returns a new filesystem.
-func mounted(t *testing.T, kind string) string {
+func mounted(t *testing.T, kind string, mib int) string {
 	dir := openDir(t)
 	run := func(script string) {
 		if out, err := exec.CommandContext(context.WithoutCancel(t.Context()), "sh", "-ec", "cd "+dir+"; "+script).CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
 	}
-	run("truncate -s 2G disk; mkfs." + kind + " -q disk; mkdir fs; mount -o loop disk fs")
+	run(fmt.Sprintf("truncate -s %dM disk; mkfs.%s -q disk; mkdir fs; mount -o loop disk fs", mib, kind))
 	t.Cleanup(func() { run("umount -l fs") })
 	return filepath.Join(dir, "fs")
 }

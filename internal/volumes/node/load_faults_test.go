@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 	"github.com/hactl/hactl/internal/volumes/restic"
 	"github.com/hactl/hactl/test/must"
@@ -39,11 +40,16 @@ func (s *site) pod(script string) (group string) {
 }
 
 // Each database moves money between accounts, and counts its commits. check prints the sum, and that count.
+// HACTL_ACCOUNTS=10000000 makes it that many accounts, and allows only the default pause.
 func TestDatabasesUnderLoad(t *testing.T) {
+	accounts, maxPause := 50_000, time.Minute
+	if text := os.Getenv("HACTL_ACCOUNTS"); text != "" {
+		accounts, maxPause = must.Get(strconv.Atoi(text))(t), config.VolumeBackup{}.WithDefaults().MaxPause
+	}
 	const (
-		schema = `create table a as with recursive n(i) as (select 1 union all select i+1 from n where i < 50000) select i, 0 as v from n;
+		schema = `create table a as with recursive n(i) as (select 1 union all select i+1 from n where i < ACCOUNTS) select i, 0 as v from n;
 			create index by_i on a(i); create index by_v on a(v); create table log(i int);`
-		load = `awk 'BEGIN { for (;;) printf "begin; update a set v=v+1 where i=%d; update a set v=v-1 where i=%d; insert into log values(1); commit; select %d;\n", 1+rand()*49999, 1+rand()*49999, ++n }'`
+		load = `awk 'BEGIN { for (;;) printf "begin; update a set v=v+1 where i=%d; update a set v=v-1 where i=%d; insert into log values(1); commit; select %d;\n", 1+rand()*(ACCOUNTS-1), 1+rand()*(ACCOUNTS-1), ++n }'`
 		sums = "select sum(v) from a; select count(*) from log;"
 		pg   = `PATH=$PATH:$(ls -d /usr/lib/postgresql/*/bin | tail -1); as() { setpriv --reuid postgres --regid postgres --clear-groups "$@"; }
 			sql() { psql -XqAt -v ON_ERROR_STOP=1 -h $PWD -U postgres; }
@@ -64,8 +70,9 @@ func TestDatabasesUnderLoad(t *testing.T) {
 		"ext4/SQLite": sqlite("delete"), "ext4/SQLite-WAL": sqlite("wal"), "ext4/PostgreSQL": postgres, "xfs/SQLite-WAL": sqlite("wal"), "xfs/PostgreSQL": postgres,
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, log := newSite(t, mounted(t, filepath.Dir(name))), t.TempDir()+"/acknowledged"
-			s.pod(scripts[0] + " >" + log)
+			s, log := newSite(t, mounted(t, filepath.Dir(name), 2000+accounts/1000)), t.TempDir()+"/acknowledged"
+			s.MaxPause = maxPause
+			s.pod(strings.ReplaceAll(scripts[0], "ACCOUNTS", strconv.Itoa(accounts)) + " >" + log)
 			acknowledged := 0
 			for range 2 {
 				testwait.For(t, "more commits", 10*time.Minute, func() error {
@@ -81,7 +88,7 @@ func TestDatabasesUnderLoad(t *testing.T) {
 				if got[0] != "0" || must.Get(strconv.Atoi(got[1]))(t) < acknowledged {
 					t.Errorf("the sum and the commits are %s, want 0 and at least %d", got, acknowledged)
 				}
-				t.Logf("measure: paused for %.3fs; %s commits", s.state.Paused, got[1])
+				t.Logf("measure: paused for %.3fs; %d MiB, %s commits", s.state.Paused, usage(s.Path)>>20, got[1])
 			}
 		})
 	}
