@@ -115,10 +115,15 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^TestAYear$$' ./test/e2e
 
 .PHONY: faults
-faults: build kube ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
-	@deploy/vagrant/lxc/packages nftables restic sqlite3 postgresql e2fsprogs xfsprogs $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/undelete ./internal/volumes/... ./internal/backup/stream
+faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
+	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/undelete ./internal/backup/stream
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
+
+.PHONY: faults-volumes
+faults-volumes: ## those of the volumes' copies, with restic and databases under load (root, Debian packages)
+	@deploy/vagrant/lxc/packages restic sqlite3 postgresql e2fsprogs xfsprogs
+	$(GO) test -tags faults -count=1 -timeout 80m ./internal/volumes/...
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.
 RANDOM_FAULTS = unshare --net --pid --mount-proc --fork --kill-child sh -c 'ip link set lo up && "$$@"; exit $$?' sh bin/faults-random
