@@ -151,8 +151,9 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 # `make faults` and the nightly; internal/lb has a quick test for each.
 .PHONY: waiting
 waiting: build kube
-	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus
+	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus restic
 	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '^Test(Attacks|Liars)$$' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
 .PHONY: browser
 browser: ## the dashboard in a real Chromium; HACTL_SCREENSHOTS=DIR keeps its pictures
