@@ -199,7 +199,7 @@ journey: ## one cluster's life on systemd hosts, from the packages to a restore 
 LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
 .PHONY: lab
-lab: build kube ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
+lab: build kube $(if $(LAB),,e2e-tools) ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
 	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) $(LAB_TESTS)
 
