@@ -23,6 +23,7 @@ type appNoticed struct {
 	ByAddress, ByName  outage
 	Replicas, Stateful figure // until the Deployment's pods, and the StatefulSet's, were ready on other nodes
 	FalseAlarms        figure
+	Commits, LostRows  figure `json:",omitzero"` // the database's pause, and the acknowledged rows that it lacks
 }
 
 // outage is what became of one kind of request.
@@ -33,6 +34,12 @@ type outage struct {
 
 // appMetrics returns the figures of one of appFailures.
 func appMetrics(failure string) []metric {
+	if workloadOf(failure).isDatabase() {
+		return []metric{
+			{"how long commits pause", func(s sample) figure { return s.App.Commits }, duration, resolution},
+			{"acknowledged commits lost", func(s sample) figure { return s.App.LostRows }, number, 1},
+		}
+	}
 	failed := []metric{
 		{"failed requests by address", func(s sample) figure { return s.App.ByAddress.Failed }, number, 1},
 		{"failed requests by name", func(s sample) figure { return s.App.ByName.Failed }, number, 1},

@@ -58,17 +58,46 @@ const (
 	mastersStarved = "masters overloaded"
 )
 
-// The failures that are measured with an application, in a cluster of their own.
+// The failures that are measured with an application.
 const (
-	nodeLost     = "node without power"
-	nodesPressed = "nodes under CPU and disk pressure"
+	primaryLost         = "database's primary without power"
+	primaryLostDefaults = "database with default timers"
+	nodeLost            = "node without power"
+	nodesPressed        = "nodes under CPU and disk pressure"
 )
 
 func appFailures() []failure {
-	return []failure{{name: nodeLost, what: silent, at: addressPart, skips: 4}, {name: nodesPressed, what: pressed, at: addressPart, skips: 4}}
+	return []failure{
+		{name: primaryLost, what: silent, skips: 3},
+		{name: primaryLostDefaults, what: silent, skips: 3},
+		{name: nodeLost, what: silent, at: addressPart, skips: 4},
+		{name: nodesPressed, what: pressed, at: addressPart, skips: 4},
+	}
 }
 
-func isApp(failure string) bool { return failure == nodeLost || failure == nodesPressed }
+// workload is what runs in a cluster. Each gets a cluster of its own.
+type workload int
+
+const (
+	quickDatabase workload = iota
+	defaultDatabase
+	webApplication
+	noWorkload
+)
+
+func (w workload) isDatabase() bool { return w == quickDatabase || w == defaultDatabase }
+
+func workloadOf(failure string) workload {
+	switch failure {
+	case primaryLost:
+		return quickDatabase
+	case primaryLostDefaults:
+		return defaultDatabase
+	case nodeLost, nodesPressed:
+		return webApplication
+	}
+	return noWorkload
+}
 
 // lateLoss names a second sample of each packetLoss, without its first seconds.
 const (
@@ -110,8 +139,10 @@ func failures() []failure {
 	}...)
 }
 
-// possible reports whether the stack has the part that fails.
-func (f failure) possible(stack string) bool { return f.part != podmasterPart || stack == ours }
+// possible reports whether the failure is measured in the stack.
+func (f failure) possible(stack string) bool {
+	return stack == ours || f.part != podmasterPart && f.name != primaryLostDefaults
+}
 
 // passes reports whether the failure ends after f.lasts, while the clients still run. No stack can
 // get rid of these, so requests would be under way whenever the measurement ended.

@@ -1,7 +1,7 @@
 // Command failover causes one failure after the other in a cluster of systemd hosts, and records what
 // three kinds of client notice: one on a node, one in a pod, and a person at the virtual address. It
-// does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one. In a second
-// cluster of each, it records what an application notices when a node is lost or busy.
+// does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one. In further
+// clusters of each, it records what a database and a web application notice when a node is lost or busy.
 //
 // A run that is stopped goes on where it was. A complete one replaces the tables in docs/benchmarks.md
 // and in the README.md beside this file, which has the method.
@@ -40,7 +40,7 @@ type options struct {
 	time                             time.Duration
 	write, smoke, again              bool
 
-	application bool // the cluster is the one for appFailures
+	workload workload
 }
 
 func main() {
@@ -127,9 +127,9 @@ func measure(ctx context.Context, o options) error {
 	}
 	var errs []error
 	for _, name := range o.stacks {
-		for _, application := range []bool{true, false} {
+		for w := range noWorkload + 1 {
 			r := rounds{options: o, stack: name, end: end, log: os.Stderr}
-			r.application, r.failures = application, slices.DeleteFunc(slices.Clone(o.failures), func(f failure) bool { return isApp(f.name) != application })
+			r.workload, r.failures = w, slices.DeleteFunc(slices.Clone(o.failures), func(f failure) bool { return workloadOf(f.name) != w })
 			r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, r.options) }
 			if err := r.run(ctx); err != nil {
 				errs = append(errs, fmt.Errorf("%s: %w", name, err))

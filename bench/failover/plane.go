@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -64,12 +65,15 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	if err != nil {
 		return nil, err
 	}
-	shape := whole.Options{Workers: 1, MastersAsNodes: "none", Config: clusterSettings(name, o.application), Lab: hosts.Config{
+	shape := whole.Options{Workers: 1, MastersAsNodes: "none", Config: clusterSettings(name, o.workload), Lab: hosts.Config{
 		Packages: []string{"haproxy", "keepalived", "socat", "strace"},
 		Binds:    []hosts.Bind{{Source: peers, Target: peersDir}},
 	}}
-	if o.application {
+	if o.workload != noWorkload {
 		shape.MastersAsNodes = "schedulable"
+	}
+	if o.workload.isDatabase() {
+		shape.Images = images.Postgres()
 	}
 	c, err := whole.Prepare(ctx, shape)
 	if err != nil {
@@ -85,7 +89,10 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	}
 	disperse := crowd(ctx, p.admin, o.Watches)
 	p.leave = func() error { disperse(); return unshare() }
-	if o.application {
+	switch {
+	case o.workload.isDatabase():
+		return &databasePlane{plane: p}, nil
+	case o.workload == webApplication:
 		return appPlane{p}, nil
 	}
 	return p, nil
@@ -110,12 +117,15 @@ func (p *plane) close(ctx context.Context) error {
 }
 
 // clusterSettings returns the sections of cluster.yaml with which hactl sets a stack up.
-func clusterSettings(name string, application bool) string {
+func clusterSettings(name string, w workload) string {
 	nodes, ownFailover := 1, ""
-	if application {
+	switch {
+	case w.isDatabase():
+		nodes, ownFailover = 4, "nodeFailover: evict\n"
+	case w == webApplication:
 		nodes, ownFailover = 4, "nodeFailover: fence\n"
 	}
-	all := fmt.Sprintf("addons: {metrics: {enabled: false}, dns: {replicas: %d}}\n", nodes)
+	all := fmt.Sprintf("addons: {metrics: {enabled: false}, dns: {replicas: %d}, storage: {enabled: %t}}\n", nodes, w.isDatabase())
 	if name == ours {
 		return all + ownFailover + "frontDoor: {vip: " + virtual + "}\n"
 	}
@@ -124,7 +134,7 @@ func clusterSettings(name string, application bool) string {
 
 // start lets hactl make the cluster, replaces hactl unless it is the stack, and connects the clients.
 func (p *plane) start(ctx context.Context) error {
-	if p.application && p.name == ours {
+	if p.workload == webApplication && p.name == ours {
 		if err := p.Each(p.Names(), func(h *hosts.Host) error { return node.Watchdog(ctx, h) }); err != nil {
 			return err
 		}

@@ -72,7 +72,7 @@ func (s sample) String() string {
 		return t + ": MISHAP: " + s.Mishap + "\n"
 	}
 	t += " (" + s.Host + ")\n"
-	if isApp(s.Failure) {
+	if workloadOf(s.Failure) != noWorkload {
 		for _, m := range appMetrics(s.Failure) {
 			t += fmt.Sprintf("  %s: %s\n", m.name, m.text(m.of(s)))
 		}

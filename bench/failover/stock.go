@@ -34,7 +34,7 @@ const haproxyFile = "/etc/haproxy/haproxy.cfg"
 func (s stock) tuned() bool { return s.p.name == tuned }
 
 // quickNodes reports whether Kubernetes' own timers for lost nodes are short.
-func (s stock) quickNodes() bool { return s.tuned() && s.p.application }
+func (s stock) quickNodes() bool { return s.tuned() && s.p.workload != noWorkload }
 
 // install replaces hactl on all machines. The cluster's objects and pods stay: hactl's data directory is
 // upstream's.

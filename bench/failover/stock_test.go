@@ -10,11 +10,11 @@ import (
 func planeOf(t *testing.T, name string) *plane {
 	t.Helper()
 	c, err := config.Parse("cluster.yaml", []byte("apiVersion: hactl/v1\nkind: Cluster\nname: bench\nmastersAsNodes: none\n"+
-		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}]\n"+clusterSettings(name, false)))
+		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}]\n"+clusterSettings(name, noWorkload)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &plane{name: name, config: c}
+	return &plane{name: name, config: c, options: options{workload: noWorkload}}
 }
 
 func TestOnlyHactlMovesItsAddress(t *testing.T) {

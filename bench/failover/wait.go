@@ -10,12 +10,16 @@ import (
 	"github.com/prometheus/procfs"
 )
 
-// longest is how long anything may take.
+// longest is how long most things may take.
 const longest = time.Minute
 
 // waitFor calls try until it returns nil. The pauses leave the processors to what it waits for.
 func waitFor(ctx context.Context, what string, try func() error) error {
-	ctx, cancel := context.WithTimeout(ctx, longest)
+	return waitWithin(ctx, longest, what, try)
+}
+
+func waitWithin(ctx context.Context, limit time.Duration, what string, try func() error) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	began := time.Now()
 	var last error

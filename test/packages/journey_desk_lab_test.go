@@ -155,11 +155,15 @@ func (s site) refuses(script string, words ...string) {
 	s.t.Log(out)
 }
 
-// Empty machines become the masters, by one command.
+// The worker is lost, too. Empty machines become the cluster, by one command.
 func (j *journey) applyRestore(s site) {
 	j.admit(s, j.masters)
 	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
 	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
 	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
+	s.ok(j.worker.Erase(s.t.Context()))
+	s.ok(j.worker.PowerOn(s.t.Context()))
+	j.admit(s, s.named("w1"))
+	j.firstPod = ""
 	j.restored = s.must("desk", atDesk(j.manual.applyRestore))
 }

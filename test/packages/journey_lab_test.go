@@ -32,12 +32,12 @@ type journey struct {
 
 	began               time.Time // of the first command
 	backup, recoveryKey []byte
-	firstPod            string // its process on the worker
+	firstPod            string // its process on the worker; empty once the worker is lost
 	restored            string // what hactl apply --restore has printed
 }
 
 // TestJourney is the life of a cluster as its owner knows it, from bare machines to a restore after
-// the loss of all masters. It takes its commands from the pages of the manual.
+// the loss of all machines. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
 	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
 	continuous := &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
@@ -46,6 +46,7 @@ func TestJourney(t *testing.T) {
 		{"mistakes change nothing", j.mistakes},
 		{"a cluster", j.apply},
 		{"its page", func(s site) { j.hello(s, j.masters...) }},
+		{"its page while a machine is off", func(s site) { j.whileOff(s, 2) }},
 		{"the guestbook's lines and image", j.addGuestbook},
 		{"a bucket", continuous.configure},
 		{"a bucket for volumes", j.backUpVolumes(s)},
@@ -65,7 +66,7 @@ func TestJourney(t *testing.T) {
 		{"a deleted namespace comes back", j.undelete},
 		{"a copy of its volume", func(s site) { s.volumesAreCopied() }},
 		{"a backup", j.save},
-		{"all masters are lost under a writer, and restored", continuous.lossUnderAWriter},
+		{"all machines are lost under a writer, and restored", continuous.lossUnderAWriter},
 		{"all is back", j.allIsBack},
 		{"the guestbook is back", func(s site) {
 			s.saysVolumeRestored(j.restored)
@@ -319,7 +320,9 @@ func (j *journey) allIsBack(s site) {
 		s.t.Errorf("what was written after the backup is there: %s", got)
 	}
 	s.answers("m3", "first")
-	s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")
+	if j.firstPod != "" {
+		s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")
+	}
 	s.deploy("m2", "third")
 	s.answers("m2", "third")
 }

@@ -5,6 +5,7 @@ package packages
 import (
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
@@ -61,13 +62,21 @@ func (j *journey) hello(s site, machines ...*hosts.Host) {
 }
 
 func (j *journey) eachIsOff(s site) {
-	for i, h := range j.masters {
-		s.ok(h.PowerOff(s.t.Context()))
-		for range j.masters { // the ingress takes the pods in turn
-			j.hello(s, j.masters[(i+1)%3], j.masters[(i+2)%3])
-		}
-		s.ok(h.PowerOn(s.t.Context()))
-		s.healthy(h.Name())
-		s.says("desk", "curl -sS -m 5 http://"+h.Address().String(), "Hello from "+h.Name())
+	for i := range j.masters {
+		j.whileOff(s, i)
 	}
+}
+
+// whileOff asks the other masters for the page, right after one has lost its power.
+func (j *journey) whileOff(s site, i int) {
+	h := j.masters[i]
+	s.ok(h.PowerOff(s.t.Context()))
+	cut := time.Now()
+	for range j.masters { // the ingress takes the pods in turn
+		j.hello(s, j.masters[(i+1)%3], j.masters[(i+2)%3])
+	}
+	s.t.Logf("measure: %s loses power: six requests in a row to the others take %.1fs (goal: 5s)", h.Name(), time.Since(cut).Seconds())
+	s.ok(h.PowerOn(s.t.Context()))
+	s.healthy(h.Name())
+	s.says("desk", "curl -sS -m 5 http://"+h.Address().String(), "Hello from "+h.Name())
 }

@@ -32,18 +32,5 @@ func Cilium(root string) (Set, error) {
 
 // CiliumSource returns the directory of Cilium's module, which also has its chart and its BPF programs, and its version.
 func CiliumSource(ctx context.Context) (dir, version string, err error) {
-	root, err := FindRoot(".")
-	if err != nil {
-		return "", "", err
-	}
-	set, err := Cilium(root)
-	if err != nil {
-		return "", "", err
-	}
-	store, err := New(Config{})
-	if err != nil {
-		return "", "", err
-	}
-	dir, err = store.Source(ctx, set, cilium)
-	return dir, set.Version, err
+	return source(ctx, Cilium, cilium)
 }

@@ -71,3 +71,21 @@ func (p Patch) apply(dir string) error {
 	}
 	return os.WriteFile(file, []byte(text), 0o644)
 }
+
+// source returns the directory and the version of the module that a set is built from.
+func source(ctx context.Context, setIn func(root string) (Set, error), module string) (dir, version string, err error) {
+	root, err := FindRoot(".")
+	if err != nil {
+		return "", "", err
+	}
+	set, err := setIn(root)
+	if err != nil {
+		return "", "", err
+	}
+	store, err := New(Config{})
+	if err != nil {
+		return "", "", err
+	}
+	dir, err = store.Source(ctx, set, module)
+	return dir, set.Version, err
+}

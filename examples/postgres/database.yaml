@@ -1,0 +1,19 @@
+# PostgreSQL on three machines. Clients use the Service db-rw, and the password in the Secret db-app.
+apiVersion: postgresql.cnpg.io/v1
+kind: Cluster
+metadata: {name: db}
+spec:
+  instances: 3
+  imageName: ghcr.io/cloudnative-pg/postgresql:15-minimal-bookworm
+  storage: {size: 1Gi}
+  affinity: {podAntiAffinityType: required}
+  postgresql:
+    # A commit is on two machines before it is acknowledged, and only a standby that has it is promoted.
+    synchronous: {method: any, number: 1, failoverQuorum: true}
+    # The remaining lines only shorten timers.
+    parameters: {wal_receiver_timeout: 2s, wal_retrieve_retry_interval: 500ms}
+  primaryLease: {leaseDurationSeconds: 4, renewDeadlineSeconds: 2, retryPeriodSeconds: 1}
+  probes:
+    liveness: {isolationCheck: {requestTimeout: 500, connectionTimeout: 500}}
+    startup: {periodSeconds: 2}
+    readiness: {periodSeconds: 2, failureThreshold: 5}
