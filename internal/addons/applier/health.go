@@ -10,6 +10,7 @@ import (
 	kstatus "github.com/fluxcd/cli-utils/pkg/kstatus/status"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -126,12 +127,21 @@ func noPodAvailable(it *item) bool {
 func (p *pass) status(ctx context.Context, items []*item, failed error) (addons.Status, error) {
 	s := addons.Status{Generation: p.Generation, State: addons.Ready, Drifted: listed(p.drifted), Kept: listed(p.kept)}
 	var unready []string
+	hasStatus := map[schema.GroupKind]bool{}
 	for _, it := range items {
 		waits, err := p.waitsForPod(ctx, it)
 		if err != nil {
 			return s, err
 		}
-		if why := p.unready(it); why != "" && !waits {
+		awaited, err := p.awaitsReport(ctx, it, hasStatus)
+		if err != nil {
+			return s, err
+		}
+		why := p.unready(it)
+		if why == "" && awaited {
+			why = "its controller has not said yet whether it is ready"
+		}
+		if why != "" && !waits {
 			unready = append(unready, fmt.Sprintf("%s: %s", it.Ref, why))
 			s.Outage = s.Outage || noPodAvailable(it)
 		} else if it.err == nil {
