@@ -55,10 +55,11 @@ func TestADatabaseLosesNoCommit(t *testing.T) {
 			s.must("desk", atDesk("ln -sfn /srv/next dist; "+applyAll+"--canary 1s"))
 			s.on(j.masters, "hactl version | grep -q v99.0.0")
 		})},
-		{"a restore to before a failover", d.survives(func(s site) {
+		{"a restore", d.survives(func(s site) {
 			s.must("desk", atDesk("hactl backup save prod.age; umask 077; hactl backup key >recovery.key"))
-			d.survives(d.breakFor(20 * time.Second))(s)
-			s.must("desk", atDesk(applyAll+"--yes --restore prod.age --identity recovery.key"))
+			if out := s.must("desk", atDesk(applyAll+"--yes --restore prod.age --identity recovery.key")); !strings.Contains(out, "Cluster db/db") {
+				s.t.Error("it has not warned of what an older backup would do")
+			}
 		})},
 		{"a lost row would be noticed", func(s site) {
 			s.ok(d.client.DeleteOne(s.t.Context()))

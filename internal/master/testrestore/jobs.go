@@ -9,8 +9,10 @@ import (
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
+	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/stored"
 )
 
@@ -18,6 +20,8 @@ import (
 type Repeats struct {
 	CronJobs []string // NAMESPACE/NAME of those that are due
 	Jobs     []string // of those that have not finished
+	// Operated names the custom resources that control claims. Their operators continue from an old status.
+	Operated []string
 }
 
 // add inspects the object with this key, which lacks the API servers' prefix.
@@ -30,6 +34,13 @@ func (r *Repeats) add(key string, object []byte, now time.Time) {
 	case "jobs":
 		if j, ok := decode[batchv1.Job](object); !ok || isUnfinished(j) {
 			r.Jobs = append(r.Jobs, name)
+		}
+	case "persistentvolumeclaims":
+		if claim, _ := decode[corev1.PersistentVolumeClaim](object); failover.Operated(&claim) {
+			owner := metav1.GetControllerOfNoCopy(&claim)
+			if name := owner.Kind + " " + claim.Namespace + "/" + owner.Name; !slices.Contains(r.Operated, name) {
+				r.Operated = append(r.Operated, name)
+			}
 		}
 	}
 }

@@ -34,3 +34,15 @@ func TestWhatRunsAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestWhoseOperatorsContinueFromAnOldStatus(t *testing.T) {
+	var r Repeats
+	for _, version := range []string{"db.example.com/v1", "db.example.com/v1", "apps/v1"} {
+		r.add("persistentvolumeclaims/shop/x", fmt.Appendf(nil, `{"kind": "X", "metadata": {"namespace": "shop",
+			"ownerReferences": [{"apiVersion": %q, "kind": "Cluster", "name": "%.2[1]s", "controller": true}]}}`, version), time.Time{})
+	}
+	r.add("persistentvolumeclaims/shop/x", []byte("unreadable"), time.Time{})
+	if got := fmt.Sprint(r.Operated); got != "[Cluster shop/db]" {
+		t.Error(got)
+	}
+}

@@ -23,6 +23,7 @@ func (r *run) confirmRepeats() error {
 	found := r.src.repeats
 	list("these CronJobs are due, and fire at once, even if they have run since", found.CronJobs)
 	list("these Jobs had not finished, and may run again", found.Jobs)
+	list("if one of these has failed over since, its operator promotes the former primary again, which can lose commits", found.Operated)
 	if r.Machine.DryRun || len(found.CronJobs)+len(found.Jobs) == 0 {
 		return nil
 	}
