@@ -32,6 +32,7 @@ const (
 type databasePlane struct {
 	*plane
 	client *postgres.Client
+	lost   int // rows, in all incidents so far
 }
 
 func (p *databasePlane) incident(ctx context.Context, f failure) (samples, error) {
@@ -67,7 +68,8 @@ func (p *databasePlane) incident(ctx context.Context, f failure) (samples, error
 	}
 	paused, _ := p.client.Pause(s.Time)
 	lost, _, err := p.client.Lost(ctx)
-	s.App.Commits, s.App.LostRows = figure{Value: paused.Seconds()}, figure{Value: float64(lost)}
+	s.App.Commits, s.App.LostRows = figure{Value: paused.Seconds()}, figure{Value: float64(lost - p.lost)}
+	p.lost = lost
 	return samples{s}, err
 }
 

@@ -7,6 +7,8 @@ spec:
   imageName: ghcr.io/cloudnative-pg/postgresql:15-minimal-bookworm
   storage: {size: 1Gi}
   affinity: {podAntiAffinityType: required}
+  inheritedMetadata:
+    annotations: {hactl.dev/fail-over: "true"} # the operator learns of a lost primary after 2 s, not 50
   postgresql:
     # A commit is on two machines before it is acknowledged, and only a standby that has it is promoted.
     synchronous: {method: any, number: 1, failoverQuorum: true}

@@ -50,7 +50,7 @@ var (
 	addonField = regexp.MustCompile(`^addons\.[\w-]+\.(enabled$|patches)`)
 	// ownFields are those of users' add-ons, and ownExample matches the names that the manual gives to some.
 	ownFields  = leaves(reflect.TypeFor[OwnAddon](), "addons.OWN")
-	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium)\b`)
+	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium|cnpg)\b`)
 	// namedField matches a span such as `etcd.quota` or `etcd.defrag: never`.
 	namedField = regexp.MustCompile("`((?:frontDoor|kubernetes|apiServer|etcd|loadBalancer|agent|watchdog|discovery|masters\\[]|singletons\\[])\\.[\\w.\\[\\]-]+)[`:]")
 	fileName   = regexp.MustCompile(`\.(io|json|lock|crt|key|sock|service|log|replaced-)$`)

@@ -2,7 +2,6 @@ package failover
 
 import (
 	"slices"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
@@ -35,22 +34,10 @@ func LastEndpoints(all []discoveryv1.EndpointSlice, silent func(node string) boo
 	return last
 }
 
-// A database's primary is the only endpoint of its Service. But its operator promotes a standby only when the primary
-// is no longer ready, so keeping that endpoint would hold up the failover.
-
-// Operated reports whether an object's controller is a custom resource. Only their groups have a dot.
-func Operated(o metav1.Object) bool {
-	controller := metav1.GetControllerOfNoCopy(o)
-	return controller != nil && strings.Contains(controller.APIVersion, ".")
-}
-
-// StatefulSetOf returns the name of a pod's StatefulSet; empty if it has none.
-func StatefulSetOf(p *corev1.Pod) string {
-	if controllerOf(p) != statefulSet {
-		return ""
-	}
-	return metav1.GetControllerOfNoCopy(p).Name
-}
+// FailOverAnnotation, set to "true", lets a pod leave its Service even as the last endpoint, if it HasStandby. A database's
+// primary is always the last, and its operator promotes a standby only when it is no longer ready. That can take longer
+// than a short break, and lose commits without synchronous replication, so only the pod's owner can decide.
+const FailOverAnnotation = "hactl.dev/fail-over"
 
 // HasStandby reports whether one of pods has the same controller as p, and is ready on a node that is heard.
 func HasStandby(p *corev1.Pod, pods []corev1.Pod, silent func(node string) bool) bool {

@@ -2,15 +2,12 @@ package nodefailover
 
 import (
 	"context"
-	"net/http"
 	"sync"
 
-	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -33,27 +30,12 @@ func (in *incident) namespace(ctx context.Context, name string, silent func(node
 	}
 }
 
-// staysReady reports whether a pod is a Service's last endpoint, whose operator is not to replace it by a standby.
-// That is more than a change of traffic, so it takes the level evict.
-func (in *incident) staysReady(ctx context.Context, p *corev1.Pod, ns namespace, silent func(node string) bool) (bool, error) {
+// staysReady reports whether a pod is a Service's last endpoint, and is not to yield to a standby.
+func (ns namespace) staysReady(p *corev1.Pod, silent func(node string) bool) (bool, error) {
 	last, err := ns.last()
-	if err != nil || !last[p.UID] || in.Cluster.Failover() < config.FailoverEvict {
+	if err != nil || !last[p.UID] || p.Annotations[failover.FailOverAnnotation] != "true" {
 		return last[p.UID], err
-	}
-	if operated, err := in.operated(ctx, p); err != nil || !operated {
-		return true, err
 	}
 	pods, err := ns.pods()
 	return !failover.HasStandby(p, pods, silent), err
-}
-
-// operated reports whether an operator controls the pod, or its StatefulSet.
-func (in *incident) operated(ctx context.Context, p *corev1.Pod) (bool, error) {
-	name := failover.StatefulSetOf(p)
-	if name == "" {
-		return failover.Operated(p), nil
-	}
-	var set appsv1.StatefulSet
-	err := in.api.Get(ctx, apiclient.StatefulSets.In(p.Namespace), name, &set)
-	return failover.Operated(&set), apiclient.Ignore(err, http.StatusNotFound)
 }

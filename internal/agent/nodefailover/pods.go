@@ -76,7 +76,7 @@ func (in *incident) unready(ctx context.Context, silent func(node string) bool) 
 	}
 	var left atomic.Bool
 	err = each(pods, func(p *corev1.Pod) error {
-		if stays, err := in.staysReady(ctx, p, namespaces[p.Namespace], silent); err != nil || stays {
+		if stays, err := namespaces[p.Namespace].staysReady(p, silent); err != nil || stays {
 			left.Store(true)
 			return err
 		}

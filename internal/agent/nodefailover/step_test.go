@@ -39,15 +39,14 @@ type cluster struct {
 	events []string
 
 	sync.Mutex
-	node      corev1.Node
-	pods      []corev1.Pod
-	others    []corev1.Pod // on n2
-	alive     []corev1.Pod // as n1's kubelet says
-	strategy  object
-	failures  []object // the ReplicaSet's conditions
-	renewal   time.Time
-	setOwners []metav1.OwnerReference // a StatefulSet's
-	before    func(r *http.Request) (fails bool)
+	node     corev1.Node
+	pods     []corev1.Pod
+	others   []corev1.Pod // on n2
+	alive    []corev1.Pod // as n1's kubelet says
+	strategy object
+	failures []object // the ReplicaSet's conditions
+	renewal  time.Time
+	before   func(r *http.Request) (fails bool)
 }
 
 const promise = `{"reset":true,"seconds":11,"masters":{"need":1,"witnesses":[{"address":"m"}]},"peers":{"need":1,"witnesses":[{"address":"n"}]}}`
@@ -110,8 +109,6 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	case strings.Contains(r.URL.Path, "/replicasets/"):
 		answer = object{"metadata": podOf(name, "Deployment").ObjectMeta, "status": object{"conditions": c.failures},
 			"spec": object{"replicas": 1, "selector": object{"matchLabels": object{"app": name}}}}
-	case strings.Contains(r.URL.Path, "/statefulsets/"):
-		answer = object{"metadata": object{"ownerReferences": c.setOwners}}
 	case strings.Contains(r.URL.Path, "/deployments/"):
 		answer = object{"spec": object{"replicas": 1, "strategy": c.strategy}}
 	case name == "runningpods":

@@ -32,7 +32,6 @@ const (
 	APIServices          Resource = "/apis/apiregistration.k8s.io/v1/apiservices"
 	Deployments          Resource = "/apis/apps/v1/deployments"
 	ReplicaSets          Resource = "/apis/apps/v1/replicasets"
-	StatefulSets         Resource = "/apis/apps/v1/statefulsets"
 	SubjectAccessReviews Resource = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 	SigningRequests      Resource = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 	Leases               Resource = "/apis/coordination.k8s.io/v1/leases"
