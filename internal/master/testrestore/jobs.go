@@ -12,7 +12,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/stored"
 )
 
@@ -36,8 +35,8 @@ func (r *Repeats) add(key string, object []byte, now time.Time) {
 			r.Jobs = append(r.Jobs, name)
 		}
 	case "persistentvolumeclaims":
-		if claim, _ := decode[corev1.PersistentVolumeClaim](object); failover.Operated(&claim) {
-			owner := metav1.GetControllerOfNoCopy(&claim)
+		claim, _ := decode[corev1.PersistentVolumeClaim](object)
+		if owner := metav1.GetControllerOfNoCopy(&claim); owner != nil && strings.Contains(owner.APIVersion, ".") { // no built-in controller's group has a dot
 			if name := owner.Kind + " " + claim.Namespace + "/" + owner.Name; !slices.Contains(r.Operated, name) {
 				r.Operated = append(r.Operated, name)
 			}

@@ -24,8 +24,12 @@ func (r *run) confirmRepeats() error {
 	list("these CronJobs are due, and fire at once, even if they have run since", found.CronJobs)
 	list("these Jobs had not finished, and may run again", found.Jobs)
 	list("if one of these has failed over since, its operator promotes the former primary again, which can lose commits", found.Operated)
-	if r.Machine.DryRun || len(found.CronJobs)+len(found.Jobs) == 0 {
-		return nil
+	switch {
+	case r.Machine.DryRun:
+	case len(found.Operated) > 0:
+		return r.confirm("Restore, despite these warnings?")
+	case len(found.CronJobs)+len(found.Jobs) > 0:
+		return r.confirm("Restore, although these may run a second time?")
 	}
-	return r.confirm("Restore, although these may run a second time?")
+	return nil
 }

@@ -69,6 +69,8 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 		return nil, exitcode.Errorf(exitcode.Usage, "--to %s needs --lost, and must name a node that is alive", plain.Word(o.To)).WithHint("kubectl get nodes")
 	case len(plan) == 0 && o.Claim != "":
 		return nil, exitcode.Errorf(exitcode.Refused, "the claim %s has no volume of the add-on storage", plain.Word(o.Claim)).WithHint("hactl volume ls")
+	case o.Claim != "" && count(plan, skipped) == len(plan):
+		return plan, exitcode.Errorf(exitcode.Refused, "the volume of claim %s is not restored: %s", plain.Word(o.Claim), plan[0].Why).WithHint("hactl volume ls")
 	case len(plan) == 0 && !o.All:
 		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").WithHint("hactl volume ls; for one that was just emptied: hactl volume restore --all")
 	}
