@@ -14,7 +14,12 @@ import (
 	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/internal/ops/steps"
 )
+
+// staleReadyTime is how long Kubernetes gets to notice that a restored node is gone, which takes it about a minute.
+// One that stays ready is another machine's.
+const staleReadyTime = 3 * time.Minute
 
 func (r *run) readRoster(ctx context.Context) (roster.Roster, error) {
 	nodes, err := roster.Ask(ctx, r.lead().host, r.Cluster.Kubernetes.BinDir)
@@ -63,7 +68,11 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 			return err
 		}
 		defer r.revokeTicket(ctx, t)
-		return join(t)
+		return steps.Wait{
+			Every: askAgain, Patience: staleReadyTime,
+			Passing: func(err error) bool { return restored && strings.Contains(err.Error(), joining.NameInUse) },
+			Say:     func(string) { m.say("waiting: the backup's node %s still counts as ready", name) },
+		}.Retry(ctx, func(context.Context) error { return join(t) })
 	}
 	t, err := r.directions.get(func() (joining.Ticket, error) { return r.newDirections(ctx) })
 	if err != nil {

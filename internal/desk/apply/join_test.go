@@ -38,6 +38,7 @@ type admission struct {
 	uncertified      bool      // w1 has no valid certificate
 	interrupted      bool      // the user ends the run during the join
 	rejoin, restore  bool      // what the user says
+	stillReady       bool      // the node counts as ready at the first join
 
 	ca       []byte
 	valid    map[string]string // by token ID: whom it admits
@@ -94,6 +95,10 @@ func (a admitted) Run(ctx context.Context, c remote.Command) error {
 		}
 		if a.got = a.valid[t.Token[:6]]; !strings.HasSuffix(t.Token, "abcdef") { // not even one that was revoked
 			a.got = "nobody"
+		}
+		if a.stillReady {
+			a.stillReady = false
+			return &remote.ExitError{Code: exitcode.Refused, Stderr: "the cluster has a node w1, " + joining.NameInUse}
 		}
 		if a.got == "nobody" && a.uncertified {
 			return &remote.ExitError{Code: exitcode.Refused, Stderr: "the cluster does not take the token: it expired or was revoked"}
@@ -170,6 +175,8 @@ func TestTheClusterDecidesWhoGetsAToken(t *testing.T) {
 		"a reinstalled machine":               {&admission{hasNode: true, uncertified: true, rejoin: true}, "w1", ""},
 		"a node in a restore":                 {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
 		"an empty machine in a restore":       {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
+		"whose node still counts as ready":    {&admission{hasNode: true, uncertified: true, restore: true, stillReady: true}, "w1", "still counts as ready"},
+		"the same without a restore":          {&admission{hasNode: true, uncertified: true, rejoin: true, stillReady: true}, "w1", joining.NameInUse},
 		"a revoked node":                      {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
 		"a revoked node, by all means":        {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
 		"no answer":                           {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},

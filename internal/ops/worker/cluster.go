@@ -362,7 +362,7 @@ func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 		return nil // it is this master's own, from a backup or from before a reset
 	}
 	if ready, _ := n.ready(); ready && !r.expiredWithCA() {
-		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, which is ready: another machine", r.record.Node).
+		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, %s", r.record.Node, joining.NameInUse).
 			WithHint("--name OTHER; or, if that node is a former installation of this machine: kubectl delete node %s", r.record.Node)
 	}
 	return nil
