@@ -34,7 +34,7 @@ func LastEndpoints(all []discoveryv1.EndpointSlice, silent func(node string) boo
 	return last
 }
 
-// FailOverAnnotation, set to "true", lets a pod leave its Service even as the last endpoint, if it HasStandby. A database's
+// FailOverAnnotation with the value "true" lets a pod leave its Service even as the last endpoint, if it HasStandby. A database's
 // primary is always the last, and its operator promotes a standby only when it is no longer ready. That can take longer
 // than a short break, and lose commits without synchronous replication, so only the pod's owner can decide.
 const FailOverAnnotation = "hactl.dev/fail-over"
