@@ -93,7 +93,7 @@ func pruneFlag() cli.Flag {
 
 func takeOverFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "adopt", Usage: "take over objects that exist and belong to no add-on"},
+		&cli.BoolFlag{Name: "adopt", Aliases: []string{"take-over"}, Usage: "take over objects that exist and belong to no add-on"},
 		&cli.BoolFlag{Name: "recreate", Usage: "delete and create objects in which an immutable field changes"},
 	}
 }

@@ -30,6 +30,12 @@ import (
 // overSSH are the flags of apply that make no sense for one master alone.
 var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "rejoin", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
 
+var applyFlagGroups = []flagGroup{
+	{"Every day", []string{"config", "packages", "dry-run", "prune", "yes", "verbose"}},
+	{"To restore", []string{"restore", "identity", "to", "again", "practice"}},
+	{"To upgrade", []string{"finalize", "keep-kubelets", "batch", "canary", "ignore"}},
+}
+
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
 func applyCommand(e *env) *cli.Command {
@@ -76,7 +82,7 @@ func applyCommand(e *env) *cli.Command {
 			&cli.IntFlag{Name: "parallel", Value: apply.DefaultParallel, EnvVars: []string{"HACTL_PARALLEL"}, Usage: "work on at most `N` machines at a time; new masters always start together"},
 			&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "in an upgrade: how long the other masters wait after the first"},
 			deleteUnmanagedFlag(),
-			yes("force", "upgrade or remove a node even if pods have no controller, or no other node"),
+			forceFlag("accept-outage", "upgrade or remove a node even if pods have no controller, or no other node"),
 			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
 			ignorePreflightFlag(),
 			yes("allow-even", "accept an even number of masters"),

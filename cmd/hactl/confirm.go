@@ -51,9 +51,27 @@ func overrides(c *cli.Context, e *env, flag string) bool {
 	}
 	if c.Count(flag) == 0 && !slices.Contains(e.warned, flag) {
 		e.warned = append(e.warned, flag)
-		fmt.Fprintf(e.stderr, "warning: %s is set in the environment: continuing as with --%s\n", flagEnv(flag), flag)
+		fmt.Fprintf(e.stderr, "warning: %s is set in the environment: continuing as with --%s\n", variableOf(c, flag), flag)
 	}
 	return true
+}
+
+// variableOf returns the environment variable that has set a switch.
+func variableOf(c *cli.Context, flag string) string {
+	if f, ok := flagOf(c.Command.Flags, flag).(*cli.BoolFlag); ok {
+		for _, name := range f.EnvVars {
+			if os.Getenv(name) != "" {
+				return name
+			}
+		}
+	}
+	return flagEnv(flag)
+}
+
+// forceFlag is --force with a second name, and a variable, that say what it forces in this command. The first name
+// is sent to masters, which may have an older release.
+func forceFlag(meaning, usage string) cli.Flag {
+	return &cli.BoolFlag{Name: "force", Aliases: []string{meaning}, EnvVars: []string{"HACTL_FORCE", flagEnv(meaning)}, Usage: usage}
 }
 
 // warnIfForwarded warns of such a switch before it is sent to a master, which cannot tell where it came from.

@@ -30,6 +30,31 @@ func groupedHelp(groups []group) string {
 	return strings.Replace(cli.AppHelpTemplate, `{{template "visibleCommandCategoryTemplate" .}}`, b.String(), 1)
 }
 
+// flagGroup is a section of a command's options.
+type flagGroup struct {
+	title string
+	names []string
+}
+
+// groupedFlags returns the template of a command's help, with the flags that no group names at the end.
+func groupedFlags(flags []cli.Flag, groups []flagGroup) string {
+	rest := flagGroup{title: "Rarely needed"}
+	for _, f := range flags {
+		if name := f.Names()[0]; !slices.ContainsFunc(groups, func(g flagGroup) bool { return slices.Contains(g.names, name) }) {
+			rest.names = append(rest.names, name)
+		}
+	}
+	var sections []string
+	for _, g := range append(slices.Clone(groups), rest) {
+		text := "\n  " + g.title + ":"
+		for _, name := range g.names {
+			text += "\n   " + flagOf(flags, name).String()
+		}
+		sections = append(sections, text)
+	}
+	return strings.Replace(cli.CommandHelpTemplate, `{{template "visibleFlagTemplate" .}}`, strings.Join(sections, "\n"), 1)
+}
+
 // synonyms are names of which a command that has one takes the other, too.
 var synonyms = map[string]string{"ls": "list", "list": "ls", "rm": "remove", "remove": "rm"}
 
@@ -55,6 +80,9 @@ func present(path string, c *cli.Command) {
 		if b, ok := f.(*cli.BoolFlag); ok && !b.Value {
 			b.DisableDefaultText = true
 		}
+	}
+	if path == "apply" {
+		c.CustomHelpTemplate = groupedFlags(append(c.VisibleFlags(), cli.HelpFlag), applyFlagGroups)
 	}
 }
 

@@ -23,13 +23,57 @@ func TestHelpListsEveryCommandInAGroup(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?m)^  ([A-Z][a-z ]*[a-z]).*:$`).FindAllStringSubmatch(help, -1) {
 		titles = append(titles, m[1])
 	}
-	if want := []string{"Set up", "Observe", "Maintain", "Recover", "Test", "Run by systemd"}; !slices.Equal(titles, want) {
+	if want := []string{"Set up and change", "Observe", "Maintain", "Test", "Repair and tune", "By hand on each machine", "Run by systemd"}; !slices.Equal(titles, want) {
 		t.Errorf("groups %q, want %q", titles, want)
 	}
 	for _, c := range testApp().VisibleCommands() {
 		if n := strings.Count(help, "\n   "+c.Name+"  "); n != 1 {
 			t.Errorf("%s is listed %d times", c.Name, n)
 		}
+	}
+}
+
+func TestApplyShowsEverydayFlagsFirst(t *testing.T) {
+	help, err := asTyped(t.Context(), "apply", "--help")
+	if err != nil || !regexp.MustCompile(`(?s)Every day:.*--dry-run.*To restore:.*--identity.*Rarely needed:.*--allow-even`).MatchString(help) {
+		t.Errorf("%v\n%s", err, help)
+	}
+	for _, f := range find(testApp().Commands, "apply").VisibleFlags() {
+		if n := len(regexp.MustCompile(`\n   --`+f.Names()[0]+`[ ,]`).FindAllString(help, -1)); n != 1 {
+			t.Errorf("--%s is listed %d times", f.Names()[0], n)
+		}
+	}
+}
+
+func TestForceHasANameForEachMeaning(t *testing.T) {
+	for _, c := range []struct {
+		variable, flag string
+		wipes          bool
+	}{
+		{flag: "--wipe-voter", wipes: true},
+		{flag: "--force", wipes: true},
+		{variable: "HACTL_WIPE_VOTER", wipes: true},
+		{variable: "HACTL_FORCE", wipes: true},
+		{variable: "HACTL_SKIP_WAIT"},
+		{variable: "HACTL_ACCEPT_OUTAGE"},
+	} {
+		t.Run(c.variable+c.flag, func(t *testing.T) {
+			if c.variable != "" {
+				t.Setenv(c.variable, "true")
+			}
+			var said strings.Builder
+			e, wipes := &env{stderr: &said}, false
+			app := cli.App{Flags: resetCommand(e).Flags, Action: func(c *cli.Context) error {
+				wipes = overrides(c, e, "force")
+				return nil
+			}}
+			if err := app.Run(strings.Fields("reset " + c.flag)); err != nil || wipes != c.wipes {
+				t.Errorf("wipes a voter: %v, %v", wipes, err)
+			}
+			if warned := strings.HasPrefix(said.String(), "warning: "+c.variable); warned != (c.wipes && c.variable != "") {
+				t.Errorf("it said %q", &said)
+			}
+		})
 	}
 }
 

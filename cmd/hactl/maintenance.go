@@ -18,9 +18,6 @@ func maintenanceCommand(e *env) *cli.Command {
 	timeout := func() cli.Flag {
 		return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"}
 	}
-	force := func(usage string) cli.Flag {
-		return &cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: usage}
-	}
 	nodeOnly := func() cli.Flag {
 		return &cli.BoolFlag{Name: "node-only", EnvVars: []string{"HACTL_NODE_ONLY"}, Usage: "of a master, only move the pods: it keeps serving, and may not go down"}
 	}
@@ -34,7 +31,7 @@ func maintenanceCommand(e *env) *cli.Command {
 					"and hands over singletons, the virtual IP and etcd's leadership. This lasts until hactl maintenance end, also\n" +
 					"across reboots. Run it on any master; if it is interrupted, run it again.\n\n" +
 					"Refused (exit code 3) if the cluster cannot do without the machine, or another master is in maintenance.",
-				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), force("accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
+				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.Begin, func(r *maintenance.Result) string {
 						if !r.MayGoDown {
@@ -47,7 +44,7 @@ func maintenanceCommand(e *env) *cli.Command {
 			{
 				Name: "end", Usage: "bring a machine back into service, and wait until it is healthy", ArgsUsage: "MACHINE",
 				Description: "Undoes what begin did: a node that was cordoned before stays cordoned.",
-				Flags: flags(timeout(), force("do not wait until it is healthy"), dryRunFlag(), &cli.BoolFlag{
+				Flags: flags(timeout(), forceFlag("skip-wait", "do not wait until it is healthy"), dryRunFlag(), &cli.BoolFlag{
 					Name: "wait-for-workloads", EnvVars: []string{"HACTL_WAIT_FOR_WORKLOADS"}, Usage: "also wait until the evicted workloads have as many ready pods as before",
 				}),
 				Action: func(c *cli.Context) error {

@@ -29,7 +29,7 @@ func rebootCommand(e *env) *cli.Command {
 			&cli.IntFlag{Name: "batch", Value: 1, Usage: "reboot `N` workers together"},
 			&cli.BoolFlag{Name: "again", Usage: "also reboot the machines that an unfinished run has rebooted"},
 			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long a machine may take for each of: leaving service, booting, becoming healthy"},
-			&cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: "accept an outage, and leave pods that nothing would replace"},
+			forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace"),
 			deleteUnmanagedFlag(), dryRunFlag(), jsonFlag("text"),
 		),
 		Action: func(c *cli.Context) error { return runReboot(c, e) },

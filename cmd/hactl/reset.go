@@ -13,10 +13,10 @@ func resetCommand(e *env) *cli.Command {
 		Usage: "remove hactl's units, keys and state from this machine",
 		Description: "Stops everything and removes unit files, certificates, keys, kubeconfigs and /var/lib/hactl with the etcd data.\n" +
 			"/etc/hactl (configuration, token), logs and backups stay. If it is interrupted, run it again to continue.\n\n" +
-			"Refused (exit code 3) while this machine is a voter of its cluster: run hactl leave first. --force wipes it\n" +
+			"Refused (exit code 3) while this machine is a voter of its cluster: run hactl leave first. --wipe-voter wipes it\n" +
 			"anyway, for instance to end a whole cluster. On a worker it also does what hactl leave does.",
 		Flags: []cli.Flag{
-			&cli.BoolFlag{Name: "force", EnvVars: []string{"HACTL_FORCE"}, Usage: "wipe even a voter, which leaves its cluster with a dead member"},
+			forceFlag("wipe-voter", "wipe even a voter, which leaves its cluster with a dead member"),
 			&cli.DurationFlag{Name: "timeout", Value: leaveTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
 			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
 		},
