@@ -9,11 +9,11 @@ import (
 )
 
 // A change of the members that etcd refuses is in its log all the same, and is not checked again when
-// a restart reads that (applyConfChange in etcd's server.go). The member would then call a learner that
+// a restart reads that (applyConfChange in etcd's server.go). The member would then dial a learner that
 // was never added, for as long as it runs. A change can be refused when two masters join at the same
 // time.
 
-// errRefusedLearner ends a server that calls such a learner, so that it is started again.
+// errRefusedLearner ends a server that dials such a learner, so that it is started again.
 var errRefusedLearner = errors.New("the log has added a learner that the cluster refused")
 
 // forgetRefusedChange makes etcd write a snapshot, so that a restart does not read the change again.

@@ -69,7 +69,7 @@ func (s *supervisor) nodeStates(ctx context.Context) (states []units.State, err 
 	return states, nil
 }
 
-// restartRuntime kills containerd alone. Its unit also has the shims, whose end would be that of all containers.
+// restartRuntime kills containerd alone. Its unit also has the shims, and stopping those would kill all containers.
 func (s *supervisor) restartRuntime(ctx context.Context) error {
 	st, err := s.node.State(ctx, runtimeUnit+".service") // under this name, never from memory
 	if err != nil {

@@ -286,8 +286,9 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 		}
 	}
 	r.tidy(ctx)
-	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers))                   // only now, when no setting names them
-	if r.result.see("", nil); r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
+	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers)) // only now, when no setting names them
+	r.result.see("", nil)
+	if r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
 		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
 	return true, errors.Join(failed...)

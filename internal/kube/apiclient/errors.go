@@ -11,7 +11,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Error is an unsuccessful answer.
+// Error is an error response.
 type Error struct {
 	Code    int // the HTTP status
 	Message string

@@ -79,7 +79,7 @@ func (s *session) answer(ctx context.Context, f facts, why []string) (*Result, e
 	}
 	why = slices.Concat(f.conflicts(), why, f.controlPlane(), f.workloads(), exceeded)
 	if len(blocked) > 0 {
-		why = append(why, some(blocked))
+		why = append(why, summarize(blocked))
 	}
 	s.result.MayGoDown = len(why) == 0
 	return &s.result, s.refusal(why, "on a master: hactl status")

@@ -89,7 +89,7 @@ func (s *session) serve(ctx context.Context, role string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		return notBack(report, s.Machine, role), watch.CheckReport(ctx, report, s.Machine)
+		return whyNotReady(report, s.Machine, role), watch.CheckReport(ctx, report, s.Machine)
 	})
 }
 
@@ -123,7 +123,7 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 			return p.Ready() || p.Leaving() || !slices.Contains(r.DaemonSets, p.DaemonSet())
 		})
 		if len(pods) > 0 {
-			return "not ready: " + some(pods), nil
+			return "not ready: " + summarize(pods), nil
 		}
 		note = "the node is ready"
 		return "", err

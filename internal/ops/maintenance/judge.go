@@ -72,24 +72,24 @@ func (f facts) workloads() (why []string) {
 	if r, _ := f.roster.Of(f.alias); f.alias != "" && r.State != status.ReadyToGo {
 		why = append(why, "it is also the node "+f.alias+", whose maintenance must begin first")
 	}
-	var unmanaged, homeless []drain.Pod
+	var unmanaged, unschedulable []drain.Pod
 	for _, p := range f.pods {
 		switch {
 		case !p.Moves() || p.Leaving():
 		case f.wouldBeLost(p):
 			unmanaged = append(unmanaged, p)
-		case f.homeless(p):
-			homeless = append(homeless, p)
+		case f.unschedulable(p):
+			unschedulable = append(unschedulable, p)
 		}
 	}
 	if len(unmanaged) > 0 {
-		why = append(why, "no controller would replace "+some(unmanaged)+" (--delete-unmanaged deletes such pods)")
+		why = append(why, "no controller would replace "+summarize(unmanaged)+" (--delete-unmanaged deletes such pods)")
 	}
-	if len(homeless) > 0 {
-		why = append(why, "no other node that is ready and in service would take "+some(homeless))
+	if len(unschedulable) > 0 {
+		why = append(why, "no other node that is ready and in service would take "+summarize(unschedulable))
 	}
 	if i := slices.IndexFunc(f.roster.Records, func(r downtime.Record) bool { return r.Machine != f.machine && r.State == status.Draining }); i >= 0 {
-		if ordinary := (drain.Pod{}); len(homeless) == 0 && f.node != nil && f.node.Takes(ordinary) && f.homeless(ordinary) {
+		if ordinary := (drain.Pod{}); len(unschedulable) == 0 && f.node != nil && f.node.Takes(ordinary) && f.unschedulable(ordinary) {
 			why = append(why, "it is the last node that can take the pods of "+f.roster.Records[i].Machine)
 		}
 	}
@@ -98,16 +98,16 @@ func (f facts) workloads() (why []string) {
 
 func (f facts) wouldBeLost(p drain.Pod) bool { return !p.Managed() && !f.deleteUnmanaged }
 
-// homeless reports whether no other node would take p.
-func (f facts) homeless(p drain.Pod) bool {
+// unschedulable reports whether no other node would take p.
+func (f facts) unschedulable(p drain.Pod) bool {
 	return f.nodes != nil && !slices.ContainsFunc(f.nodes, func(n drain.Node) bool {
 		_, away := f.roster.Of(n.Metadata.Name)
 		return n.Metadata.Name != f.machine && !away && n.Takes(p)
 	})
 }
 
-// some names the first few.
-func some[T any](all []T) string {
+// summarize names the first few.
+func summarize[T any](all []T) string {
 	const most = 3
 	var names []string
 	for _, item := range all[:min(len(all), most)] {
@@ -151,8 +151,8 @@ func stillServes(r *status.Report, name string) string {
 	return "the agent of " + name + " has yet to stop or hand over " + strings.Join(held, ", ")
 }
 
-// notBack says why a master or spare is not fully in service; empty: it is.
-func notBack(r *status.Report, name, role string) string {
+// whyNotReady says why a master or spare is not fully in service; empty: it is.
+func whyNotReady(r *status.Report, name, role string) string {
 	if !slices.ContainsFunc(r.Masters, func(m status.Master) bool { return m.Name == name && m.Agent.Reachable }) {
 		return "the agent of " + name + " does not respond"
 	}

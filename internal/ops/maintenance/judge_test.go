@@ -100,7 +100,7 @@ func TestWhatIsAwaited(t *testing.T) {
 	} {
 		r := healthy()
 		change(r)
-		if got := notBack(r, "m1", status.AsMaster); (got == "") != (want == "") || !strings.Contains(got, want) {
+		if got := whyNotReady(r, "m1", status.AsMaster); (got == "") != (want == "") || !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

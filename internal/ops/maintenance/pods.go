@@ -54,9 +54,9 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 		}
 		switch {
 		case len(blocked) > 0:
-			return some(blocked), nil
+			return summarize(blocked), nil
 		case len(left) > 0:
-			return "still there: " + some(left), nil
+			return "still there: " + summarize(left), nil
 		}
 		return "", nil
 	})
@@ -69,7 +69,7 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 	}
 	attached, err := s.awaitVolumes(ctx)
 	if len(attached) > 0 {
-		note += "; still attached: " + plain.Text(some(attached))
+		note += "; still attached: " + plain.Text(summarize(attached))
 	}
 	return note, err
 }
@@ -90,14 +90,14 @@ func (s *session) awaitVolumes(ctx context.Context) (attached []string, err erro
 		if attached = node.Volumes(); len(attached) == 0 || !node.Ready() || !time.Now().Before(end) {
 			return "", nil
 		}
-		return "volumes have yet to be detached: " + some(attached), nil
+		return "volumes have yet to be detached: " + summarize(attached), nil
 	})
 	return attached, err
 }
 
 // stays reports whether a pod that cannot move is left where it is.
 func (s *session) stays(f facts, p drain.Pod) bool {
-	return s.Force && (f.wouldBeLost(p) || f.homeless(p))
+	return s.Force && (f.wouldBeLost(p) || f.unschedulable(p))
 }
 
 // cordon cordons the node unless it is, and returns it; nil: it was deleted.

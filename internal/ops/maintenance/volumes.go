@@ -18,6 +18,6 @@ func (s *session) warnOfVolumes(ctx context.Context, f facts) {
 		s.Say("warning: cannot tell whether %s has local volumes: %s", s.Machine, plain.Text(err.Error()))
 	}
 	if claims := drain.ClaimsOn(volumes, s.Machine); len(claims) > 0 {
-		s.Say("warning: the volumes of %s are on %s and cannot move: their pods are down until it is back in service", plain.Text(some(claims)), s.Machine)
+		s.Say("warning: the volumes of %s are on %s and cannot move: their pods are down until it is back in service", plain.Text(summarize(claims)), s.Machine)
 	}
 }

@@ -72,6 +72,6 @@ func (s *session) awaitWorkloads(ctx context.Context, before map[string]int) (st
 				short = append(short, fmt.Sprintf("%s has %d of %d pods ready", workload, n.ready, before[workload]))
 			}
 		}
-		return some(short), err
+		return summarize(short), err
 	})
 }
