@@ -86,8 +86,11 @@ func TestTheManualsFieldsExist(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	for _, name := range strings.Fields("addons adopt apply certificates config logging maintenance node-failover preflight troubleshooting undelete upgrade") {
+		pages = append(pages, "../../docs/reference/"+name+".md")
+	}
 	seen := 0
-	for _, path := range append(pages, "../../docs/reference/config.md", "../../docs/reference/preflight.md", "../../README.md", "../../CHANGELOG.md") {
+	for _, path := range append(pages, "../../README.md", "../../CHANGELOG.md") {
 		page, err := os.ReadFile(path)
 		if err != nil {
 			t.Fatal(err)
