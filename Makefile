@@ -117,7 +117,7 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 .PHONY: faults
 faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/undelete ./internal/backup/stream
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
 .PHONY: faults-volumes

@@ -22,7 +22,8 @@ import (
 // database is the README's cluster with docs/postgres.md, and a client that never stops.
 type database struct {
 	*journey
-	client postgres.Client
+	client   postgres.Client
+	backedUp string // the primary's node in the backup
 }
 
 // TestADatabaseLosesNoCommit puts CloudNativePG through all that hactl promises to survive. Nobody helps it.
@@ -43,23 +44,21 @@ func TestADatabaseLosesNoCommit(t *testing.T) {
 	t.Cleanup(client.Wait)
 	client.Go(func() { d.client.Run(t.Context()) })
 	s.walk([]step{
+		{"a backup", d.backUp},
+		{"all machines reboot in turn", d.survives(func(s site) { s.must("desk", atDesk("hactl reboot --all --yes")) })},
 		{"a power cut", d.survives(d.powerCut)},
+		{"a restore to before a failover", d.restore},
+		{"a switchover to the operator's machine", d.survives(d.joinOperator)},
+		{"a power cut that also hits the operator", d.survives(d.powerCut)},
 		{"a break of 5 s", d.survives(d.breakFor(5 * time.Second))},
 		{"a break of 15 s", d.survives(d.breakFor(15 * time.Second))},
 		{"a break of 60 s", d.survives(d.breakFor(time.Minute))},
 		{"an undelete", d.survives(func(s site) {
 			s.must("desk", atDesk("kubectl delete namespace db --timeout=10m; hactl undelete --yes namespace/db"))
 		})},
-		{"all machines reboot in turn", d.survives(func(s site) { s.must("desk", atDesk("hactl reboot --all --yes")) })},
 		{"an upgrade", d.survives(func(s site) {
 			s.must("desk", atDesk("ln -sfn /srv/next dist; "+applyAll+"--canary 1s"))
 			s.on(j.masters, "hactl version | grep -q v99.0.0")
-		})},
-		{"a restore", d.survives(func(s site) {
-			s.must("desk", atDesk("hactl backup save prod.age; umask 077; hactl backup key >recovery.key"))
-			if out := s.must("desk", atDesk(applyAll+"--yes --restore prod.age --identity recovery.key")); !strings.Contains(out, "Cluster db/db") {
-				s.t.Error("it has not warned of what an older backup would do")
-			}
 		})},
 		{"a lost row would be noticed", func(s site) {
 			s.ok(d.client.DeleteOne(s.t.Context()))
@@ -120,10 +119,23 @@ func (d *database) resumes(s site, since time.Time) {
 	})
 }
 
+func (s site) operatorNode() string {
+	pod, _, _ := strings.Cut(s.must("m1", kubectlWith(postgres.OperatorLeader)), "_")
+	return s.must("m1", kubectl+"-n cnpg-system get pod "+pod+" -o jsonpath={.spec.nodeName}")
+}
+
+// joinOperator promotes the instance beside the active operator, as kubectl cnpg promote does.
+func (d *database) joinOperator(s site) {
+	node := s.operatorNode()
+	pod := s.must("m1", kubectl+"-n db get pods -l cnpg.io/podRole=instance -o jsonpath={.items[0].metadata.name} --field-selector spec.nodeName="+node)
+	s.must("m1", kubectl+fmt.Sprintf(`-n db patch clusters.postgresql.cnpg.io db --subresource status --type merge -p '{"status": {"targetPrimary": %q, "phase": "Switchover in progress"}}'`, pod))
+	s.says("m1", kubectlWith(postgres.PrimaryNode), node)
+}
+
 // cutOffPrimary returns the primary's machine, which nothing reaches any more.
 func (d *database) cutOffPrimary(s site) *hosts.Host {
 	h := s.named(s.must("m1", kubectlWith(postgres.PrimaryNode)))[0]
-	s.must("m1", fmt.Sprintf("pod=$(%s); echo the operator is on $(%s-n cnpg-system get pod ${pod%%_*} -o jsonpath={.spec.nodeName})", kubectlWith(postgres.OperatorLeader), kubectl))
+	s.t.Logf("the primary is on %s, and the active operator on %s", h.Name(), s.operatorNode())
 	s.ok(s.Isolate(s.t.Context(), h.Name(), true))
 	return h
 }
@@ -147,5 +159,27 @@ func (d *database) breakFor(lasts time.Duration) func(site) {
 		d.cutOffPrimary(s)
 		sleep.For(s.t.Context(), lasts)
 		s.ok(s.Heal(s.t.Context()))
+	}
+}
+
+func (d *database) backUp(s site) {
+	d.backedUp = s.must("m1", kubectlWith(postgres.PrimaryNode))
+	s.must("desk", atDesk("hactl backup save prod.age; umask 077; hactl backup key >recovery.key"))
+}
+
+// restore takes a backup that names another primary, and pods that the reboots have replaced.
+func (d *database) restore(s site) {
+	if s.must("m1", kubectlWith(postgres.PrimaryNode)) == d.backedUp {
+		d.survives(d.powerCut)(s)
+	}
+	const pods = kubectl + "-n db get pods -l cnpg.io/podRole=instance -o jsonpath={.items[*].metadata.uid}"
+	running := s.must("m1", pods)
+	d.survives(func(s site) {
+		if out := s.must("desk", atDesk(applyAll+"--yes --restore prod.age --identity recovery.key")); !strings.Contains(out, "the status of Cluster db/db stays") {
+			s.t.Errorf("it does not say what it has kept:\n%s", out)
+		}
+	})(s)
+	if now := s.must("m1", pods); now != running {
+		s.t.Errorf("the pods were %s, and are %s", running, now)
 	}
 }

@@ -23,7 +23,7 @@ var (
 	elapsed = regexp.MustCompile(`^ *\d+\.\ds  `) // as steps.Runner prints it
 	// Errors are listed at the end, and apply has its own advice on how to go on.
 	omittedLine = regexp.MustCompile(`^(\{"error":|\S+ is a (master|spare) of cluster .* Try:$|Next, once all masters are back)`)
-	noticeLine  = regexp.MustCompile(`^(WARNING|Nothing was restored):`)
+	noticeLine  = regexp.MustCompile(`^(WARNING|Nothing was restored|Not taken back):`)
 	warningLine = regexp.MustCompile(`\b(warning|WARN)\b|: not checked: |\bnot hactl's|is no node yet|wait for its serving certificate`)
 	numbers     = regexp.MustCompile(`[0-9a-f]*[0-9][0-9a-f.]*`)
 )

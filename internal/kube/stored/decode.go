@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -47,6 +48,14 @@ func Metadata(value []byte) (*metav1.PartialObjectMetadata, error) {
 		return nil, errMalformed
 	}
 	return &o, nil
+}
+
+// CustomController returns an object's controller if that is a custom resource. No built-in controller's group has a dot.
+func CustomController(o metav1.Object) *metav1.OwnerReference {
+	if c := metav1.GetControllerOfNoCopy(o); c != nil && strings.Contains(c.APIVersion, ".") {
+		return c
+	}
+	return nil
 }
 
 // Decode returns the object in a value. complete is false if it had fields, outside its status, that this

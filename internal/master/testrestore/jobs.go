@@ -9,7 +9,6 @@ import (
 	"github.com/robfig/cron/v3"
 	batchv1 "k8s.io/api/batch/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/hactl/hactl/internal/kube/stored"
@@ -19,7 +18,7 @@ import (
 type Repeats struct {
 	CronJobs []string // NAMESPACE/NAME of those that are due
 	Jobs     []string // of those that have not finished
-	// Operated names the custom resources that control claims. Their operators continue from an old status.
+	// Operated names the custom resources that control claims. Their operators may continue from an old status.
 	Operated []string
 }
 
@@ -36,7 +35,7 @@ func (r *Repeats) add(key string, object []byte, now time.Time) {
 		}
 	case "persistentvolumeclaims":
 		claim, _ := decode[corev1.PersistentVolumeClaim](object)
-		if owner := metav1.GetControllerOfNoCopy(&claim); owner != nil && strings.Contains(owner.APIVersion, ".") { // no built-in controller's group has a dot
+		if owner := stored.CustomController(&claim); owner != nil {
 			if name := owner.Kind + " " + claim.Namespace + "/" + owner.Name; !slices.Contains(r.Operated, name) {
 				r.Operated = append(r.Operated, name)
 			}

@@ -26,4 +26,5 @@
 //     practice copy, which cannot reach the original, may run beside it.
 //   - After an interruption at any point the same command continues, or Undo goes back.
 //   - An upgrade that was in progress in the backup is paused.
+//   - An operator keeps its status of volumes that are still there, if the replaced data has it (operated.go).
 package restore

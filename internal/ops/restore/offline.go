@@ -58,7 +58,7 @@ func (r *run) offline(ctx context.Context) (err error) {
 }
 
 // replaceOffline replaces the keys, the configuration and the data, after saving what an undo needs.
-func (r *run) replaceOffline(p *etcdrestore.Prepared) (err error) {
+func (r *run) replaceOffline(p *etcdrestore.Prepared) error {
 	own, _ := etcddata.ReadGeneration(r.layout.State()) // an empty machine has none
 	if err := checkpoint.Begin(r.layout, own.ClusterID, r.src.ID); err != nil {
 		return err
@@ -69,7 +69,7 @@ func (r *run) replaceOffline(p *etcdrestore.Prepared) (err error) {
 	if err := r.writeConfig(); err != nil {
 		return err
 	}
-	if r.result.Etcd, err = p.Begin(); err != nil {
+	if err := r.replaceData(p); err != nil {
 		return err
 	}
 	return checkpoint.Finish(r.layout)

@@ -26,8 +26,9 @@ import (
 
 // The steps that only a restore has. The journal records them by these names.
 const (
-	StepBackup = "backup" // read and test the whole backup
-	StepQuiet  = "quiet"  // stop the old cluster's services, and disable them
+	StepBackup  = "backup"  // read and test the whole backup
+	StepQuiet   = "quiet"   // stop the old cluster's services, and disable them
+	StepUpgrade = "upgrade" // pause an upgrade that was in progress in the backup
 )
 
 // Steps lists the names of an online restore's steps in order.
@@ -56,18 +57,12 @@ func (o *online) changes() []steps.Step {
 
 // goal is a master that serves the restored cluster. The old data is only moved aside once all machines have met.
 func (o *online) goal() converge.Goal {
-	return func(m *converge.Master) []steps.Step {
-		all := o.master.Goal(o.createOrJoin)(m)
-		i := slices.Index(steps.Names(all), journal.StepStart)
-		start := all[i].Do
-		all[i].Do = func(ctx context.Context) (string, error) {
-			if err := o.pauseUpgrade(ctx); err != nil {
-				o.say("could not see whether the backup has an unfinished upgrade; hactl upgrade status shows that: %v", err)
-			}
-			return start(ctx)
+	return o.master.Goal(o.createOrJoin, steps.Step{Name: StepUpgrade, Do: func(ctx context.Context) (string, error) {
+		if err := o.pauseUpgrade(ctx); err != nil {
+			o.say("could not see whether the backup has an unfinished upgrade; hactl upgrade status shows that: %v", err)
 		}
-		return all
-	}
+		return "", nil
+	}})
 }
 
 // pauseUpgrade tells the user of an upgrade that was in progress in the backup. upgrade.Store returns it as paused.
@@ -282,8 +277,7 @@ func (o *online) createOrJoin(ctx context.Context) (string, error) {
 	if err := errors.Join(o.refuseOldMembers(ctx), o.refuseExcluded(ctx)); err != nil {
 		return "", err
 	}
-	var err error
-	if o.result.Etcd, err = o.prepared.Begin(); err != nil {
+	if err := o.replaceData(o.prepared); err != nil {
 		return "", err
 	}
 	o.master.Created()

@@ -70,9 +70,9 @@ func interruptedAt(l layout.Layout, names ...string) bool {
 	return err == nil && last.Command == journal.CommandRestore && slices.Contains(names, last.InterruptedAt())
 }
 
-// withWayOut adds to the error of a restore how to continue, and how to go back. interrupted: a signal
+// withRecoveryHint adds to the error of a restore how to continue, and how to go back. interrupted: a signal
 // has ended it.
-func withWayOut(l layout.Layout, interrupted bool, err error) error {
+func withRecoveryHint(l layout.Layout, interrupted bool, err error) error {
 	if err == nil {
 		return nil
 	}

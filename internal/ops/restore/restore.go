@@ -70,7 +70,7 @@ type Result struct {
 func Run(ctx context.Context, o Options) (result *Result, err error) {
 	r := &run{session: newSession(o), src: o.Source}
 	if !o.Machine.DryRun {
-		defer func() { err = withWayOut(r.layout, ctx.Err() != nil, err) }()
+		defer func() { err = withRecoveryHint(r.layout, ctx.Err() != nil, err) }()
 		if err := r.settleKeys(); err != nil { // the key that opens the backup may be among them
 			return nil, err
 		}

@@ -55,7 +55,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		if err := m.restore(t.Context(), sourceOf("prod-2", database, secrets), c.until); err != nil {
 			t.Fatalf("until %s: %v", c.until, err)
 		}
-		err := withWayOut(l, true, context.Canceled)
+		err := withRecoveryHint(l, true, context.Canceled)
 		if hint := hintOf(err); !strings.Contains(err.Error(), c.says) || !strings.Contains(hint, "the same command again") || !strings.Contains(hint, "hactl restore --undo") {
 			t.Errorf("Ctrl-C at %s: %v; %s", c.until, err, hint)
 		}
@@ -91,7 +91,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 			t.Errorf("after the undo at %s: its own key: %v, pending: %v, %v", c.until, bytes.Equal(key, rotated), pending, err)
 		}
 	}
-	if err := withWayOut(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {
+	if err := withRecoveryHint(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {
 		t.Errorf("Ctrl-C during the download: %v", err)
 	}
 	// The command that restored this cluster, once more, and again after that was interrupted.

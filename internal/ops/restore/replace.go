@@ -1,0 +1,74 @@
+package restore
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/kube/stored"
+)
+
+// staleStatus introduces the resources whose present status is unknown.
+const staleStatus = "if one of these has failed over since, its operator promotes the former primary again, which can lose commits"
+
+// replaceData replaces this machine's data with p.
+func (r *run) replaceData(p *etcdrestore.Prepared) (err error) {
+	if r.wasMaster() {
+		kept, err := r.keepOperatorState(p)
+		if err != nil {
+			return err
+		}
+		r.warnOf(staleStatus, slices.DeleteFunc(slices.Clone(r.src.repeats.Operated), func(name string) bool { return slices.Contains(kept, name) }))
+	}
+	r.result.Etcd, err = p.Begin()
+	return err
+}
+
+// wasMaster reports whether this machine has served the backup's cluster. A practice copy has the same objects,
+// but has never seen their volumes.
+func (r *run) wasMaster() bool {
+	own, _ := etcddata.ReadGeneration(r.layout.State()) // an empty machine has none
+	_, listed := r.src.Manifest.Addresses()[r.self.Address]
+	return listed || own.ClusterID != "" && own.ClusterID == r.src.Manifest.EtcdID
+}
+
+// keepOperatorState carries the operators' state over from this machine's data into p, and names their resources.
+// Damaged data only warns, since it may be the reason for the restore.
+func (r *run) keepOperatorState(p *etcdrestore.Prepared) (kept []string, err error) {
+	prefix := etcdconf.KubernetesKeysOf(r.cluster).Dir() + "/"
+	all, err := p.Read(func(key string) bool { return strings.HasPrefix(key, prefix+claims+"/") })
+	namespaces := map[string]bool{}
+	for _, claim := range decodeObjects(all, prefix) {
+		if stored.CustomController(claim) != nil {
+			namespaces[claim.key.Namespace] = true
+		}
+	}
+	if err != nil || len(namespaces) == 0 {
+		return nil, err
+	}
+	wanted := func(key string) bool {
+		k, ok := stored.ParseKey(strings.TrimPrefix(key, prefix))
+		return ok && namespaces[k.Namespace] && (k.Group != "" || slices.Contains([]string{claims, pods, leases}, k.Resource))
+	}
+	restored, err := p.Read(wanted)
+	if err != nil {
+		return nil, err
+	}
+	present, written, err := p.ReadReplaced(wanted)
+	if errors.Is(err, etcddata.ErrInUse) {
+		return nil, err
+	} else if err != nil {
+		r.src.warn("this machine's old data cannot tell the operators' present status: " + err.Error())
+	}
+	values, kept, err := carryOver(decodeObjects(restored, prefix), decodeObjects(present, prefix))
+	if err != nil || len(kept) == 0 {
+		return nil, err
+	}
+	r.say("Not taken back: the status of %s stays as %s had it at %s\n", plain.Text(r.listed(kept)), r.self.Name, written.UTC().Format(time.RFC3339))
+	return kept, p.Update(restored, values)
+}
