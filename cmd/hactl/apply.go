@@ -329,7 +329,8 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 	if _, err := kubeconfig.Fetch(ctx, s.Host(lead).Output, o); err != nil {
 		return err
 	}
-	if r.Kubeconfig = o.Path; o.Cluster.IsPractice() {
+	r.Kubeconfig = o.Path
+	if o.Cluster.IsPractice() {
 		r.Notes = append(r.Notes, "this is a practice copy with the real cluster's keys: when you are done, run hactl reset --force on its masters")
 		return nil
 	}

@@ -66,7 +66,8 @@ func printHistory(ctx context.Context, e *env, a *past.Archive, q past.Query, as
 	const row = "%-27s  %-16v  %-8s  %-16s  %s\n" // rows are printed as they come; a restore makes revisions this long
 	n, out := 0, forTerminal(e)
 	begin, err := a.History(ctx, q, func(ev past.Event) error {
-		if n++; asJSON {
+		n++
+		if asJSON {
 			return json.NewEncoder(out).Encode(ev)
 		}
 		if n == 1 {

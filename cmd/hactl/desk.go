@@ -87,7 +87,8 @@ func onMaster(c *cli.Context, e *env, last string, do func(relay.Target, *remote
 		if i < 0 {
 			return exitcode.Errorf(exitcode.Usage, "%s lists no machine %q", selected.File, via)
 		}
-		if h = s.Host(all[i]); !all[i].Master {
+		h = s.Host(all[i])
+		if !all[i].Master {
 			err = refuseRevoked(c, e, target, s, via)
 		}
 		if err == nil {

@@ -162,7 +162,8 @@ func unknownFault(c *cli.Context, all []drill.Fault) error {
 func drillTime(c *cli.Context, random bool) (time.Duration, error) {
 	lasts, least, most := c.Duration("for"), time.Second, 5*time.Minute
 	if random {
-		if least, most = time.Minute, 24*time.Hour; !c.IsSet("for") {
+		least, most = time.Minute, 24*time.Hour
+		if !c.IsSet("for") {
 			lasts = time.Hour
 		}
 		if c.IsSet("on") {

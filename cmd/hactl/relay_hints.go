@@ -58,7 +58,8 @@ func applyHints(c *cli.Context, e *env, cluster *config.Cluster, file string) fu
 		lines, commands := strings.Split(text, "\n"), commandHints(c).Relayed
 		for i, line := range lines {
 			h := &relay.Hints{Flags: flags, Relayed: commands, Machines: cluster.Machines()}
-			if lines[i] = h.Adapt(line); h.Note() != "" {
+			lines[i] = h.Adapt(line)
+			if h.Note() != "" {
 				lines[i] += " (" + h.Note() + ")"
 			}
 		}
@@ -93,7 +94,8 @@ func adaptHint(h *relay.Hints, err error) error {
 		return err
 	}
 	adapted := *coded
-	if adapted.Err, adapted.Hint = err, h.Adapt(coded.Hint); h.Note() != "" {
+	adapted.Err, adapted.Hint = err, h.Adapt(coded.Hint)
+	if h.Note() != "" {
 		adapted.Hint += " (" + h.Note() + ")"
 	}
 	return &adapted

@@ -76,7 +76,8 @@ func statusCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			if opts.layout = layoutOf(c); worker.IsOnlyWorker(opts.layout) {
+			opts.layout = layoutOf(c)
+			if worker.IsOnlyWorker(opts.layout) {
 				return workerStatus(c.Context, e, opts)
 			}
 			at, err := statusOptionsAt(c, e)

@@ -45,7 +45,8 @@ func statusAll(c *cli.Context, e *env) error {
 		return exitcode.Errorf(exitcode.Usage, "there is no context").WithHint("hactl context add FILE, with a cluster's cluster.yaml")
 	}
 	ssh := sshConfig(c, e)
-	if ssh.Batch, ssh.Connect = true, fleet.Login; c.String("sudo-password-file") == "" {
+	ssh.Batch, ssh.Connect = true, fleet.Login
+	if c.String("sudo-password-file") == "" {
 		ssh.Password = func() (string, error) { return "", fmt.Errorf("%w: sudo needs --sudo-password-file", remote.ErrLogin) }
 	}
 	if fleet.Session, err = remote.Open(ssh); err != nil {

@@ -68,7 +68,8 @@ func parse(c *cli.Context) (*options, error) {
 	add := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }
 
 	for ep := range strings.SplitSeq(c.String("etcd-servers"), ",") {
-		if ep = strings.TrimSpace(ep); ep != "" {
+		ep = strings.TrimSpace(ep)
+		if ep != "" {
 			o.endpoints = append(o.endpoints, ep)
 		}
 	}
@@ -249,7 +250,8 @@ func (o *options) mode(c *cli.Context) error {
 		return fmt.Errorf("--unit %q: want UNIT.service", unit)
 	}
 	o.unit = unit
-	if o.warm = c.Bool("warm-scheduler"); o.warm && o.oneShot {
+	o.warm = c.Bool("warm-scheduler")
+	if o.warm && o.oneShot {
 		return errors.New("--warm-scheduler and --oneshot: give one of them")
 	}
 	if o.lease.Suspends && len(o.command) == 0 {

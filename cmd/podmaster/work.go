@@ -100,7 +100,8 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 		p.work = podWork{p.child, pod, o.log}
 		return err
 	}
-	if p.work = p.child; err != nil || !o.warm {
+	p.work = p.child
+	if err != nil || !o.warm {
 		return err
 	}
 	if err := standby.Check(o.command); err != nil { // a cold scheduler is better than none

@@ -100,7 +100,8 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 	var all []etcddata.History
 	for range asked {
 		if h := <-answers; h != nil {
-			if all = append(all, *h); h.Settles(own) {
+			all = append(all, *h)
+			if h.Settles(own) {
 				break
 			}
 		}

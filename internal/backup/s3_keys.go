@@ -166,7 +166,8 @@ func accessOf(settings map[string]string, file, profile string) (s3Access, error
 	case id != "" && secret != "":
 		access.keys = credentials.NewStaticV4(id, secret, settings["aws_session_token"])
 	case settings["credential_process"] != "" || settings["sso_role_name"] != "":
-		if access.keys = credentials.NewFileAWSCredentials(file, profile); !usable(access.keys) {
+		access.keys = credentials.NewFileAWSCredentials(file, profile)
+		if !usable(access.keys) {
 			return access, fmt.Errorf("%s: the credential_process or SSO session under [%s] gives no keys", file, profile)
 		}
 	default:

@@ -47,7 +47,8 @@ func trustedCAs(file string) (*x509.CertPool, error) {
 		pool = x509.NewCertPool()
 	}
 	if _, err := os.Stat(file); errors.Is(err, fs.ErrNotExist) {
-		if file = os.Getenv("AWS_CA_BUNDLE"); file == "" {
+		file = os.Getenv("AWS_CA_BUNDLE")
+		if file == "" {
 			return pool, nil
 		}
 	}

@@ -110,7 +110,8 @@ func checkFiles(files map[string][]byte) error {
 		if err := checkFileName(name); err != nil {
 			return fmt.Errorf("save %q: %w", name, err)
 		}
-		if size += len(files[name]); len(files[name]) > len(files[largest]) {
+		size += len(files[name])
+		if len(files[name]) > len(files[largest]) {
 			largest = name
 		}
 	}
@@ -128,7 +129,8 @@ func (a *archiver) document(name string, v any) error {
 	if err != nil {
 		return err
 	}
-	if text = append(text, '\n'); len(text) > maxManifest {
+	text = append(text, '\n')
+	if len(text) > maxManifest {
 		return fmt.Errorf("the backup's %s would have %d bytes, at most %d are read", name, len(text), maxManifest)
 	}
 	return a.entry(name, text)

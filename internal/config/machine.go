@@ -61,7 +61,8 @@ func readMachine(l layout.Layout) (m onMachine) {
 func changeMachine(l layout.Layout, change func(*onMachine)) error {
 	before := readMachine(l)
 	m := before
-	if change(&m); m == before {
+	change(&m)
+	if m == before {
 		return nil
 	}
 	return jsonfile.Line.MkdirWrite(KubernetesFile(l), m)

@@ -76,7 +76,8 @@ func (k *checker) telemetry(a Addons) {
 func (k *checker) storage(path string, s Storage) {
 	k.object(path+".class", s.Class, "a StorageClass")
 	k.object(path+".node", s.Node, "a node")
-	if s = s.OrDefaults(); s.Size < minStorage {
+	s = s.OrDefaults()
+	if s.Size < minStorage {
 		k.bad(path+".size", s.Size.String(), "must be at least %s", minStorage)
 	}
 	if s.Retention < minRetention || s.Retention > maxRetention {

@@ -100,7 +100,8 @@ func listenInode(fs procfs.FS, want netip.AddrPort) uint64 {
 			if !ok || l.St != listen || l.LocalPort != uint64(want.Port()) {
 				continue
 			}
-			if ip = ip.Unmap(); ip == want.Addr() || ip.IsUnspecified() {
+			ip = ip.Unmap()
+			if ip == want.Addr() || ip.IsUnspecified() {
 				return l.Inode
 			}
 		}

@@ -230,7 +230,8 @@ func seen(client, what string, every time.Duration, results []load.Result) Seen 
 			s.Good = append(s.Good, r.End)
 			continue
 		}
-		if s.Failed++; s.Why == "" {
+		s.Failed++
+		if s.Why == "" {
 			s.Why = strings.ReplaceAll(r.Err.Error(), "\n", " ")
 		}
 	}

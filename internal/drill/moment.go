@@ -14,7 +14,8 @@ const farthest = 7 * 24 * time.Hour
 // Moment returns the time that a user means: a time of day (the next one, in now's zone), a date and time (see
 // lenient.Time), or a duration from now. An empty text gives the zero time.
 func Moment(text string, now time.Time) (time.Time, error) {
-	if text = strings.TrimSpace(text); text == "" {
+	text = strings.TrimSpace(text)
+	if text == "" {
 		return time.Time{}, nil
 	}
 	at, err := moment(text, now.Round(0))

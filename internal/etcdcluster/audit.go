@@ -89,7 +89,8 @@ func (m *Member) audit(ctx context.Context, s *etcdserver.EtcdServer, ticks <-ch
 			covered = max(covered, stored.Revision)
 		}
 		due := compacted > covered || n%auditsPerDay == 0
-		if compacted = s.KV().FirstRev(); !due {
+		compacted = s.KV().FirstRev()
+		if !due {
 			continue
 		}
 		if err := m.compare(ctx, s); err != nil {
@@ -173,7 +174,8 @@ func (m *Member) askVoters(ctx context.Context, s *etcdserver.EtcdServer) (tally
 			case err != nil:
 				missing = true
 			default:
-				if digests[uint64(other.ID)] = tally.DigestOf(r); tally.DigestOf(r) != own {
+				digests[uint64(other.ID)] = tally.DigestOf(r)
+				if tally.DigestOf(r) != own {
 					m.cfg.Logger.Warn("the data of another member differs from this one's; a majority decides which is damaged", "member", other.Name)
 				}
 				if c := tally.Count(digests, ids); len(c.Majority) > 0 {

@@ -48,7 +48,8 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 		if next == goOn {
 			return leave, m.noteDiverged("")
 		}
-		if leave(); next != holdBack {
+		leave()
+		if next != holdBack {
 			return leave, m.stayOut(next, why)
 		}
 		if why != said {

@@ -74,7 +74,8 @@ func (g *Guard) leaseFrom(q Quorum) time.Duration {
 			times = append(times, sent)
 		}
 	}
-	if slices.Sort(times); len(times) < q.Need {
+	slices.Sort(times)
+	if len(times) < q.Need {
 		return 0
 	}
 	return times[len(times)-q.Need] + Lease
@@ -97,7 +98,8 @@ func (g *Guard) Propose(p Promise, now time.Duration) bool {
 // Confirm records that the last proposal was written, to a Node that the masters had not given up. If the lease has
 // lapsed since the proposal, they may have done so meanwhile, and the node stays fenced.
 func (g *Guard) Confirm(now time.Duration) {
-	if g.Advance(now); len(g.Promises) > 0 {
+	g.Advance(now)
+	if len(g.Promises) > 0 {
 		g.Promises, g.Fenced, g.Resets = g.Promises[len(g.Promises)-1:], false, false
 	}
 }

@@ -66,7 +66,8 @@ func Tally(hearings []Hearing, masters int, nodes map[string]Pool, marked []stri
 		all[name] = Verdict{Marked: true, Heard: heard[name] > masters-most}
 	}
 	for name, ds := range silences {
-		if slices.Sort(ds); len(ds) >= most {
+		slices.Sort(ds)
+		if len(ds) >= most {
 			all[name] = Verdict{Marked: all[name].Marked, Silent: true, For: ds[len(ds)-most]}
 		}
 	}

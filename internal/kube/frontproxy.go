@@ -38,7 +38,8 @@ func sameCerts(a, b []byte) bool {
 		var all [][]byte
 		for {
 			var block *pem.Block
-			if block, text = pem.Decode(text); block == nil {
+			block, text = pem.Decode(text)
+			if block == nil {
 				slices.SortFunc(all, bytes.Compare)
 				return slices.CompactFunc(all, bytes.Equal)
 			}

@@ -53,7 +53,8 @@ func (b *Balancer) control(ctx context.Context) error {
 		case now := <-again:
 			owed = b.rebalance(now, owed)
 		}
-		if again = nil; owed > 0 {
+		again = nil
+		if owed > 0 {
 			again = time.After(rebalanceRetry)
 		}
 	}

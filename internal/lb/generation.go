@@ -55,7 +55,8 @@ func (b *Balancer) followGeneration() {
 	own, told := b.cfg.Generation()
 	b.mu.Lock()
 	g := &b.generations
-	if g.told = told; told {
+	g.told = told
+	if told {
 		g.own = pool.GenerationChoice{Generation: own, Chosen: true}
 	}
 	b.refresh(time.Now())

@@ -35,7 +35,8 @@ func ParseList(data []byte) ([]Backend, error) {
 	for line := range bytes.Lines(bytes.TrimPrefix(data, []byte("\ufeff"))) { // the byte order mark of editors on Windows
 		n++
 		text, _, _ := strings.Cut(string(line), "#")
-		if text = strings.TrimSpace(text); text == "" {
+		text = strings.TrimSpace(text)
+		if text == "" {
 			continue
 		}
 		b, err := ParseBackend(text)

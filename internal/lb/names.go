@@ -242,7 +242,8 @@ func (b *Balancer) doubtNames(now time.Time) {
 		if n == nil || n.dead == !some {
 			continue
 		}
-		if n.dead = !some; n.dead {
+		n.dead = !some
+		if n.dead {
 			n.asked = true
 			b.wakeResolver()
 		}

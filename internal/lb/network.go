@@ -35,7 +35,8 @@ func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
 		return
 	}
 	was := m.loss.Lossy()
-	if m.loss.Observe(r.Lost); m.loss.Lossy() != was {
+	m.loss.Observe(r.Lost)
+	if m.loss.Lossy() != was {
 		b.refresh(now)
 	}
 	if !r.Lost || m.loss.Lossy() {

@@ -67,7 +67,8 @@ func (b *Balancer) mayBeQuiet(now time.Time) time.Duration {
 
 // noteCut records that m's connections were reset because it seemed to hang.
 func (b *Balancer) noteCut(m *member, now time.Time) {
-	if m.wasCut = b.reaches(m, now); m.wasCut {
+	m.wasCut = b.reaches(m, now)
+	if m.wasCut {
 		b.overload.Assume(now)
 	}
 }

@@ -90,7 +90,8 @@ func (b *Balancer) awaitedHome() func() *dataplane.Target {
 		if g.answer != pool.Gone {
 			g.gone = now
 		}
-		if g.answer, g.probed = m.last.Answer, m.lastAt.Sub(began)-m.last.Took; g.awaited(now) {
+		g.answer, g.probed = m.last.Answer, m.lastAt.Sub(began)-m.last.Took
+		if g.awaited(now) {
 			return m.target
 		}
 		return nil

@@ -241,7 +241,8 @@ func editPaths(text []byte, edit func(key, path string) string) (doc any) {
 			}
 		}
 	}
-	if walk("", doc); !edited {
+	walk("", doc)
+	if !edited {
 		return nil
 	}
 	return doc

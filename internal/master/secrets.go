@@ -248,7 +248,8 @@ func missingSecrets(l layout.Layout, s rendezvous.Secrets) ([]string, error) {
 			other = append(other, l.Under(name))
 		}
 	}
-	if slices.Sort(other); len(other) > 0 && SameCluster(have, s) {
+	slices.Sort(other)
+	if len(other) > 0 && SameCluster(have, s) {
 		return nil, exitcode.Errorf(exitcode.Refused, "%w: %s differ", ErrEarlierSecrets, strings.Join(other, ", ")).
 			WithHint("hactl reset on this machine, then run this again")
 	}

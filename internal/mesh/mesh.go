@@ -110,7 +110,8 @@ func (c Config) Library() (*memberlist.Config, error) {
 	gate := &events{to: c.Events}
 	m.Events = gate
 	limited := newLimiter(silencer{t, m.Logger, gate}, c.Peers)
-	if m.Transport = limited; c.Wrap != nil {
+	m.Transport = limited
+	if c.Wrap != nil {
 		m.Transport = c.Wrap(limited)
 	}
 	return m, nil

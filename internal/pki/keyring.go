@@ -84,7 +84,8 @@ func (k Keyring) Using(id string, alone bool) Keyring {
 		return k
 	}
 	first, others := [][]byte{k.Active[at]}, slices.Concat(k.Active[:at], k.Active[at+1:])
-	if k.Active = slices.Concat(first, others); alone {
+	k.Active = slices.Concat(first, others)
+	if alone {
 		k.Active, k.Retired = first, slices.Concat(others, k.Retired)
 	}
 	return k

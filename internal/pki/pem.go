@@ -52,7 +52,8 @@ func parseCerts(data []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for rest := data; ; {
 		var b *pem.Block
-		if b, rest = pem.Decode(rest); b == nil {
+		b, rest = pem.Decode(rest)
+		if b == nil {
 			break
 		}
 		if b.Type != blockCert {
@@ -100,7 +101,8 @@ func parseKey(data []byte) (crypto.Signer, error) {
 	}
 	for rest := data; ; {
 		var b *pem.Block
-		if b, rest = pem.Decode(rest); b == nil {
+		b, rest = pem.Decode(rest)
+		if b == nil {
 			return nil, NoPEM("private key", data)
 		}
 		if b.Type == "ENCRYPTED PRIVATE KEY" || b.Headers["DEK-Info"] != "" {

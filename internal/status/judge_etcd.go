@@ -157,7 +157,8 @@ func (j *judge) member(m *Member) {
 		}
 		why := m.Error
 		if damage := j.damage(m.Name); damage != "" {
-			if why = damage; e.Quorum == Yes {
+			why = damage
+			if e.Quorum == Yes {
 				hint = j.hint.hactl(m.Name, "etcd member replace "+m.Name)
 			}
 		}

@@ -87,7 +87,8 @@ func notifier(send func(string) error) func(string) {
 	return func(state string) {
 		switch {
 		case state != last:
-			if at = time.Now(); send("READY=1\nWATCHDOG=1\nSTATUS="+strings.ReplaceAll(state, "\n", "; ")) == nil {
+			at = time.Now()
+			if send("READY=1\nWATCHDOG=1\nSTATUS="+strings.ReplaceAll(state, "\n", "; ")) == nil {
 				last = state
 			}
 		case time.Since(at) > time.Second:

@@ -79,7 +79,8 @@ func (k *Keeper) witness(ctx context.Context) {
 	// second of its first announcement.
 	wait := link.Pause
 	for ok := true; ok; ok = sleep.For(ctx, pingEvery) {
-		if k.awaitOthersLease(ctx); !sleep.For(ctx, wait) {
+		k.awaitOthersLease(ctx)
+		if !sleep.For(ctx, wait) {
 			return
 		}
 		h, wait = observations{rest: h.rest}, 0

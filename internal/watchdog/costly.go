@@ -36,7 +36,8 @@ func Costly(probe health.Check) health.Check {
 		err := probe(ctx)
 		mu.Lock()
 		defer mu.Unlock()
-		if took[calls%len(took)] = time.Since(began); err != nil {
+		took[calls%len(took)] = time.Since(began)
+		if err != nil {
 			clear(took[:])
 		}
 		calls++

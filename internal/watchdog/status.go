@@ -130,7 +130,8 @@ func (w *Watchdog) setSick(checked map[string]string) {
 			w.log.Info("dependency is healthy again", "dependency", name)
 			w.changed.Notify()
 		}
-		if w.sick[name] = err; err == "" {
+		w.sick[name] = err
+		if err == "" {
 			delete(w.sick, name)
 		}
 	}

@@ -349,7 +349,8 @@ func (w *Watchdog) dependencies(ctx context.Context, names []string) map[string]
 			w.metrics.dependency(name, err != nil)
 			mu.Lock()
 			defer mu.Unlock()
-			if sick[name] = ""; err != nil {
+			sick[name] = ""
+			if err != nil {
 				sick[name] = err.Error()
 			}
 		})

@@ -81,6 +81,15 @@ func TestCommandsShareTheirMechanisms(t *testing.T) {
 
 // eachLine calls each for the product's lines, without their comments.
 func eachLine(t *testing.T, each func(path string, number int, code string)) {
+	eachFile(t, func(path string, text []byte) {
+		for i, line := range strings.Split(string(text), "\n") {
+			code, _, _ := strings.Cut(line, "// ")
+			each(path, i+1, code)
+		}
+	})
+}
+
+func eachFile(t *testing.T, each func(path string, text []byte)) {
 	seen := 0
 	repository := os.DirFS(root)
 	read := func(path string, _ fs.DirEntry, err error) error {
@@ -89,10 +98,7 @@ func eachLine(t *testing.T, each func(path string, number int, code string)) {
 		}
 		text, err := fs.ReadFile(repository, path)
 		seen++
-		for i, line := range strings.Split(string(text), "\n") {
-			code, _, _ := strings.Cut(line, "// ")
-			each(path, i+1, code)
-		}
+		each(path, text)
 		return err
 	}
 	for _, dir := range []string{"cmd", "internal"} {

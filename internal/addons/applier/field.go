@@ -54,7 +54,8 @@ func (f pair) edit(change func(pair) (any, bool)) any {
 		edited := map[string]any{}
 		for key, value := range want {
 			below := f.below(escapeKey.Replace(key), value, live[key], func(fields map[string]any) any { return fields["f:"+key] })
-			if value = below.edit(change); value != (dropped{}) {
+			value = below.edit(change)
+			if value != (dropped{}) {
 				edited[key] = value
 			}
 		}

@@ -193,7 +193,8 @@ func after(last, s addons.Status, now time.Time) addons.Status {
 	if underway && (last.State == addons.Degraded || last.State == s.State && now.Sub(last.Since) > progressDeadline) {
 		s.State = addons.Degraded
 	}
-	if s.Since = last.Since; s.State != last.State {
+	s.Since = last.Since
+	if s.State != last.State {
 		s.Since = now.UTC().Truncate(time.Second)
 	}
 	return s

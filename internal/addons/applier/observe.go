@@ -123,7 +123,8 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		if err != nil || !others.wants(owner, it.Ref) {
 			return err // it moves here
 		}
-		if it.shared = stageOf(it.Ref) == namespaces; !it.shared {
+		it.shared = stageOf(it.Ref) == namespaces
+		if !it.shared {
 			return ownershipError("it belongs to add-on " + owner + ": remove it from one of the two" +
 				p.advice("", "; if that add-on has a new name, run hactl addon rm OLD --prune none, and add --take-over "+p.Name))
 		}

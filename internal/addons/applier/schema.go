@@ -125,7 +125,8 @@ func conform(value any, s *spec.Schema, path string, open bool) (faults []string
 		case !open && len(s.Properties) > 0:
 			faults = append(faults, path+"."+name+": field not declared in schema")
 		}
-		if fields[name] = orDefault(fields[name], below); fields[name] == nil && (below == nil || !below.Nullable) {
+		fields[name] = orDefault(fields[name], below)
+		if fields[name] == nil && (below == nil || !below.Nullable) {
 			delete(fields, name)
 		}
 		faults = append(faults, conform(fields[name], below, path+"."+name, open)...)

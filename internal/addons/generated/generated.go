@@ -76,7 +76,8 @@ func Keep(in Input) (Report, error) {
 			versions = append(versions, other.Object)
 		}
 		var old any
-		if previous[i] = k.previous(column(in.Renderings, i)); previous[i] != nil {
+		previous[i] = k.previous(column(in.Renderings, i))
+		if previous[i] != nil {
 			old = previous[i].Object
 		}
 		k.walk(o, "", versions, old, nil)
@@ -293,7 +294,8 @@ func (k *keeper) text(f *field, renderings []string, previous string) {
 		return
 	}
 	isWhole := !utf8.ValidString(strings.Join(renderings, ""))
-	if f.lines = whole(renderings); !isWhole {
+	f.lines = whole(renderings)
+	if !isWhole {
 		f.lines, isWhole = bare(compare(renderings), renderings)
 	}
 	if isWhole && !strings.HasSuffix(f.path, "]") {

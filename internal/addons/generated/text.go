@@ -38,7 +38,8 @@ func splitLines(text string) []string { return lineOrBlock.FindAllString(text, -
 func compare(renderings []string) (lines []line) {
 	split := make([][]string, len(renderings))
 	for i, text := range renderings {
-		if split[i] = splitLines(text); len(split[i]) != len(split[0]) {
+		split[i] = splitLines(text)
+		if len(split[i]) != len(split[0]) {
 			return []line{around(renderings)}
 		}
 	}

@@ -61,7 +61,8 @@ var helmPreamble = regexp.MustCompile(`^(\s*Pulled: \S+\s+Digest: \S+)+\s*$`)
 // isBlank reports whether a text has only comments and white space.
 func isBlank(text []byte) bool {
 	for l := range bytes.FieldsFuncSeq(text, func(c rune) bool { return strings.ContainsRune("\n\r\u0085\u2028\u2029", c) }) {
-		if l = bytes.TrimSpace(l); len(l) > 0 && l[0] != '#' {
+		l = bytes.TrimSpace(l)
+		if len(l) > 0 && l[0] != '#' {
 			return false
 		}
 	}
@@ -105,7 +106,8 @@ func explain(text []byte, err error) (line int, message string) {
 		}
 	}
 	line, _ = strconv.Atoi(m[1])
-	if message = m[2]; parserError.MatchString(message) {
+	message = m[2]
+	if parserError.MatchString(message) {
 		line++
 	}
 	if anchor := unknownAnchor.FindStringSubmatch(message); anchor != nil {

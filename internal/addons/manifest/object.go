@@ -121,7 +121,8 @@ func (r *reader) plainMetadata(o Object) bool {
 				path := fmt.Sprintf("metadata.%s[%s]", field, key)
 				r.faults = append(r.faults, o.Fault(path, path+" "+notText))
 			}
-			if r.stopped = r.stopped || len(r.faults) >= maxFaults; r.stopped {
+			r.stopped = r.stopped || len(r.faults) >= maxFaults
+			if r.stopped {
 				return false
 			}
 		}

@@ -71,7 +71,8 @@ func (r *reader) directory(dir string) {
 		r.unreadable(dir, err)
 		return
 	}
-	if r.entries += len(entries); r.entries > maxEntries {
+	r.entries += len(entries)
+	if r.entries > maxEntries {
 		r.stop(dir, 0, "more than %d files and directories: name the directory that has the manifests", maxEntries)
 		return
 	}
@@ -118,7 +119,8 @@ func (r *reader) stream(name string, in io.Reader) {
 		return
 	}
 	objects := len(r.set.Objects)
-	if r.text(name, text); len(r.set.Objects) > objects {
+	r.text(name, text)
+	if len(r.set.Objects) > objects {
 		r.set.Sources = append(r.set.Sources, Source{name, text})
 	}
 }

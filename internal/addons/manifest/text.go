@@ -21,7 +21,8 @@ var newline = []byte("\n")
 
 // text reads one file's content.
 func (r *reader) text(file string, text []byte) {
-	if r.bytes += len(text); r.bytes > MaxBytes {
+	r.bytes += len(text)
+	if r.bytes > MaxBytes {
 		r.stop(file, 0, "more than %d MiB of manifests: split them into several add-ons", MaxBytes>>20)
 		return
 	}
@@ -99,10 +100,12 @@ func (r *reader) yamlStream(file string, text []byte) {
 	for l := range bytes.Lines(text) {
 		line++
 		if rest, ok := bytes.CutPrefix(l, []byte("---")); ok {
-			if r.yamlDocument(doc, text[start:end]); r.stopped {
+			r.yamlDocument(doc, text[start:end])
+			if r.stopped {
 				return
 			}
-			if rest = bytes.TrimSpace(rest); len(rest) > 0 && rest[0] != '#' {
+			rest = bytes.TrimSpace(rest)
+			if len(rest) > 0 && rest[0] != '#' {
 				r.fault(file, line, "only a comment may follow --- on its line")
 			}
 			doc.line, start = line+1, end+len(l)

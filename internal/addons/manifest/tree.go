@@ -10,7 +10,8 @@ import (
 
 // sound reports whether a document may be converted, and records why not.
 func (r *reader) sound(doc document, tree *yaml.Node) bool {
-	if r.expanded += expandedSize(tree, map[*yaml.Node]int{}); r.expanded > MaxBytes {
+	r.expanded += expandedSize(tree, map[*yaml.Node]int{})
+	if r.expanded > MaxBytes {
 		r.stop(doc.file, doc.lineOf(tree, ""), "aliases expand to more than %d MiB", MaxBytes>>20)
 		return false
 	}
@@ -75,7 +76,8 @@ func (d document) lineOf(n *yaml.Node, path string) int {
 	line := n.Line
 	for path != "" {
 		var at *yaml.Node
-		if at, n, path = step(n, path); at == nil {
+		at, n, path = step(n, path)
+		if at == nil {
 			break
 		}
 		line = at.Line
@@ -126,7 +128,8 @@ func selects(selector string, item *yaml.Node) bool {
 			return false
 		}
 		if _, value, _ := step(item, key); value != nil {
-			if found = value.Value == strings.Trim(want, `"`); !found {
+			found = value.Value == strings.Trim(want, `"`)
+			if !found {
 				return false
 			}
 		}

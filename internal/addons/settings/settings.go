@@ -124,7 +124,8 @@ func (s *Settings) Override(ctx context.Context, name string, enabled bool, chan
 			st.offer(s.Master, f)
 			st.report(s.Master, s.own)
 		}
-		if st.Overrides[name] = enabled; enabled == slices.Contains(st.File.Enabled, name) {
+		st.Overrides[name] = enabled
+		if enabled == slices.Contains(st.File.Enabled, name) {
 			delete(st.Overrides, name)
 		}
 		st.Requests[name], st.Changed = spec, true

@@ -68,7 +68,8 @@ func (f Follower) Run(ctx context.Context) error {
 	var known time.Time
 	for last := ""; sleep.For(ctx, every); {
 		s, err := f.Balancer.StatusAfter(ctx, known)
-		if known = (time.Time{}); err != nil {
+		known = (time.Time{})
+		if err != nil {
 			continue // the watchdog looks after the balancer
 		}
 		member.ActiveConnection().ResetConnectBackoff() // else it grows to two minutes while the member is down

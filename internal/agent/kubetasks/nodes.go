@@ -118,7 +118,8 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 		case err == nil:
 			again.Reset()
 		default:
-			if text = err.Error(); pause > 0 {
+			text = err.Error()
+			if pause > 0 {
 				pause = again.Next()
 			}
 			if text != last {

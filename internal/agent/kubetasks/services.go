@@ -65,7 +65,8 @@ func (f *findings) confirm(now map[string]string) error {
 	}
 	f.last = now
 	f.count.Set(float64(len(both)))
-	if slices.Sort(both); len(both) > maxNamed {
+	slices.Sort(both)
+	if len(both) > maxNamed {
 		both = append(both[:maxNamed], fmt.Sprintf("and %d more", len(both)-maxNamed))
 	}
 	if len(both) == 0 {

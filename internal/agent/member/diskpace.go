@@ -61,7 +61,8 @@ func (d *diskPace) leading(v upkeep.View, others []upkeep.Disk, now time.Time) u
 			l.Others = append(l.Others, o)
 		}
 	}
-	if d.slowChecks++; !l.IsSlow() {
+	d.slowChecks++
+	if !l.IsSlow() {
 		d.slowChecks = 0
 	}
 	l.Slow = d.slowChecks

@@ -45,7 +45,8 @@ func (p *PacketLoss) Run(ctx context.Context) error {
 	for range sleep.Rounds(ctx, lossEvery) {
 		s, err := p.Balancer(ctx, known)
 		p.lossy.Store(err == nil && s.LosesPackets())
-		if known = s.Changed; p.Lossy() {
+		known = s.Changed
+		if p.Lossy() {
 			known = time.Time{} // the member may become the leader without any news
 			p.check(ctx, time.Now())
 		}
@@ -129,7 +130,8 @@ func successor(leader *etcdserverpb.StatusResponse, members []*etcdserverpb.Memb
 		if len(sound) == 0 {
 			first = candidate{name, id}
 		}
-		if sound[id] = true; len(sound) > voters/2 {
+		sound[id] = true
+		if len(sound) > voters/2 {
 			return first, true
 		}
 	}

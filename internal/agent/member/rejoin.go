@@ -171,11 +171,13 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 			if etcddata.Diverged(r.Etcd.StateDir) != "" {
 				return s // it has the only copy of some writes
 			}
-			if s.rolledBack, s.spared = r.rolledBack(ctx, in); s.rolledBack != "" {
+			s.rolledBack, s.spared = r.rolledBack(ctx, in)
+			if s.rolledBack != "" {
 				return s
 			}
 		}
-		if s.fault = etcddata.Fault(r.Etcd.StateDir); s.fault == "" && s.interrupted == "" {
+		s.fault = etcddata.Fault(r.Etcd.StateDir)
+		if s.fault == "" && s.interrupted == "" {
 			return s
 		}
 	}
@@ -198,7 +200,8 @@ func (r *Rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.Reported
 		if t.ClusterID != g.ClusterID {
 			continue
 		}
-		if names = append(names, t.By); !t.Names(r.Master.Name, r.Master.Address) {
+		names = append(names, t.By)
+		if !t.Names(r.Master.Name, r.Master.Address) {
 			unnamed = t.By
 		}
 	}

@@ -201,7 +201,8 @@ func (k *Upkeep) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 		_, err = k.Admin.Compact(ctx)
 	case upkeep.Defragment:
 		detail, err = k.defragment(ctx, v, a.To)
-		if k.defragmented = time.Now(); err != nil {
+		k.defragmented = time.Now()
+		if err != nil {
 			k.defragmented = k.defragmented.Add(defragRetry - defragPause)
 		}
 	case upkeep.Disarm:

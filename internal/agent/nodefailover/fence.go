@@ -64,7 +64,8 @@ func (in *incident) powerOff(ctx context.Context, n *corev1.Node, pods []failove
 		err = runHook(ctx, hook, in.name, addressOf(n))
 	}
 	if err != nil {
-		if in.nextHook = in.now().Add(hookEvery); !in.warned && ctx.Err() == nil {
+		in.nextHook = in.now().Add(hookEvery)
+		if !in.warned && ctx.Err() == nil {
 			in.warned = true
 			in.Record(event.Event{Source: "agent", Unit: "node/" + in.name, Action: "warn", Reason: "it cannot be fenced, so its exclusive pods stay", Detail: plain.Text(err.Error())})
 		}

@@ -56,7 +56,8 @@ func (l *leader) hearings(ctx context.Context, voters []config.Master) []failove
 			l.colleagues[m.Name] = &colleague{}
 		}
 		o := l.colleagues[m.Name]
-		if others = append(others, o); o.TryLock() {
+		others = append(others, o)
+		if o.TryLock() {
 			waiting++
 			l.tasks.Go(func() {
 				defer o.Unlock()

@@ -59,7 +59,8 @@ func (in *incident) attend(ctx context.Context, v failover.Verdict, silent func(
 	if !v.Heard && now.Before(in.next) {
 		return
 	}
-	if in.next = now.Add(stepEvery); now.Sub(in.began) > quickFor {
+	in.next = now.Add(stepEvery)
+	if now.Sub(in.began) > quickFor {
 		in.next = now.Add(slowEvery - stepEvery)
 	}
 	err := in.step(ctx, v, silent)
@@ -116,7 +117,8 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 			return
 		}
 		done, err := do()
-		if errs = append(errs, err); err == nil {
+		errs = append(errs, err)
+		if err == nil {
 			in.done[stage], in.again[stage] = done, in.now().Add(pause)
 		}
 	}

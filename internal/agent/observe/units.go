@@ -96,7 +96,8 @@ func (t eventLimit) filter(events []event.Event, now time.Time) []event.Event {
 			t[e.Unit] = k
 		}
 		e.Time = now
-		if k.passed++; k.passed > maxEvents {
+		k.passed++
+		if k.passed > maxEvents {
 			k.left, k.held, k.heldAt, k.waiting = k.left+1, e, now, true
 			continue
 		}

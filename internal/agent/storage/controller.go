@@ -115,7 +115,8 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 		}
 	}
 	summary := w.summary()
-	if traces = w.traces(); (traces || w.Tended()) && c.Leads(ctx) {
+	traces = w.traces()
+	if (traces || w.Tended()) && c.Leads(ctx) {
 		err = errors.Join(c.hold(ctx, api, w), c.publish(ctx, api, w), settle(ctx, api, w))
 	}
 	if err != nil {

@@ -28,7 +28,8 @@ func (w view) summary() *status.Volumes {
 		}
 		s.Protected++
 		if at := w.state(v).Copied; !at.IsZero() {
-			if s.Copied++; s.Oldest.IsZero() || at.Before(s.Oldest) {
+			s.Copied++
+			if s.Oldest.IsZero() || at.Before(s.Oldest) {
 				s.Oldest = at
 			}
 		}

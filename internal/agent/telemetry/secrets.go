@@ -60,7 +60,8 @@ func periodic(l layout.Layout, retry time.Duration, check func(context.Context, 
 				return
 			}
 			report(apiclient.Ignore(err, http.StatusNotFound)) // in an upgrade the object may come later
-			if pause = keepEvery; err != nil {
+			pause = keepEvery
+			if err != nil {
 				pause = retry
 			}
 		}

@@ -149,7 +149,8 @@ func (k *Keeper) look(ctx context.Context, now time.Time) {
 	case wish == serve && need != nil:
 		k.why = "the cluster needs this master despite its maintenance: " + need.Error()
 	case wish == stop && need == nil:
-		if k.why = "this master is in maintenance"; r.Etcd.Leader == k.Self {
+		k.why = "this master is in maintenance"
+		if r.Etcd.Leader == k.Self {
 			k.job(ctx, "move-leader", master.Etcd, k.why, func(ctx context.Context, _ string) error { return k.MoveLeader(ctx) })
 		}
 	}
@@ -172,7 +173,8 @@ func (k *Keeper) bring(ctx context.Context, w desiredState, why string) (done bo
 			done = false
 			k.job(ctx, "stop", s.Name, why, k.Manager.Stop)
 		case w == serve && !running:
-			if done = false; s.Active != units.Deactivating {
+			done = false
+			if s.Active != units.Deactivating {
 				k.job(ctx, "start", s.Name, why, k.Manager.Start)
 			}
 		}

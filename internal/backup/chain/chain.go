@@ -178,7 +178,8 @@ func (c *Chain) read(ctx context.Context, to int64, digest string, each func(Rev
 			})
 		}
 		n, got := c.pieces[i], <-queue[0]
-		if queue = queue[1:]; got.err != nil {
+		queue = queue[1:]
+		if got.err != nil {
 			return unusable(got.err, at)
 		}
 		piece, err := unseal(got.file, c.base.ID, n, c.ids)
@@ -218,7 +219,8 @@ func unusable(err error, good int64) error {
 // filesAt returns the files that go with r, given those that went with the revision before. A rotation writes
 // the keys of each stage to etcd before any master uses them, so they are right however late r was recorded.
 func (c *Chain) filesAt(r Revision, files map[string][]byte) (_ map[string][]byte, changed bool, _ error) {
-	if changed = r.Files != nil; changed {
+	changed = r.Files != nil
+	if changed {
 		files = r.Files
 	}
 	for _, e := range r.Events {

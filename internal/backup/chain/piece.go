@@ -84,7 +84,8 @@ func (d *Draft) Add(r Revision) error {
 		d.name.First = r.Number
 	}
 	at := time.UnixMilli(r.Time.Add(time.Millisecond - 1).UnixMilli()) // never earlier than it was
-	if d.name.Last = r.Number; at.After(d.name.Time) {
+	d.name.Last = r.Number
+	if at.After(d.name.Time) {
 		d.name.Time = at
 	}
 	if r.Files != nil {
@@ -207,7 +208,8 @@ func parse(plain []byte, id string, n Name) (*Piece, error) {
 	}
 	for number := n.First; len(body) > 0; number++ {
 		r := Revision{Number: number, Leases: p.Leases, Files: p.Files[number]}
-		if body = r.parse(body); body == nil || r.Time.After(n.Time) {
+		body = r.parse(body)
+		if body == nil || r.Time.After(n.Time) {
 			return nil, fmt.Errorf("%w: at revision %d", backup.ErrDamaged, number)
 		}
 		p.Revisions = append(p.Revisions, r)

@@ -40,7 +40,8 @@ func (r Retention) Prune(ctx context.Context, t backup.Target, all []backup.Entr
 	}
 	remove := func(id string, before int64) error {
 		p, err := removeBefore(ctx, FolderOf(t, id), before, dryRun)
-		if p.ID = id; p.Pieces > 0 && err == nil {
+		p.ID = id
+		if p.Pieces > 0 && err == nil {
 			gone = append(gone, p)
 		}
 		return err

@@ -45,7 +45,8 @@ func (g *throttledWriter) Write(p []byte) (done int, err error) {
 		var n int
 		n, err = g.w.Write(p[:min(len(p), gentleStep)])
 		done, p = done+n, p[n:]
-		if g.n += n; g.n >= g.step(time.Now()) {
+		g.n += n
+		if g.n >= g.step(time.Now()) {
 			g.n = 0
 			g.rest()
 		}

@@ -231,7 +231,8 @@ func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.Rea
 		return s, err
 	}
 	var unpruned error
-	if s.Pruned, unpruned = j.prune(ctx, t); unpruned != nil {
+	s.Pruned, unpruned = j.prune(ctx, t)
+	if unpruned != nil {
 		s.Unpruned = unpruned.Error()
 	}
 	if err != nil && len(s.Pruned) > 0 { // they had filled the destination

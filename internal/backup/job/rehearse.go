@@ -177,7 +177,8 @@ func readMember(ctx context.Context, member *etcdrestore.TestMember, last int64,
 		}
 		size := int64(1)
 		for _, kv := range resp.Kvs {
-			if size += int64(len(kv.Value)); kv.CreateRevision <= last { // the restore itself writes one
+			size += int64(len(kv.Value))
+			if kv.CreateRevision <= last { // the restore itself writes one
 				count++
 			}
 			judge.See(kv.Key, kv.Value)

@@ -167,7 +167,8 @@ func newSpaceChecked(f *os.File, dir string, l layout.Layout) *spaceChecked {
 }
 
 func (r *spaceChecked) Write(p []byte) (int, error) {
-	if r.n -= int64(len(p)); r.n < 0 && r.dir != "" {
+	r.n -= int64(len(p))
+	if r.n < 0 && r.dir != "" {
 		r.n = checkEvery
 		room, err := backup.WorkRoom(r.dir)
 		if err != nil {

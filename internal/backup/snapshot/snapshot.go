@@ -231,7 +231,8 @@ func (u *unpacker) spool(ctx context.Context, r io.Reader) (*File, error) {
 			break
 		}
 		n, err = io.CopyN(f, r, spoolStep)
-		if out.Size += n; errors.Is(err, io.EOF) {
+		out.Size += n
+		if errors.Is(err, io.EOF) {
 			return out, nil
 		}
 		if err != nil {

@@ -111,7 +111,8 @@ func (t *term) upload(ctx context.Context) {
 }
 
 func (t *term) finishUpload(err error) {
-	if t.uploaded = nil; err != nil {
+	t.uploaded = nil
+	if err != nil {
 		t.fail(err)
 		t.target, t.retry = nil, time.Now().Add(t.cfg.Tick)
 		return

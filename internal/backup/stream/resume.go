@@ -46,7 +46,8 @@ func (t *term) resume(ctx context.Context, all ledger.Streams) (err error) {
 	if all, err = t.poll(ctx); err != nil { // after the listing, since another master may still write
 		return err
 	}
-	if t.latest = all.Revision; max(end.Last, t.base.Load()) > t.latest {
+	t.latest = all.Revision
+	if max(end.Last, t.base.Load()) > t.latest {
 		return errForked
 	}
 	if end.Last == 0 {
@@ -151,7 +152,8 @@ func (t *term) keepBase(ctx context.Context) {
 			continue // the uploads will say why
 		}
 		t.base.Store(newest.Revision)
-		if old = time.Since(newest.Made) > max(t.cfg.Retention.Span(), 3*t.cfg.Retention.Every, time.Hour); !lacks() {
+		old = time.Since(newest.Made) > max(t.cfg.Retention.Span(), 3*t.cfg.Retention.Every, time.Hour)
+		if !lacks() {
 			pause, notBefore = 2*retryAfter*t.cfg.Tick, time.Time{}
 			continue
 		}

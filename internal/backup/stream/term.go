@@ -119,16 +119,19 @@ func (t *term) tick(ctx context.Context) (over bool, err error) {
 		return false, errForked
 	}
 	written := all.Revision - t.latest
-	if t.latest = all.Revision; fresh != nil {
+	t.latest = all.Revision
+	if fresh != nil {
 		t.files, t.filesAt = fresh, t.latest // they may be too new for the revisions before
 	}
 	if err := t.follow(ctx, written); err != nil {
 		return false, err
 	}
-	if t.yields = t.rival(all) != ""; t.yields && t.redundant(all.Of(t.rival(all), t.cfg.URL)) {
+	t.yields = t.rival(all) != ""
+	if t.yields && t.redundant(all.Of(t.rival(all), t.cfg.URL)) {
 		return true, nil
 	}
-	if t.checkUpload(); t.state.Failed == nil && (t.changes == nil && t.unreadable == 0 || time.Since(t.progress) < lockTTL*time.Second) {
+	t.checkUpload()
+	if t.state.Failed == nil && (t.changes == nil && t.unreadable == 0 || time.Since(t.progress) < lockTTL*time.Second) {
 		t.lock(ctx, all)
 	} else {
 		t.unlock(ctx) // another master may reach the destination, or have a member that is not busy; this one keeps trying
@@ -234,7 +237,8 @@ func (t *term) add(ctx context.Context, r chain.Revision) error {
 	if !t.heartbeats.all(r.Events) || r.Files != nil {
 		t.urgent = cmp.Or(t.urgent, r.Number)
 	}
-	if t.read, t.digest = r.Number, r.Digest(); t.draft.Size() < min(pieceSize, t.cfg.Buffer/4) {
+	t.read, t.digest = r.Number, r.Digest()
+	if t.draft.Size() < min(pieceSize, t.cfg.Buffer/4) {
 		return nil
 	}
 	err := t.seal(ctx)
@@ -275,7 +279,8 @@ func (t *term) report(ctx context.Context) {
 		s.Safe = safe
 	}
 	lag := time.Since(s.Safe)
-	if s.Lag, s.Current = 0, t.lease != 0 && !s.NoBase && lag <= Goal; s.Current {
+	s.Lag, s.Current = 0, t.lease != 0 && !s.NoBase && lag <= Goal
+	if s.Current {
 		s.Lag = lag.Seconds()
 		t.record(ctx, recordEvery)
 	} else {

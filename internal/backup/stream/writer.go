@@ -91,7 +91,8 @@ func (w *Writer) Run(ctx context.Context) {
 		case time.Now().After(notBefore):
 			err := w.serve(ctx, all)
 			w.unlock(ctx)
-			if w.state.Current = false; err != nil && ctx.Err() == nil {
+			w.state.Current = false
+			if err != nil && ctx.Err() == nil {
 				w.fail(err)
 				notBefore = time.Now().Add(retryAfter * w.cfg.Tick)
 			}
@@ -180,7 +181,8 @@ func (w *Writer) record(ctx context.Context, every time.Duration) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, callWait)
 	defer cancel()
-	if s.At = time.Now(); w.cfg.Ledger.PutStream(ctx, s) == nil { // otherwise the next tick tries again
+	s.At = time.Now()
+	if w.cfg.Ledger.PutStream(ctx, s) == nil { // otherwise the next tick tries again
 		w.recorded = s
 	}
 }

@@ -83,7 +83,8 @@ func NewFastWriter(f *os.File) *FastWriter {
 
 func (w *FastWriter) Write(p []byte) (int, error) {
 	n, err := w.file.Write(p)
-	if w.unsynced += int64(n); err != nil || w.unsynced < syncStep {
+	w.unsynced += int64(n)
+	if err != nil || w.unsynced < syncStep {
 		return n, err
 	}
 	select {

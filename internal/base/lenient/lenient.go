@@ -61,7 +61,8 @@ func CheckEncoding(data []byte) error {
 func Secrets(text string, form *regexp.Regexp) (found []string, squeezed string) {
 	var b strings.Builder
 	for _, line := range strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
-		if line = strings.Map(visible, line); !strings.HasPrefix(line, "#") {
+		line = strings.Map(visible, line)
+		if !strings.HasPrefix(line, "#") {
 			b.WriteString(line)
 		}
 	}

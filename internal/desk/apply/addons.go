@@ -135,10 +135,12 @@ func (r *run) reviewAddon(ctx context.Context, o *ownAddon) (*addon.Reply, error
 
 // storeAddon shows a review, asks its question, and stores the add-on.
 func (r *run) storeAddon(ctx context.Context, q addon.Request, review *addon.Reply) error {
-	if r.show(review); r.DryRun || !review.Differs {
+	r.show(review)
+	if r.DryRun || !review.Differs {
 		return nil
 	}
-	if q.Confirmed = review.Question; review.Question != "" {
+	q.Confirmed = review.Question
+	if review.Question != "" {
 		if yes, err := r.Confirm(review.Question); err != nil || !yes {
 			return cmp.Or[error](err, exitcode.Errorf(exitcode.Refused, "the change of add-on %s was not confirmed", q.Name))
 		}
@@ -210,7 +212,8 @@ func (r *run) departedAddons(ctx context.Context, note string) (names []string) 
 	}
 	for _, a := range existing {
 		if a.FromFile && !r.lists(a.Name) {
-			if names = append(names, a.Name); note != "" {
+			names = append(names, a.Name)
+			if note != "" {
 				r.note("add-on %s %s", a.Name, note)
 			}
 		}
@@ -282,7 +285,8 @@ func (r *run) syncAddon(ctx context.Context, step addon.Step, q addon.Request) (
 
 // show prints a review, and adds it to the result. Only -v prints the whole of objects that come or go.
 func (r *run) show(review *addon.Reply) {
-	if r.result.Notes = append(r.result.Notes, review.Notes...); !review.Differs {
+	r.result.Notes = append(r.result.Notes, review.Notes...)
+	if !review.Differs {
 		return
 	}
 	r.result.Addons, r.result.Changed = append(r.result.Addons, review.Result), r.result.Changed || r.DryRun

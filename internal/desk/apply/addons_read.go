@@ -147,7 +147,8 @@ func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis
 		release.APIs = append(release.APIs, earlier.defines...)
 	}
 	slices.Sort(release.APIs)
-	if release.APIs = slices.Compact(release.APIs); o.Renderings != nil && reflect.DeepEqual(release, *o.chart) {
+	release.APIs = slices.Compact(release.APIs)
+	if o.Renderings != nil && reflect.DeepEqual(release, *o.chart) {
 		return nil
 	}
 	if o.Renderings, err = release.Render(ctx); err == nil {
@@ -170,7 +171,8 @@ func (o *ownAddon) check() error {
 	o.defines, o.creations = nil, nil
 	for _, object := range sets[0].Objects {
 		apis := definedAPIs(object.Unstructured)
-		if o.defines = append(o.defines, apis...); strings.Contains(object.File, "/crds/") && !strings.Contains(object.File, "/templates/") {
+		o.defines = append(o.defines, apis...)
+		if strings.Contains(object.File, "/crds/") && !strings.Contains(object.File, "/templates/") {
 			o.first = append(o.first, apis...)
 		}
 		o.creations = append(o.creations, addon.Change{Ref: addons.RefOf(object.Unstructured), Action: applier.Create})

@@ -118,7 +118,8 @@ func (r *run) apply(ctx context.Context) (err error) {
 	if r.DryRun {
 		stop := r.board.live()
 		err = r.prepare(ctx)
-		if r.board.prepared(err); err != nil {
+		r.board.prepared(err)
+		if err != nil {
 			r.result.Changed = false // the real run would be refused, too
 		}
 		stop()
@@ -272,7 +273,8 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 	}
 	defer r.board.live()() // only now: all questions have been asked
 	err := r.prepare(ctx)
-	if r.board.prepared(err); err != nil {
+	r.board.prepared(err)
+	if err != nil {
 		return false, err
 	}
 	if err := r.withCopies(ctx, r.Files.bring); err != nil {
@@ -281,7 +283,8 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 	var failed []error
 	for _, s := range r.plan.Stages {
 		err := r.runStage(ctx, s)
-		if failed = append(failed, err); err != nil && !s.Optional {
+		failed = append(failed, err)
+		if err != nil && !s.Optional {
 			return false, errors.Join(failed...)
 		}
 	}
@@ -321,7 +324,8 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		r.machines[t.Machine].say("%s", t.About)
 		err := r.do(ctx, t)
 		r.board.finished(t, err, ctx.Err() != nil)
-		if finish(err); errors.Is(err, errOthersFailed) {
+		finish(err)
+		if errors.Is(err, errOthersFailed) {
 			return nil
 		} else if err != nil && s.Together {
 			cancel(errOthersFailed)

@@ -141,7 +141,8 @@ func (b *board) line(machine, text string) string {
 
 // some names a few machines, and counts the others.
 func some(names []string) string {
-	if names = slices.SortedFunc(slices.Values(names), byName); len(names) > 5 {
+	names = slices.SortedFunc(slices.Values(names), byName)
+	if len(names) > 5 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), len(names)-3)
 	}
 	return strings.Join(names, ", ")
@@ -171,7 +172,8 @@ func (r *row) Write(p []byte) (int, error) {
 		}
 		text := string(line)
 		if strings.HasPrefix(bare(text), "try: ") {
-			if text = fromDesk(r.machines, r.machine, text); r.adapt != nil {
+			text = fromDesk(r.machines, r.machine, text)
+			if r.adapt != nil {
 				text = r.adapt(text)
 			}
 		}

@@ -57,7 +57,8 @@ func (s *summary) print(machines, text string) { s.pending = append(s.pending, s
 
 // take returns the lines that are to be printed.
 func (s *summary) take(now time.Time) (lines []string) {
-	if lines, s.pending = s.pending, nil; len(lines) > 0 {
+	lines, s.pending = s.pending, nil
+	if len(lines) > 0 {
 		s.printed = now
 	}
 	return lines
@@ -68,7 +69,8 @@ func (s *summary) add(machine, line string, k kind) {
 	s.tasks[machine] = append(last[max(0, len(last)-keptLines+1):], line)
 	switch k {
 	case warning, notice:
-		if s.repeats[machine] = !s.warned.add(gist(line), bare(line), machine); !s.repeats[machine] {
+		s.repeats[machine] = !s.warned.add(gist(line), bare(line), machine)
+		if !s.repeats[machine] {
 			s.print(machine, bare(line))
 		}
 	case warningRest, noticeRest:

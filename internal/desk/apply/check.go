@@ -72,7 +72,8 @@ func (r *run) inspect(ctx context.Context, in *inspection, probes bool) error {
 	hactl, resolve := in.packages()
 	oldHactl := in.of.Master && hactl.Path == "" && slices.ContainsFunc(r.plan.Tasks(), func(t plan.Task) bool { return t.Action == plan.UpgradeHactl })
 	checks := (in.isNew || in.does(plan.Bootstrap, plan.JoinMaster, plan.Reconfigure)) && !oldHactl // which may not know all of the file
-	if in.program, in.usable = "hactl", true; !checks && len(resolve) == 0 && (!probes || hactl.Path == "") {
+	in.program, in.usable = "hactl", true
+	if !checks && len(resolve) == 0 && (!probes || hactl.Path == "") {
 		return nil
 	}
 	in.say("checking")

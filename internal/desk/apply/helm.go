@@ -33,7 +33,8 @@ func (r renderedChart) Render(ctx context.Context) (renderings [][]manifest.Sour
 		if err != nil {
 			return nil, err
 		}
-		if renderings = append(renderings, helmSources(out, r.Chart)); len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
+		renderings = append(renderings, helmSources(out, r.Chart))
+		if len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
 			return renderings[:1], nil
 		}
 		if len(renderings) == 1 { // so that a time in whole seconds differs, too

@@ -95,7 +95,8 @@ func (r *run) files(tasks []plan.Task) (files []plan.File) {
 		for _, p := range t.Packages {
 			files = append(files, p.File)
 		}
-		if files = append(files, t.Images...); t.Action == plan.Restore {
+		files = append(files, t.Images...)
+		if t.Action == plan.Restore {
 			files = append(files, r.Backup.File)
 		}
 	}

@@ -71,7 +71,8 @@ func (r *Result) planned(p *plan.Plan) {
 }
 
 func (r *Result) see(lead string, report *status.Report) {
-	if r.Lead, r.Health = lead, ""; report != nil {
+	r.Lead, r.Health = lead, ""
+	if report != nil {
 		r.Health = report.Verdict
 	}
 }
@@ -92,7 +93,8 @@ func (r *Result) begin(t plan.Task) (finish func(error)) {
 
 // fail records the faults in err, and returns one error with a paragraph for each, and the exit code of the first.
 func (r *Result) fail(err error) error {
-	if r.collect("", err); len(r.Errors) == 0 {
+	r.collect("", err)
+	if len(r.Errors) == 0 {
 		return err
 	}
 	text := "nothing was changed"
@@ -101,7 +103,8 @@ func (r *Result) fail(err error) error {
 	}
 	var lines []string
 	for _, f := range r.Errors {
-		if lines = append(lines, f.Machine+": "+f.Message); f.Hint != "" {
+		lines = append(lines, f.Machine+": "+f.Message)
+		if f.Hint != "" {
 			lines = append(lines, "    try: "+fromDesk(r.machines, f.Machine, f.Hint))
 		}
 	}

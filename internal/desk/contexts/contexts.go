@@ -177,7 +177,8 @@ func Use(getenv func(string) string, name string) (changed bool, err error) {
 func Remove(getenv func(string) string, name string) error {
 	_, err := update(getenv, func(f *file) error {
 		err := f.has(name)
-		if delete(f.Contexts, name); f.Current == name {
+		delete(f.Contexts, name)
+		if f.Current == name {
 			f.Current = ""
 		}
 		return err

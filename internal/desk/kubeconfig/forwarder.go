@@ -49,7 +49,8 @@ func (f *forwarder) run(ctx context.Context, l net.Listener) {
 		mu.Lock()
 		defer mu.Unlock()
 		idle.Stop()
-		if open += n; open == 0 {
+		open += n
+		if open == 0 {
 			idle.Reset(f.idle)
 		}
 	}

@@ -175,7 +175,8 @@ func (r *run) restart(ctx context.Context, m *machine) error {
 		r.say(m.Name, "running "+plain.Word(r.Command))
 		out := r.lines(m.Name)
 		err := m.execute(ctx, r.Command, out)
-		if out.flush(); err != nil {
+		out.flush()
+		if err != nil {
 			return fmt.Errorf("the command of --run: %w", err)
 		}
 		// That may have taken hours, in which another master has failed.

@@ -99,7 +99,8 @@ func (j Job) prepare(ctx context.Context, h *remote.Host) (dir string, err error
 		return "", context.Cause(ctx)
 	}
 	out, err := h.Output(ctx, "sh", "-c", `mktemp -d "${TMPDIR:-$1}/`+dirPattern+`"`, "sh", parent)
-	if dir = strings.TrimSpace(string(out)); err != nil {
+	dir = strings.TrimSpace(string(out))
+	if err != nil {
 		return "", named(h, err)
 	}
 	g, uploads := errgroup.WithContext(ctx)

@@ -94,7 +94,8 @@ func (f Fleet) ask(ctx context.Context, c contexts.Context, sum *Summary) error 
 			return nil
 		}
 		failures = append(failures, fmt.Errorf("%s: %w", masters[i].Name, err))
-		if masters = slices.Delete(masters, i, i+1); len(masters) == 0 {
+		masters = slices.Delete(masters, i, i+1)
+		if len(masters) == 0 {
 			return errors.Join(failures...)
 		}
 	}

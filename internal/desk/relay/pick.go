@@ -35,7 +35,8 @@ func (t Target) Pick(ctx context.Context, s *remote.Session, last string) (*remo
 	records := make([]identity.Record, len(masters))
 	i, err := first(ctx, masters, func(ctx context.Context, m config.Machine) error {
 		is, master, err := t.look(ctx, s.Host(m), m.Name)
-		if records[slices.Index(masters, m)] = is; err == nil && !master {
+		records[slices.Index(masters, m)] = is
+		if err == nil && !master {
 			return exitcode.Errorf(exitcode.Unreachable, "it has not been set up as a master").WithHint("hactl apply -f cluster.yaml")
 		}
 		return err

@@ -85,7 +85,8 @@ func (h *Host) byHand() string { return "ssh " + shown(SSHArgs(h.machine.SSH)) }
 func ending(text string) string {
 	const limit = 600
 	words := slices.DeleteFunc(strings.Fields(text), func(w string) bool { return strings.Trim(w, "@") == "" })
-	if text = strings.Join(words, " "); len(text) > limit {
+	text = strings.Join(words, " ")
+	if len(text) > limit {
 		text = "…" + text[len(text)-limit:]
 	}
 	return plain.Text(text)

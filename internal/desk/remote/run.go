@@ -61,7 +61,8 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	running, ended := context.WithCancel(ctx)
 	defer ended()
 	go func() {
-		if _, _ = io.Copy(stdin, input); c.Stdin != nil {
+		_, _ = io.Copy(stdin, input)
+		if c.Stdin != nil {
 			_ = stdin.Close()
 			return
 		}

@@ -59,7 +59,8 @@ func (a *afterMark) Write(p []byte) (int, error) {
 	rest := p
 	if !a.seen {
 		all := slices.Concat(a.before, p)
-		if _, rest, a.seen = bytes.Cut(all, []byte(mark+"\n")); !a.seen {
+		_, rest, a.seen = bytes.Cut(all, []byte(mark+"\n"))
+		if !a.seen {
 			a.before = all[max(0, len(all)-len(mark)):]
 		}
 	}

@@ -75,7 +75,8 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 		},
 		Harm: func(ctx context.Context) error {
 			err := d.order(ctx, requests, r, lasts)
-			if caused = err == nil; caused {
+			caused = err == nil
+			if caused {
 				fmt.Fprintf(d.Progress, "%s: %s. This will be repaired in %v\n", on, f.What, lasts)
 			}
 			return err

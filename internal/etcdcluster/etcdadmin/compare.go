@@ -32,7 +32,8 @@ func (a *Admin) compare(ctx context.Context, ms []MemberStatus) tally.Comparison
 		if m.ID == 0 || m.Unlisted || m.Role == Learner {
 			continue
 		}
-		if voters = append(voters, m.ID); m.Reachable {
+		voters = append(voters, m.ID)
+		if m.Reachable {
 			asked = append(asked, m)
 		}
 	}
@@ -42,7 +43,8 @@ func (a *Admin) compare(ctx context.Context, ms []MemberStatus) tally.Comparison
 	for try := 1; ; try++ {
 		digests := a.digests(ctx, asked)
 		c := tally.Count(digests, voters)
-		if c.Complete = c.Complete && len(digests) == len(asked); c.Complete || try == compareTries {
+		c.Complete = c.Complete && len(digests) == len(asked)
+		if c.Complete || try == compareTries {
 			return c
 		}
 		if !sleep.For(ctx, retryPause) {

@@ -146,7 +146,8 @@ func observeOne(ctx context.Context, endpoint string, tlsConfig *tls.Config, lim
 	defer conn.Close()
 	began := time.Now()
 	if a.st, a.err = etcdserverpb.NewMaintenanceClient(conn).Status(ctx, &etcdserverpb.StatusRequest{}); a.err != nil {
-		if a.err, a.st = plainError(a.err), nil; ctx.Err() != nil {
+		a.err, a.st = plainError(a.err), nil
+		if ctx.Err() != nil {
 			a.err = fmt.Errorf("no answer within %v", limit)
 		}
 		return a
@@ -209,7 +210,8 @@ func merge(answers []answer, known []*etcdserverpb.Member) []MemberStatus {
 	add := func(s MemberStatus, m *etcdserverpb.Member) {
 		if m != nil {
 			s.ID, s.Name, s.PeerURLs = m.GetID(), m.GetName(), m.GetPeerURLs()
-			if s.Role = Voter; m.GetIsLearner() {
+			s.Role = Voter
+			if m.GetIsLearner() {
 				s.Role = Learner
 			}
 		}
@@ -260,7 +262,8 @@ func (a answer) status() MemberStatus {
 	if st.GetLeader() != 0 {
 		s.LeaderID = wire.ID(st.GetLeader())
 	}
-	if s.Role = Voter; st.GetIsLearner() {
+	s.Role = Voter
+	if st.GetIsLearner() {
 		s.Role = Learner
 	}
 	return s

@@ -138,7 +138,8 @@ func (a *Admin) defragAll(ctx context.Context, ms []MemberStatus, done func(Defr
 			if err.Error() != said && a.cfg.Waiting != nil {
 				a.cfg.Waiting(nameOf(m) + ": " + string(busy))
 			}
-			if said = err.Error(); sleep.For(ctx, busyPause) {
+			said = err.Error()
+			if sleep.For(ctx, busyPause) {
 				continue
 			}
 			return errors.Join(err, ctx.Err())
@@ -270,7 +271,8 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if err != nil {
 		return err
 	}
-	if ms = WithoutUnlisted(ms); HasAlarm(ms, Corrupt) {
+	ms = WithoutUnlisted(ms)
+	if HasAlarm(ms, Corrupt) {
 		return mayDisarm(ms)
 	}
 	if ms, err = repairable(ms); err != nil {

@@ -51,7 +51,8 @@ func ReadIdentity(dir string) (Identity, error) {
 	} else if !errors.Is(err, fs.ErrNotExist) {
 		return d, err
 	}
-	if d.WAL = wal.Exist(walDir); !d.WAL {
+	d.WAL = wal.Exist(walDir)
+	if !d.WAL {
 		return d, nil
 	}
 	var err error
@@ -124,7 +125,8 @@ func (d *Identity) readMember(path string) error {
 			if err := json.Unmarshal(text, &m); err != nil {
 				return fmt.Errorf("member %s: %w", id, err)
 			}
-			if d.Known = append(d.Known, string(id)); bytes.Equal(id, key) {
+			d.Known = append(d.Known, string(id))
+			if bytes.Equal(id, key) {
 				d.Name, d.PeerURLs = m.Name, m.PeerURLs
 			} else {
 				d.Others = append(d.Others, m.PeerURLs...)

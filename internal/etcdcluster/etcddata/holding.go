@@ -95,7 +95,8 @@ func ReadHolding(stateDir, dataDir string) Holding {
 		h.MemberID, h.ClusterID = in.MemberID, in.ClusterID
 	}
 	h.State, h.Why = InspectData(stateDir, dataDir)
-	if h.Differs = h.State == DataDamaged && Differs(stateDir); h.State != DataWhole && !h.Differs {
+	h.Differs = h.State == DataDamaged && Differs(stateDir)
+	if h.State != DataWhole && !h.Differs {
 		return h
 	}
 	end, err := readLogEnd(datadir.ToWALDir(dataDir))

@@ -165,7 +165,8 @@ func (a *advancer) index() (last []*mvccpb.Event, err error) {
 		if err != nil || at.Main > a.base {
 			return err
 		}
-		if a.note(e, at, 0); at.Main == a.base {
+		a.note(e, at, 0)
+		if at.Main == a.base {
 			last = append(last, e)
 		}
 		return nil

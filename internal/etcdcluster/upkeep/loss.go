@@ -24,7 +24,8 @@ func (l *Loss) Due(leads bool, now time.Time) bool {
 	if now.Sub(l.lossy) >= forgetLoss {
 		*l = Loss{pause: firstPause}
 	}
-	if l.lossy = now; !leads {
+	l.lossy = now
+	if !leads {
 		l.until = now.Add(l.pause)
 	}
 	return leads && !now.Before(l.until)

@@ -218,7 +218,8 @@ func (f *fencer) feed(now time.Duration) {
 		return
 	}
 	f.nextOpen = now + openEvery
-	if f.dog = openWatchdog(f.layout, failover.Reset); f.dog != nil {
+	f.dog = openWatchdog(f.layout, failover.Reset)
+	if f.dog != nil {
 		f.log.Info("a watchdog device resets this machine if the fencer fails", "device", f.dog.file.Name(), "timeout", f.dog.timeout)
 		f.mu.Lock()
 		defer f.mu.Unlock()

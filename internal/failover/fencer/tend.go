@@ -52,7 +52,8 @@ func (f *fencer) attend(ctx context.Context, retire <-chan os.Signal) {
 		}
 		text, pause := "", tendEvery
 		if err := f.tend(ctx, ""); err != nil && ctx.Err() == nil {
-			if text, pause = err.Error(), tendEvery/5; text != last {
+			text, pause = err.Error(), tendEvery/5
+			if text != last {
 				f.log.Warn("the Node's promise cannot be updated", "err", err)
 			}
 		}

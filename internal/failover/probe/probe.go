@@ -111,7 +111,8 @@ func (p *Prober) Round(ctx context.Context) {
 	defer p.mu.Unlock()
 	for _, t := range p.targets {
 		if !t.known {
-			if t.in--; t.in < 0 {
+			t.in--
+			if t.in < 0 {
 				t.pause = min(t.pause+t.pause/4+1, maxPause)
 				t.in = t.pause
 				p.tasks.Go(func() { p.knock(ctx, t) })
@@ -119,10 +120,12 @@ func (p *Prober) Round(ctx context.Context) {
 			continue
 		}
 		// A ping never blocks, since so few fit into any socket's buffer.
-		if t.pings++; t.conn != nil && (t.pings > reconnectAfter || t.frames.WritePing(false, [8]byte{}) != nil) {
+		t.pings++
+		if t.conn != nil && (t.pings > reconnectAfter || t.frames.WritePing(false, [8]byte{}) != nil) {
 			t.hangUp()
 		}
-		if t.rounds++; t.rounds > 1 || t.conn == nil {
+		t.rounds++
+		if t.rounds > 1 || t.conn == nil {
 			p.tasks.Go(func() { p.knock(ctx, t) })
 		}
 	}

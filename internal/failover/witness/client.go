@@ -58,7 +58,8 @@ func (c *Client) Kept(ctx context.Context, node string, p failover.Promise) bool
 			quiet -= time.Since(asked) // it may have answered only just now
 			mu.Lock()
 			defer mu.Unlock()
-			if known[w], atBest[w] = quiet, quiet; p.Kept(known) || !p.Kept(atBest) {
+			known[w], atBest[w] = quiet, quiet
+			if p.Kept(known) || !p.Kept(atBest) {
 				cancel()
 			}
 		})

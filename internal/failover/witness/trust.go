@@ -59,7 +59,8 @@ func (t *Trust) verify(s tls.ConnectionState) error {
 		roots.AddCert(ca)
 	}
 	if nodeOf(leaf) == "" {
-		if usage = x509.ExtKeyUsageServerAuth; leaf.Subject.CommonName != "kube-apiserver" {
+		usage = x509.ExtKeyUsageServerAuth
+		if leaf.Subject.CommonName != "kube-apiserver" {
 			return fmt.Errorf("%w: %s is neither a node nor a master", ErrStranger, leaf.Subject)
 		}
 	}

@@ -46,7 +46,8 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 				if err := json.Unmarshal(object, &o); err != nil {
 					return err
 				}
-				if version = o.ResourceVersion; kind != "BOOKMARK" {
+				version = o.ResourceVersion
+				if kind != "BOOKMARK" {
 					changed(kind, object)
 				}
 				return nil
@@ -59,10 +60,10 @@ func (c *Client) Follow(ctx context.Context, path string, listed func(version st
 		if refused := (*Error)(nil); !errors.As(err, &refused) {
 			refusals.Reset()
 			pause = breaks.Next()
-		} else if pause = refusals.Next(); refused.After > 0 {
+		} else if next := refusals.Next(); refused.After > 0 {
 			pause = refused.After
 		} else {
-			version = ""
+			pause, version = next, ""
 		}
 		sleep.For(ctx, pause)
 	}

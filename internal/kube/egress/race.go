@@ -52,7 +52,8 @@ func race(ctx context.Context, pause time.Duration, try attempt) (io.ReadWriteCl
 			if ctx.Err() != nil {
 				return nil, last
 			}
-			if failed, last = failed+1, r.err; begun < quickTries {
+			failed, last = failed+1, r.err
+			if begun < quickTries {
 				begin()
 			}
 		case <-next.C:

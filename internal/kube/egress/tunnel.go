@@ -85,7 +85,8 @@ func (t *Tunnels) offer(ctx context.Context, master string) {
 			failing = true
 			continue
 		}
-		if failing, pace = false, wait; wait > 0 {
+		failing, pace = false, wait
+		if wait > 0 {
 			_ = w.Close()
 			continue
 		}

@@ -93,7 +93,8 @@ func spendToken(ctx context.Context, api *apiclient.Client, r signingRequest) (d
 		if c.revoked, err = Revoked(ctx, api, c.node); err != nil {
 			return nil, err
 		}
-		if denial = c.judge(); denial != nil || c.usedBy != "" {
+		denial = c.judge()
+		if denial != nil || c.usedBy != "" {
 			return denial, nil
 		}
 		mark := object{"resourceVersion": token.ResourceVersion, "annotations": object{usedAnnotation: c.request}}

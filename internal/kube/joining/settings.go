@@ -143,7 +143,8 @@ func (s *Settings) Machine(name string) (Machine, bool) {
 // For returns the part of s on which one node's own files depend.
 func (s Settings) For(node string) *Settings {
 	m, named := s.Machine(node)
-	if s.Machines, s.NFTables = nil, false; named {
+	s.Machines, s.NFTables = nil, false
+	if named {
 		s.Machines = []Machine{{Name: m.Name, Addresses: m.Addresses, Taints: m.Taints}}
 	}
 	return &s

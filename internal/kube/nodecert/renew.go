@@ -90,7 +90,8 @@ func read(file string) (*x509.Certificate, error) {
 func parse(text []byte) (*x509.Certificate, error) {
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			return nil, errors.New("it contains no certificate")
 		}
 		if block.Type == "CERTIFICATE" {

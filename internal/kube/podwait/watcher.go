@@ -79,7 +79,8 @@ func (w *Watcher) Look(ctx context.Context, api API, admin bool) {
 		if p.Text == "" || slices.ContainsFunc(w.current, func(other Problem) bool { return other.key() == p.key() }) {
 			continue
 		}
-		if w.current = append(w.current, p); !w.told[p.key()] {
+		w.current = append(w.current, p)
+		if !w.told[p.key()] {
 			w.told[p.key()] = true
 			w.Warn(p)
 		}
@@ -112,7 +113,8 @@ func (w *Watcher) find(ctx context.Context, api API, admin bool) ([]Problem, err
 	}
 	since := map[string]time.Time{}
 	for _, p := range unschedulable(pods.Items, &node) {
-		if since[p.Text] = w.since[p.Text]; since[p.Text].IsZero() {
+		since[p.Text] = w.since[p.Text]
+		if since[p.Text].IsZero() {
 			since[p.Text] = time.Now()
 		}
 		if time.Since(since[p.Text]) >= scheduleWithin {

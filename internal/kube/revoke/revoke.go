@@ -30,7 +30,8 @@ func Inspect(ctx context.Context, api *apiclient.Client, node string) (e Exposur
 		return e, exitcode.Errorf(exitcode.Usage, "%q is not the name of a node", node).WithHint("kubectl get nodes")
 	}
 	err = api.Get(ctx, apiclient.Nodes, node, nil)
-	if e.Registered = err == nil; err != nil && !apiclient.Is(err, http.StatusNotFound) {
+	e.Registered = err == nil
+	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 		return e, fmt.Errorf("ask for node %s: %w", node, err)
 	}
 	type pod struct {

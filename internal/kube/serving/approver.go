@@ -116,7 +116,8 @@ func (a *Approver) Run(ctx context.Context) error {
 func (a *Approver) report(err error) {
 	_, away := errors.AsType[*net.OpError](err)
 	busy := apiclient.Is(err, http.StatusTooManyRequests, http.StatusServiceUnavailable)
-	if a.failures++; err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
+	a.failures++
+	if err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
 		a.failures = 0
 	}
 	if a.failures <= toleratedFailures {

@@ -136,7 +136,8 @@ func (l *loop) begin(fd int32, addr netip.Addr) {
 	c := l.take()
 	c.client.fd, c.address, c.born = fd, addr, l.tick()
 	c.up.last, c.down.last = c.born, c.born
-	if c.virtual = l.eng.isVirtual(fd); c.virtual {
+	c.virtual = l.eng.isVirtual(fd)
+	if c.virtual {
 		_ = ignoreClients(int(fd), false) // it may have inherited that from its listener
 	}
 	if !l.watch(fd, c, sideClient) {

@@ -88,7 +88,8 @@ func (e *Engine) Run(ctx context.Context) error {
 	for i, l := range e.loops {
 		l.watchListeners()
 		wg.Go(func() {
-			if errs[i] = l.run(); errs[i] != nil {
+			errs[i] = l.run()
+			if errs[i] != nil {
 				e.stop()
 			}
 		})

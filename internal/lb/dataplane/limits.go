@@ -42,7 +42,8 @@ func (l *clientLimits) leave(a netip.Addr) {
 	s := &l.shards[mix(key)]
 	s.Lock()
 	defer s.Unlock()
-	if s.n[key]--; s.n[key] == 0 {
+	s.n[key]--
+	if s.n[key] == 0 {
 		delete(s.n, key)
 	}
 }

@@ -202,7 +202,8 @@ func (l *loop) flush(f *flow, to *end) bool {
 // spliceIn fills the direction's pipe. ok is false if no pipe is available.
 func (l *loop) spliceIn(c *conn, f *flow, from, to *end) (ok, broken bool) {
 	if f.pipe == nil {
-		if f.pipe = l.pipes.get(); f.pipe == nil {
+		f.pipe = l.pipes.get()
+		if f.pipe == nil {
 			f.run = 0
 			return false, false
 		}

@@ -135,7 +135,8 @@ func (l *link) serve(servers []netip.AddrPort, accept func(*net.TCPListener)) er
 // make it strict again, and then only the mark helps, which the resets of a killed process lack.
 func (l *link) acceptReplies() error {
 	if have, _ := os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/rp_filter"); string(have) == "2\n" {
-		if have, _ = os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/src_valid_mark"); string(have) == "1\n" {
+		have, _ = os.ReadFile("/proc/sys/net/ipv4/conf/" + name + "/src_valid_mark")
+		if string(have) == "1\n" {
 			return nil
 		}
 	}

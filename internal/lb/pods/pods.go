@@ -146,7 +146,8 @@ func (d *diversion) close() error {
 func (d *diversion) handOver() (err error) {
 	p := parcel{}
 	defer func() {
-		if p.close(); err != nil {
+		p.close()
+		if err != nil {
 			err = errors.Join(fmt.Errorf("hand the connections over: %w", err), d.close())
 		}
 	}()

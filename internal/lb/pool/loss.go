@@ -19,7 +19,8 @@ const (
 
 // Observe counts an answer.
 func (l *Loss) Observe(lost bool) {
-	if l.lost <<= 1; lost {
+	l.lost <<= 1
+	if lost {
 		l.lost |= 1
 	}
 	switch {

@@ -90,7 +90,8 @@ func (p *Pool[T]) Set(entries []Entry[T]) {
 	p.sets++
 	s := &snapshot[T]{}
 	for _, e := range entries {
-		if e.turn = p.turns[e.Handle]; e.turn == nil {
+		e.turn = p.turns[e.Handle]
+		if e.turn == nil {
 			e.turn = &turn{}
 			p.turns[e.Handle] = e.turn
 		}

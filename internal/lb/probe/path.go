@@ -52,7 +52,8 @@ func watchLoss(ctx context.Context) (context.Context, func() bool) {
 		before uint32
 	)
 	trace := &httptrace.ClientTrace{GotConn: func(info httptrace.GotConnInfo) {
-		if got, before = info, 0; info.Reused {
+		got, before = info, 0
+		if info.Reused {
 			before = tcpInfo(info.Conn).Total_retrans
 		}
 	}}

@@ -218,7 +218,8 @@ func (p *Prober) awaitsSlow(underWay map[*attempt]bool, now time.Time) bool {
 // served clients in that time is slow, and they must not make it seem to hang.
 func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 	p.cfg.Report(r)
-	if p.good++; r.Answer != pool.OK {
+	p.good++
+	if r.Answer != pool.OK {
 		p.good = 0
 	}
 	// A backend that is starting or stopping says nothing about how fast it will answer.

@@ -66,7 +66,8 @@ func (s *Sampler) sample(ctx context.Context) bool {
 	defer cancel()
 	began := time.Now()
 	r := s.ping(limited, false)
-	if r.Took = time.Since(began); !r.Verified {
+	r.Took = time.Since(began)
+	if !r.Verified {
 		return r.Answer == pool.Silent && sleep.For(ctx, samplePause) // the handshake may have been lost
 	}
 	s.report(r)

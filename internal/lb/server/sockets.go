@@ -106,7 +106,8 @@ func (p *process) inherit() (sockets []*os.File, from string, err error) {
 		return nil, "", err
 	}
 	if ready == nil {
-		if sockets = activation.Files(true); len(sockets) > 0 {
+		sockets = activation.Files(true)
+		if len(sockets) > 0 {
 			err = os.Setenv(envHeld, "1")
 		}
 		p.cfg.Held = len(sockets) > 0

@@ -139,11 +139,13 @@ func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error
 		case !seen && time.Now().Before(grace), suspended != nil && suspended():
 			continue
 		case (!seen || errors.Is(err, context.DeadlineExceeded)) && h.cfg.Slow != nil && h.cfg.Slow():
-			if excused++; excused%slowProbeFactor != 0 {
+			excused++
+			if excused%slowProbeFactor != 0 {
 				continue
 			}
 		}
-		if fails++; fails >= h.cfg.Fails {
+		fails++
+		if fails >= h.cfg.Fails {
 			sick <- fmt.Errorf("%d probes in a row: %w", fails+excused-excused/slowProbeFactor, err)
 			return
 		}

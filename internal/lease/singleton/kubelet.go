@@ -238,7 +238,8 @@ func clientTLS(u *url.URL, what, caFile string, insecure bool) (*tls.Config, err
 	if err != nil {
 		return nil, fmt.Errorf("%s CA: %w", what, err)
 	}
-	if cfg.RootCAs = x509.NewCertPool(); !cfg.RootCAs.AppendCertsFromPEM(pem) {
+	cfg.RootCAs = x509.NewCertPool()
+	if !cfg.RootCAs.AppendCertsFromPEM(pem) {
 		return nil, fmt.Errorf("%s CA: %s: no certificate in it", what, caFile)
 	}
 	return cfg, nil

@@ -57,7 +57,8 @@ func (p *preference) handOverTo(infos []etcdlock.Info, token int64, now time.Dur
 	if best == "" {
 		return ""
 	}
-	if p.rounds++; p.rounds < preferRounds || token == 0 || now-p.since < p.after {
+	p.rounds++
+	if p.rounds < preferRounds || token == 0 || now-p.since < p.after {
 		return ""
 	}
 	p.rounds = 0

@@ -122,7 +122,8 @@ func (b beats) alive(i etcdlock.Info, now time.Duration) bool {
 	// and these grow, etcd was restored.
 	restored := old.low > 0 && old.low < i.Beat && i.Beat < old.rev
 	if ok && i.Beat <= old.rev && !restored {
-		if old.low = 0; i.Beat < old.rev {
+		old.low = 0
+		if i.Beat < old.rev {
 			old.low = i.Beat
 		}
 		b[i.Name] = old

@@ -63,7 +63,8 @@ func (s *Strain) ended(killed bool) {
 	killed = killed && s.overloaded()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state.Running = false; killed {
+	s.state.Running = false
+	if killed {
 		kills := append(s.state.Kills, s.clock.Now())
 		s.state.Kills = kills[max(0, len(kills)-strainKills):]
 	}

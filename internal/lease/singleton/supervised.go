@@ -76,7 +76,8 @@ func armSupervisor(ctx context.Context, job supervisorJob, start func(orders, re
 	}
 	g := &supervised{supervisor: p, orders: ordersW, ended: make(chan supervisorReport, 1), suspended: make(chan time.Duration, 1)}
 	silent := make(chan struct{})
-	if g.gone = silent; p != nil {
+	g.gone = silent
+	if p != nil {
 		g.gone = p.Done()
 	}
 	started := make(chan supervisorReport, 1)

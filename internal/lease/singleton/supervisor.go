@@ -159,7 +159,8 @@ func (g *supervisor) run(orders *json.Decoder) error {
 				}
 			}
 			if o.Begin {
-				if g.job.Orphan = o.Orphan; !g.command.begin(g.clock, deadline) {
+				g.job.Orphan = o.Orphan
+				if !g.command.begin(g.clock, deadline) {
 					return g.end(true)
 				}
 			}

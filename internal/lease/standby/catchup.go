@@ -202,7 +202,8 @@ func (s *spotter) Write(p []byte) (int, error) {
 	if s.found == nil {
 		return n, err
 	}
-	if s.tail = append(s.tail, p...); bytes.Contains(s.tail, s.want) {
+	s.tail = append(s.tail, p...)
+	if bytes.Contains(s.tail, s.want) {
 		s.found()
 		s.found = nil
 	}

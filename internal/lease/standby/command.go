@@ -117,7 +117,8 @@ func (s *scheduler) through(kubeconfig []byte) (command []string, files [][]byte
 	}
 	s.pathNode.Value = first
 	config, err := yaml.Marshal(s.config)
-	if config = append([]byte("---\n"), config...); err != nil { // else Kubernetes takes a leading { for JSON
+	config = append([]byte("---\n"), config...) // else Kubernetes takes a leading { for JSON
+	if err != nil {
 		return nil, nil, fmt.Errorf("--config: %w", err)
 	}
 	return append(command, "--config="+second), [][]byte{kubeconfig, config}, nil

@@ -61,7 +61,8 @@ func tailsOf(l layout.Layout, typed []string) ([]*tail, error) {
 	}
 	tails := make([]*tail, len(selected))
 	for i, unit := range selected {
-		if tails[i] = (&tail{path: l.LogFile(unit)}); len(typed) != 1 {
+		tails[i] = (&tail{path: l.LogFile(unit)})
+		if len(typed) != 1 {
 			tails[i].prefix = unit + " | "
 		}
 	}

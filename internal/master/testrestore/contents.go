@@ -61,7 +61,8 @@ func (d *contents) add(name string, object []byte, unreadable error) {
 	nodeName, isNode := strings.CutPrefix(name, "minions/")
 	switch {
 	case unreadable != nil:
-		if d.unreadable++; d.why == nil {
+		d.unreadable++
+		if d.why == nil {
 			d.why = fmt.Errorf("%.300q is %w", name, unreadable)
 		}
 	case isNode:

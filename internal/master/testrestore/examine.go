@@ -130,7 +130,8 @@ func (c *client) list(ctx context.Context, resource string, firstPage bool) (n i
 		if err := c.get(ctx, resource+"?limit="+pageSize+"&continue="+url.QueryEscape(next), &page); err != nil {
 			return n, err
 		}
-		if n, next = n+len(page.Items), page.Metadata.Continue; next == "" || firstPage {
+		n, next = n+len(page.Items), page.Metadata.Continue
+		if next == "" || firstPage {
 			return n, nil
 		}
 	}

@@ -118,7 +118,8 @@ func (o Options) edit(w wish, spec *addons.Spec) {
 // change reviews, confirms, stores and waits. files is nil if the add-on keeps its objects.
 func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Result, error) {
 	before, err := s.get(ctx)
-	if s.builtIn = isBuiltIn(s.Name); addons.SharedName(s.Name) {
+	s.builtIn = isBuiltIn(s.Name)
+	if addons.SharedName(s.Name) {
 		if before.Generation == 0 || before.Err != nil { // the command says whose it is
 			before.BuiltIn = files == nil && w != removed
 		}
@@ -140,8 +141,10 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 	}
 	s.warnOfNodes(w)
 	spec := before.Spec
-	if s.edit(w, &spec); files != nil {
-		if spec.FromFile = s.fromFile; before.FromFile && !spec.FromFile {
+	s.edit(w, &spec)
+	if files != nil {
+		spec.FromFile = s.fromFile
+		if before.FromFile && !spec.FromFile {
 			s.say("warning: add-on %s comes from cluster.yaml; once it is changed here, hactl apply needs --take-over %[1]s", s.Name)
 		}
 	}

@@ -62,7 +62,8 @@ func (s *session) list(ctx context.Context) (*Listing, error) {
 			all = append(all, infoOf(a))
 		}
 	}
-	if all = slices.DeleteFunc(all, func(a Info) bool { return s.Name != "" && a.Name != s.Name }); len(all) == 0 {
+	all = slices.DeleteFunc(all, func(a Info) bool { return s.Name != "" && a.Name != s.Name })
+	if len(all) == 0 {
 		return nil, s.unknown()
 	}
 	return &Listing{all}, nil

@@ -177,7 +177,8 @@ func (s *session) withGenerated(ctx context.Context, q Request, stored []*unstru
 		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s keeps the cluster's values, even if yours have changed, where its chart renders others each time (%s); "+
 			"for a real release, write helm: instead of chart:", s.Name, strings.Join(report.Kept, ", ")))
 	}
-	if s.regenerated = report.Replaced; report.Renewed {
+	s.regenerated = report.Replaced
+	if report.Renewed {
 		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s gets new certificates from its chart, because of their age", s.Name))
 	}
 	return sets[0], nil
@@ -210,7 +211,8 @@ func (s *session) carry(ctx context.Context, before addons.Addon, stored []*unst
 	for _, o := range dropped {
 		i := slices.IndexFunc(changes, func(c applier.Change) bool {
 			ref := addons.RefOf(o)
-			if ref.Namespace = cmp.Or(ref.Namespace, "default"); c.Namespace == "" {
+			ref.Namespace = cmp.Or(ref.Namespace, "default")
+			if c.Namespace == "" {
 				ref.Namespace = ""
 			}
 			return c.Action == applier.Delete && c.Ref == ref

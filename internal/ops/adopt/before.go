@@ -152,7 +152,8 @@ func (b *before) outgrown(l layout.Layout) []string {
 			paths = append(paths, path)
 		}
 	}
-	if slices.Sort(paths); !plan.CanReturnTo(b.Etcd) {
+	slices.Sort(paths)
+	if !plan.CanReturnTo(b.Etcd) {
 		return append(paths, "etcd's release")
 	}
 	return paths

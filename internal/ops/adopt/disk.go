@@ -118,7 +118,8 @@ func (b *before) unlinkState(l layout.Layout) error {
 	if b.Disk == "" {
 		return nil
 	}
-	if _ = syscall.Rmdir(b.Disk); exists(b.Disk) || !b.linked(l) {
+	_ = syscall.Rmdir(b.Disk)
+	if exists(b.Disk) || !b.linked(l) {
 		return nil
 	}
 	return os.Remove(l.State())

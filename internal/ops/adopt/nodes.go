@@ -92,7 +92,8 @@ func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string
 	if err := s.watchProbes(ctx, api, waiting); err != nil {
 		return "", err
 	}
-	if unknown = slices.AppendSeq(unknown, maps.Keys(waiting)); len(unknown) > 0 {
+	unknown = slices.AppendSeq(unknown, maps.Keys(waiting))
+	if len(unknown) > 0 {
 		slices.Sort(unknown)
 		return fmt.Sprintf("NOT known whether these reach %s, so look at their firewalls: %s", address, strings.Join(unknown, ", ")), nil
 	}
@@ -106,7 +107,8 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 	}
 	looks, suspects := 0, false
 	more := func() (string, error) {
-		if looks++; len(waiting) > 0 && (looks < probeLooks || suspects) {
+		looks++
+		if len(waiting) > 0 && (looks < probeLooks || suspects) {
 			return "some pods have yet to report", nil
 		}
 		return "", nil

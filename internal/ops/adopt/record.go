@@ -82,14 +82,17 @@ func (r *record) advance(self, hash string, to stage) (wait string, err error) {
 			return "", nil
 		}
 	case turning:
-		if wait = waitFor("hactl adopt apply has yet to prepare ", r.among(r.Masters, untouched)); wait != "" {
+		wait = waitFor("hactl adopt apply has yet to prepare ", r.among(r.Masters, untouched))
+		if wait != "" {
 			return wait, nil
 		}
-		if wait = waitFor("it is the turn of ", r.among(r.Masters[:at], prepared, turning)); wait != "" || was != prepared {
+		wait = waitFor("it is the turn of ", r.among(r.Masters[:at], prepared, turning))
+		if wait != "" || was != prepared {
 			return wait, nil
 		}
 	case adopted:
-		if wait = waitFor("hactl adopt apply has yet to finish on ", r.among(r.Masters[at+1:], prepared, turning)); was == committed {
+		wait = waitFor("hactl adopt apply has yet to finish on ", r.among(r.Masters[at+1:], prepared, turning))
+		if was == committed {
 			return wait, nil
 		}
 	case committed:
@@ -97,7 +100,8 @@ func (r *record) advance(self, hash string, to stage) (wait string, err error) {
 			return "", exitcode.Errorf(exitcode.Refused, "kubeadm may still run %s", who).WithHint("hactl adopt apply there")
 		}
 	case returning:
-		if wait = waitFor("hactl adopt undo has yet to give back ", r.among(r.Masters[at+1:], turning, adopted, returning)); wait != "" {
+		wait = waitFor("hactl adopt undo has yet to give back ", r.among(r.Masters[at+1:], turning, adopted, returning))
+		if wait != "" {
 			return wait, nil // a commit is still possible: that master may be lost
 		}
 		r.Undo = true

@@ -296,7 +296,8 @@ func (s *session) keepRecoveryKeys() error {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		if text = bytes.TrimSpace(text); !bytes.Contains(keys, text) {
+		text = bytes.TrimSpace(text)
+		if !bytes.Contains(keys, text) {
 			keys = fmt.Appendf(keys, "%s\n", text)
 		}
 	}

@@ -44,7 +44,8 @@ func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
 				}
 			}
 			for _, p := range changes {
-				if pieces += p.Pieces; dryRun {
+				pieces += p.Pieces
+				if dryRun {
 					c.say("%s/%s: %d pieces, with the changes until %s", t.Target, chain.FolderName(p.ID), p.Pieces, p.Last.Time.UTC().Format(time.RFC3339))
 				}
 			}

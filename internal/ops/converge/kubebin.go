@@ -17,7 +17,8 @@ import (
 // run. managed is false if bootstrap must leave binDir as it is.
 func (m *Master) kubeSource(ctx context.Context) (bin binaries.Bin, source string, managed bool) {
 	member := m.Phase() == rendezvous.Member && !m.Wanted.FromBackup
-	if bin, managed = preflight.KubeBin(m.Layout, m.Cluster, member); !managed {
+	bin, managed = preflight.KubeBin(m.Layout, m.Cluster, member)
+	if !managed {
 		return bin, bin.Dir, false
 	}
 	return bin, bin.Source(ctx, m.Cluster.Kubernetes.Version), true

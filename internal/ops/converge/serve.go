@@ -61,7 +61,8 @@ func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obsta
 		if waits == "" && !outOfSpace(report) && obstacle == nil {
 			// Users who copy admin.conf after this get the final one.
 			_, err := m.master.Bind(ctx)
-			if obstacle = apiclient.ObstacleOf(err); err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
+			obstacle = apiclient.ObstacleOf(err)
+			if err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
 				waits = err.Error()
 			}
 		}
@@ -69,7 +70,8 @@ func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obsta
 			m.SayWaiting(waits)
 			return waits, watch.Check(ctx, m.order...)
 		}
-		if ready = cmp.Or(ready, time.Now()); (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle {
+		ready = cmp.Or(ready, time.Now())
+		if (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle {
 			return "this master is not in use yet", nil
 		}
 		return "", nil

@@ -51,7 +51,8 @@ func Gather(ctx context.Context, l layout.Layout, units worker.Units) (e Evidenc
 	} else if r, err := worker.Read(l); err == nil && worker.IsOnlyWorker(l) {
 		e.Changed = changedSince(filepath.Join(l.State(), layout.WorkerJournalName), inputs)
 		s := worker.Check(ctx, l, r, units)
-		if e.Healthy, e.Reasons = s.Verdict == status.Healthy, s.Reasons; !e.Healthy {
+		e.Healthy, e.Reasons = s.Verdict == status.Healthy, s.Reasons
+		if !e.Healthy {
 			balancer, err := lb.NewClient(l.LBAdminSocket()).Status(ctx)
 			e.BalancerReady = err == nil && balancer.Ready
 		}

@@ -78,10 +78,12 @@ func readArchive(ctx context.Context, r io.Reader) (contents, error) {
 		if want, ok := strings.CutPrefix(name, "blobs/sha256/"); ok && want != hash.Digest().Encoded() {
 			return all, fmt.Errorf("%q does not have its digest", name)
 		}
-		if kept += text.Len(); kept > maxDocuments {
+		kept += text.Len()
+		if kept > maxDocuments {
 			return all, fmt.Errorf("it has more than %s of JSON", inUnits(maxDocuments))
 		}
-		if all.files[name] = text.Bytes(); earlier != nil && !bytes.Equal(earlier, text.Bytes()) {
+		all.files[name] = text.Bytes()
+		if earlier != nil && !bytes.Equal(earlier, text.Bytes()) {
 			all.replaced[name] = true
 		}
 	}
@@ -106,7 +108,8 @@ func refuseSecondArchive(r io.Reader) error {
 	_ = rest.UnreadByte() // one has just been read
 	if next, err := uncompressed(rest); err == nil {
 		_, err = tar.NewReader(next).Next()
-		if _ = next.Close(); err == nil {
+		_ = next.Close()
+		if err == nil {
 			return errJoined
 		}
 	}

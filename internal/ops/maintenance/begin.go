@@ -90,7 +90,8 @@ func (s *session) refuse(f facts) error {
 
 // refusal returns nil if there is no obstacle.
 func (s *session) refusal(why []string, hint string) error {
-	if s.result.Obstacles = append([]string{}, why...); len(why) == 0 {
+	s.result.Obstacles = append([]string{}, why...)
+	if len(why) == 0 {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s may not go down: %s", s.Machine, plain.Text(strings.Join(why, "; "))).WithHint("%s", hint)

@@ -33,7 +33,8 @@ func (s *session) check(ctx context.Context) (*Result, error) {
 	for name := range collect.Locals(s.cluster, s.Layout) {
 		s.Machine = cmp.Or(s.Machine, name)
 	}
-	if s.result.Machine = s.Machine; s.Machine == "" {
+	s.result.Machine = s.Machine
+	if s.Machine == "" {
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is no master of the configuration").WithHint("hactl maintenance check MACHINE")
 	}
 	f, err := s.gather(ctx)
@@ -112,7 +113,8 @@ func checkOnWorker(ctx context.Context, o Options) (*Result, error) {
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Failed, "this machine is a worker: %w", err).WithHint("run it as root")
 	}
-	if o.Machine = cmp.Or(o.Machine, record.Node); o.Machine != record.Node {
+	o.Machine = cmp.Or(o.Machine, record.Node)
+	if o.Machine != record.Node {
 		return nil, exitcode.Errorf(exitcode.Usage, "this machine is worker %s, and can only check itself", record.Node).WithHint("run it on a master")
 	}
 	s := newSession(o, &config.Cluster{Name: record.Cluster})

@@ -84,10 +84,12 @@ func (s *session) awaitVolumes(ctx context.Context) (attached []string, err erro
 	end := time.Now().Add(limit)
 	err = s.until(ctx, s.continueOrEnd(), func(ctx context.Context) (string, error) {
 		node, err := drain.Find(ctx, s.api, s.Machine)
-		if attached = nil; node == nil {
+		attached = nil
+		if node == nil {
 			return "", err
 		}
-		if attached = node.Volumes(); len(attached) == 0 || !node.Ready() || !time.Now().Before(end) {
+		attached = node.Volumes()
+		if len(attached) == 0 || !node.Ready() || !time.Now().Before(end) {
 			return "", nil
 		}
 		return "volumes have yet to be detached: " + summarize(attached), nil

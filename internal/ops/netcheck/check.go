@@ -45,7 +45,8 @@ func check(ctx context.Context, v view) (note string, f *fault) {
 	}
 	var peer server
 	for _, peer = range peers[:min(len(peers), maxPeers)] { // one is enough: the other's node may just have died
-		if f = direct(ctx, v, peer); f == nil {
+		f = direct(ctx, v, peer)
+		if f == nil {
 			break
 		}
 	}

@@ -51,7 +51,8 @@ func look(ctx context.Context, api *apiclient.Client, name string) (view, error)
 		Subsets []struct{ Addresses, NotReadyAddresses []corev1.EndpointAddress }
 	}
 	err := api.Get(ctx, apiclient.Endpoints.System(), "kube-dns", &endpoints)
-	if v.noService = apiclient.Is(err, http.StatusNotFound); err != nil && !v.noService {
+	v.noService = apiclient.Is(err, http.StatusNotFound)
+	if err != nil && !v.noService {
 		return view{}, fmt.Errorf("get the endpoints of kube-dns: %w", err)
 	}
 	for _, s := range endpoints.Subsets {

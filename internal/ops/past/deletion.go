@@ -155,7 +155,8 @@ func (a *Archive) watch(ctx context.Context, source int, sel stored.Selector, na
 
 // judge adds to f how far it can be relied on. problems are those of sources that may have something newer.
 func (a *Archive) judge(f *Found, problems []error) *Found {
-	if f.Doubt = errors.Join(problems...); f.Stale {
+	f.Doubt = errors.Join(problems...)
+	if f.Stale {
 		f.Doubt = errors.Join(f.Doubt, a.unlisted)
 	}
 	f.Fleeting = f.Source == liveName && !slices.ContainsFunc(a.sources, func(s source) bool { return s.revision != running && s.revision > f.Revision })
@@ -191,7 +192,8 @@ func (w *deletionWatch) notice(c change) error {
 		if c.key == k || c.to != nil && w.state.goesWith(target, c.from, 0) {
 			w.held = maps.Clone(w.state)
 			w.found = &Found{Point: c.Point, Target: target, State: w.held, Earlier: len(w.recent)}
-			if w.found.Revision--; len(w.recent) > 0 {
+			w.found.Revision--
+			if len(w.recent) > 0 {
 				w.found.EarlierRevision, w.recent = w.recent[0].Revision-1, nil
 			}
 		}

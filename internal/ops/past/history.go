@@ -95,7 +95,8 @@ func (q Query) event(c change) (e Event, shown bool) {
 	case c.to.Deleting && !c.from.Deleting:
 		e.Change = "deleting"
 	}
-	if e.Object = o.String(); e.Change != "changed" && !q.Diff {
+	e.Object = o.String()
+	if e.Change != "changed" && !q.Diff {
 		return e, true
 	}
 	before, ferr := essence(c.from)

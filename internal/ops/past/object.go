@@ -85,7 +85,8 @@ func (a *Archive) keep(ctx context.Context, k stored.Key, key string, revision i
 	if err == nil {
 		m, err = stored.Metadata(object)
 	}
-	if o.Unreadable = err; err == nil {
+	o.Unreadable = err
+	if err == nil {
 		o.Kind, o.UID, o.Owners, o.Deleting = m.Kind, m.UID, m.OwnerReferences, m.DeletionTimestamp != nil
 		o.created, o.touched, o.uninstalled = m.CreationTimestamp.Time, lastTouched(m), Uninstalled(m)
 	}

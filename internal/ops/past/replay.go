@@ -217,7 +217,8 @@ func (r *replay) apply(c change) error {
 }
 
 func (s State) set(k stored.Key, o *Object) {
-	if s[k] = o; o == nil {
+	s[k] = o
+	if o == nil {
 		delete(s, k)
 	}
 }
@@ -256,7 +257,8 @@ func (r *replay) readSnapshot(ctx context.Context, file, name string, made time.
 		wanted := ok && revision > known && r.want(k)
 		var o *Object
 		if wanted && !deleted {
-			if o = r.state[k]; o == nil || o.Revision != revision {
+			o = r.state[k]
+			if o == nil || o.Revision != revision {
 				o, err = r.keep(ctx, k, string(kv.Key), revision, kv.Value)
 			}
 		}

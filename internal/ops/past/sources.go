@@ -118,7 +118,8 @@ func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	if listing == nil || err != nil && a.cfg.From != "" {
 		return err
 	}
-	if a.unlisted = err; err != nil {
+	a.unlisted = err
+	if err != nil {
 		a.say("warning: %v", err)
 	}
 	var targets []backup.Target

@@ -74,7 +74,8 @@ func Unresolved(osRelease, output string) Finding {
 	last := ""
 	for line := range strings.Lines(output) {
 		line = strings.Join(strings.Fields(line), " ")
-		if last = cmp.Or(line, last); reason.MatchString(line) && len(reasons) < 4 {
+		last = cmp.Or(line, last)
+		if reason.MatchString(line) && len(reasons) < 4 {
 			reasons = append(reasons, strings.TrimPrefix(line, "- "))
 		}
 	}

@@ -28,7 +28,8 @@ func readProcess(pid int) Process {
 		p.Unit = unitOf(string(text))
 	}
 	if inPod, _ := staticpod.Process(layout.Layout{}, p.Name); inPod == pid { // its control group is the runtime's
-		if p.Unit = p.Name + ".service"; !ownUnit(p.Unit) {
+		p.Unit = p.Name + ".service"
+		if !ownUnit(p.Unit) {
 			p.Unit = ownPodmasters + p.Unit
 		}
 	}

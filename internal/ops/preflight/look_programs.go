@@ -81,7 +81,8 @@ func lookProgram(ctx context.Context, path string, kubernetes bool) Program {
 		return p
 	}
 	p.Label = labelOf(path)
-	if p.NoExec = noexec(path); p.NoExec != "" {
+	p.NoExec = noexec(path)
+	if p.NoExec != "" {
 		p.Err = fmt.Errorf("%s cannot run: %s is mounted noexec", path, p.NoExec)
 		return p
 	}

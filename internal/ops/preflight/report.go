@@ -126,7 +126,8 @@ func foldPorts(names []string) []string {
 			out = append(out, name)
 			continue
 		}
-		if n++; at < 0 {
+		n++
+		if at < 0 {
 			at = len(out)
 			out = append(out, "")
 		}

@@ -86,7 +86,8 @@ func (w worker) judgeSwap(f *Facts, v *verdict) {
 	var sources, fixes []string
 	level, verb := Warning, "may return"
 	for _, s := range w.bootSwap {
-		if sources, fixes = append(sources, s.source), append(fixes, s.fix); !s.unsure {
+		sources, fixes = append(sources, s.source), append(fixes, s.fix)
+		if !s.unsure {
 			level, verb = w.unlessJoined(), "returns"
 		}
 	}

@@ -64,7 +64,8 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 			all, err = downtime.Read(ctx, r.Client)
 			v.Maintenance = all.Master()
 		}
-		if v.Quorum = quorum; err == nil {
+		v.Quorum = quorum
+		if err == nil {
 			err = May(v, r.Part, Planned)
 		}
 		if err == nil && lock == nil && !quorum && !locked.IsZero() && v.ownMemberUp() {
@@ -75,7 +76,8 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 				aside = false
 				continue
 			}
-			if why = err; why == nil {
+			why = err
+			if why == nil {
 				return lock, nil
 			}
 			if lock != nil && quorum && time.Since(locked) >= cmp.Or(r.patience, patience) {

@@ -60,7 +60,8 @@ func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
 		}
 		soon, cancel := context.WithTimeout(ctx, othersSoon)
 		defer cancel()
-		if v.Members = p.members(soon); May(v, Etcd, urgency) != nil {
+		v.Members = p.members(soon)
+		if May(v, Etcd, urgency) != nil {
 			v.Members = p.members(ctx)
 			v.Quorum = <-read == nil
 		}

@@ -121,7 +121,8 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 	if err := s.putBackAll(u, member); err != nil {
 		return false, err
 	}
-	if needsBootstrap = !s.Machine.Offline && (stop || pending || u.files != nil && u.files.Config); needsBootstrap {
+	needsBootstrap = !s.Machine.Offline && (stop || pending || u.files != nil && u.files.Config)
+	if needsBootstrap {
 		err = checkpoint.AwaitStart(l)
 	} else {
 		err = checkpoint.Finish(l)

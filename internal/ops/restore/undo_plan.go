@@ -97,7 +97,8 @@ func (u *undoPlan) findFinished(own etcddata.Generation) error {
 
 // findUnfinished finds the data of the cluster back, which may still be in place.
 func (u *undoPlan) findUnfinished(back string) error {
-	if u.back = back; back == "" {
+	u.back = back
+	if back == "" {
 		return errNothingToUndo
 	}
 	same := u.current == back

@@ -109,7 +109,8 @@ func All(ctx context.Context, o Options) (Report, error) {
 			return Report{}, err
 		}
 	}
-	if r.report.DryRun = !yes; yes {
+	r.report.DryRun = !yes
+	if yes {
 		ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 		defer cancel()
 		if err := r.moveAll(ctx); err != nil {

@@ -42,7 +42,8 @@ func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string
 			return err
 		}
 		if ctx.Err() == nil || reason == nil {
-			if reason = err; w.Say != nil {
+			reason = err
+			if w.Say != nil {
 				w.Say(reason.Error())
 			}
 		}
@@ -68,7 +69,8 @@ func (w Wait) Retry(ctx context.Context, try func(context.Context) error) error 
 // For is Until for a condition that has no reasons and no errors. It reports whether the condition has come true.
 func (w Wait) For(ctx context.Context, done func(context.Context) bool) (came bool) {
 	_ = w.Until(ctx, func(ctx context.Context) (string, error) { // came is the result
-		if came = done(ctx); came {
+		came = done(ctx)
+		if came {
 			return "", nil
 		}
 		return "not yet", nil

@@ -145,7 +145,8 @@ func (s *session) preserve(ctx context.Context) {
 		return
 	}
 	const forgets = "etcd forgets these objects within minutes"
-	if s.found.Fleeting = false; s.Preserve == nil {
+	s.found.Fleeting = false
+	if s.Preserve == nil {
 		s.say("warning: %s; unless there is a continuous backup, keep them now: hactl backup save", forgets)
 		return
 	}
@@ -193,7 +194,8 @@ func (s *session) planAfterDeletion(ctx context.Context) (plan []*Step, err erro
 				s.say("WARNING: %s", rescue)
 			}
 			s.preserve(ctx)
-			if told = err.Error(); s.Wait > 0 {
+			told = err.Error()
+			if s.Wait > 0 {
 				s.say("waiting: %s", told)
 			}
 		}

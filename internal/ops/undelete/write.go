@@ -121,7 +121,8 @@ const askEvery, tellAfter = 250 * time.Millisecond, 8
 func (s *session) insist(ctx context.Context, what string, try func() error) error {
 	w, failures := s.wait(), 0
 	w.Passing, w.Say = passing, func(why string) {
-		if failures++; failures == tellAfter {
+		failures++
+		if failures == tellAfter {
 			s.say("waiting for %s: %s", what, why)
 		}
 	}
@@ -207,7 +208,8 @@ func yield(k stored.Key, o *unstructured.Unstructured, err error) string {
 	spec, _ := o.Object["spec"].(map[string]any)
 	drop := func(from map[string]any, field, what string) string {
 		value, had := from[field]
-		if delete(from, field); !had {
+		delete(from, field)
+		if !had {
 			return ""
 		}
 		return fmt.Sprintf("its %s %v is taken, so it gets another", what, value)

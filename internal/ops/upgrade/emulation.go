@@ -2,7 +2,8 @@ package upgrade
 
 // Emulate makes the binaries of a later minor release than version run as that; empty: as their own.
 func (r *Record) Emulate(version string) {
-	if r.Emulates = version; version != "" {
+	r.Emulates = version
+	if version != "" {
 		r.Format = formatEmulation
 	}
 }

@@ -195,7 +195,8 @@ func (r *Record) endIfDone(now time.Time) {
 	if r.first().Do != Nothing {
 		return
 	}
-	if r.Ended = now; r.Format == formatEmulation {
+	r.Ended = now
+	if r.Format == formatEmulation {
 		r.Format = format
 	}
 }

@@ -19,7 +19,8 @@ import (
 // addSources adds them to n, with the content of the files that the settings name.
 func (r *run) addSources(n *containerd.Needs) error {
 	l, via := r.cfg.Layout, r.settings.Proxy
-	if n.Images = r.settings.Images(); via.CredentialsFile != "" {
+	n.Images = r.settings.Images()
+	if via.CredentialsFile != "" {
 		via.CredentialsFile = l.Under(via.CredentialsFile)
 	}
 	var errs [3]error

@@ -85,7 +85,8 @@ func sourceTowards(hosts []string) (netip.Addr, error) {
 func parseNodeIPs(text string) (addresses []netip.Addr, err error) {
 	for part := range strings.SplitSeq(text, ",") {
 		a, err := netip.ParseAddr(strings.TrimSpace(part))
-		if a = a.Unmap(); err != nil || !a.IsGlobalUnicast() || a.Zone() != "" {
+		a = a.Unmap()
+		if err != nil || !a.IsGlobalUnicast() || a.Zone() != "" {
 			return nil, fmt.Errorf("%q is not an address at which other machines can reach a node", part)
 		}
 		addresses = append(addresses, a)

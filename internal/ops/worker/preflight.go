@@ -16,14 +16,16 @@ import (
 func Preflight(ctx context.Context, cfg Config, c *config.Cluster) (*preflight.Report, error) {
 	r := &run{cfg: cfg, kubelet: findKubelet(cfg.Layout)}
 	r.record, _ = Read(cfg.Layout) // a machine that has not joined has none
-	if r.settings = r.record.Settings; c != nil {
+	r.settings = r.record.Settings
+	if c != nil {
 		r.settings = joining.SettingsOf(c)
 	}
 	checks, err := r.checks()
 	if err != nil {
 		return nil, err
 	}
-	if checks.Cluster = c; c != nil {
+	checks.Cluster = c
+	if c != nil {
 		if w, listed := c.WorkerByName(cfg.Name); listed {
 			checks.Addresses = strings.Split(w.NodeIP(), ",")
 		}

@@ -61,7 +61,8 @@ func (r *run) takeKubelet(ctx context.Context) error {
 	if err := refuseOwnKubelet(); err != nil {
 		return err
 	}
-	if r.kubelet = kubelets(r.cfg.Layout).Find(ctx, version); r.kubelet == "" {
+	r.kubelet = kubelets(r.cfg.Layout).Find(ctx, version)
+	if r.kubelet == "" {
 		return exitcode.Errorf(exitcode.Usage, "--kubelet: this machine has no kubelet %s", plain.Word(version)).
 			WithHint("hactl kube get --kubelet %s; then run the same command again", plain.Word(version))
 	}

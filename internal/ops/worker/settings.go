@@ -41,7 +41,8 @@ func (r *run) learn() error {
 			return err
 		}
 	}
-	if r.settings = cmp.Or(r.settings, r.record.Settings); r.settings == nil {
+	r.settings = cmp.Or(r.settings, r.record.Settings)
+	if r.settings == nil {
 		r.addresses = r.record.NodeIP
 		return r.runtimeErr
 	}

@@ -82,7 +82,8 @@ func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every ti
 // add adds a reason. The most serious ones must come first.
 func (s *Status) add(level status.Level, code, hint, format string, args ...any) {
 	s.Reasons = append(s.Reasons, status.Reason{Level: level, Code: code, Object: s.Node, Hint: hint, Text: fmt.Sprintf(format, args...)})
-	if s.Verdict = status.Degraded; s.Reasons[0].Level == status.LevelDown {
+	s.Verdict = status.Degraded
+	if s.Reasons[0].Level == status.LevelDown {
 		s.Verdict = status.Down
 	}
 }

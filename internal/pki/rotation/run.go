@@ -70,7 +70,8 @@ func (r Rotation) Run(ctx context.Context) error {
 			if renewErr != nil {
 				left = renewErr.Error()
 			}
-			if renewed = left == ""; renewed {
+			renewed = left == ""
+			if renewed {
 				continue
 			}
 			obstacle = left

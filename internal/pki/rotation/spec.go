@@ -93,7 +93,8 @@ func (o Spec) WithServe() Spec {
 // reopened returns o with a new Round, so that all masters must confirm it once more. cluster is
 // etcd's cluster ID.
 func (o Spec) reopened(cluster uint64) Spec {
-	if o.Round = rand.Text(); o.Cluster != cluster {
+	o.Round = rand.Text()
+	if o.Cluster != cluster {
 		o.Used = time.Time{}
 	}
 	return o

@@ -159,7 +159,8 @@ func (c Collector) report(ctx context.Context, factor time.Duration) *status.Rep
 	for i, m := range cl.Masters {
 		fill(r, i, m, nodes[i])
 		r.Masters[i].Restore = c.restoreOn(m.Name)
-		if r.Masters[i].Paused = paused[i]; c.cfg.Dev {
+		r.Masters[i].Paused = paused[i]
+		if c.cfg.Dev {
 			r.Masters[i].Root = c.cfg.Locals[m.Name].Root
 		}
 	}

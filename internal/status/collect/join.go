@@ -135,7 +135,8 @@ func member(c *config.Cluster, m etcdadmin.MemberStatus, byID map[string]string)
 		}
 	}
 	if m.LeaderID != "" {
-		if out.Leader = byID[m.LeaderID]; out.Leader == "" {
+		out.Leader = byID[m.LeaderID]
+		if out.Leader == "" {
 			out.Leader = m.LeaderID
 		}
 	}

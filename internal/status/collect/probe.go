@@ -87,7 +87,8 @@ func failing(body string) string {
 	for line := range strings.Lines(body) {
 		rest, ok := strings.CutPrefix(line, "[-]")
 		name, _, _ := strings.Cut(rest, " ")
-		if name = strings.TrimSpace(name); ok && name != "" && len(names) < 5 {
+		name = strings.TrimSpace(name)
+		if ok && name != "" && len(names) < 5 {
 			names = append(names, name)
 		}
 	}
@@ -111,7 +112,8 @@ func (p *prober) through(ctx context.Context, address string) answer {
 		if ctx.Err() != nil && a.took > 0 {
 			break // a timeout adds no information
 		}
-		if a = next; a.ok != status.No || a.took == 0 {
+		a = next
+		if a.ok != status.No || a.took == 0 {
 			break
 		}
 	}

@@ -14,7 +14,8 @@ func addonEvent(e event.Event) (text, sign string, tone status.Tone) {
 	if e.Action == "repair" {
 		return name + " had drifted, and was repaired: " + e.Detail, "●", status.ToneOdd
 	}
-	if text = name + " is " + e.Action; e.Reason != "" {
+	text = name + " is " + e.Action
+	if e.Reason != "" {
 		text += ": " + e.Reason
 	}
 	if (status.Addon{State: addons.State(e.Action)}).Tone() == status.ToneBad {

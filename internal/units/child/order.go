@@ -26,7 +26,8 @@ func stopAll(ctx context.Context, units []*unit) error {
 			for _, d := range dependents[u.name] {
 				<-done[d]
 			}
-			if errs[i] = u.lock(ctx); errs[i] == nil {
+			errs[i] = u.lock(ctx)
+			if errs[i] == nil {
 				errs[i] = u.end(ctx, false)
 				u.unlock()
 			}

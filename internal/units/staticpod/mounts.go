@@ -92,7 +92,8 @@ func (p Pod) named() (paths []string) {
 		}
 		text, _ := os.ReadFile(paths[i]) // the program could not read it either
 		for _, m := range pathValue.FindAllStringSubmatch(string(text), -1) {
-			if add(m[2]); m[1] != "" {
+			add(m[2])
+			if m[1] != "" {
 				add(filepath.Dir(m[2])) // its server may start later
 			}
 		}

@@ -93,7 +93,8 @@ type wrapper struct {
 
 func (s *wrapper) run(ctx context.Context, ranBefore bool) (err error) {
 	var inherited bool
-	if s.manifest, inherited = s.Pod.inherit(s.mounts); !inherited {
+	s.manifest, inherited = s.Pod.inherit(s.mounts)
+	if !inherited {
 		err = s.newPod("")
 	} else if ranBefore {
 		s.replace = time.After(cmp.Or(s.ReplaceAfter, 15*time.Second))

@@ -120,7 +120,8 @@ func (w hardwareWatchdog) timeouts() (try []time.Duration, limit time.Duration) 
 		return []time.Duration{runtimeWatchdog, mediumWatchdog, smallWatchdog}, 0
 	}
 	timeout := max(runtimeWatchdog, w.seconds("min_timeout"))
-	if limit = w.seconds("max_timeout"); limit > 0 {
+	limit = w.seconds("max_timeout")
+	if limit > 0 {
 		timeout = min(timeout, limit)
 	}
 	if timeout < minWatchdog {

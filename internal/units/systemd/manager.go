@@ -87,7 +87,8 @@ func (m *Manager) bus(ctx context.Context) (*dbus.Conn, error) {
 	conn, err := connect(ctx, dbus.NewSystemConnectionContext)
 	if err != nil {
 		var direct error
-		if conn, direct = connect(ctx, dbus.NewSystemdConnectionContext); direct != nil {
+		conn, direct = connect(ctx, dbus.NewSystemdConnectionContext)
+		if direct != nil {
 			return nil, fmt.Errorf("%w: %w", ErrNoSystemd, errors.Join(err, direct))
 		}
 	}

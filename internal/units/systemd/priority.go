@@ -71,7 +71,8 @@ func (p Priority) install(dir string, moves func(service string) error) (changed
 				return changed, err
 			}
 		}
-		if changed = true; wanted {
+		changed = true
+		if wanted {
 			err = atomicfile.MkdirWrite(path, []byte(text), 0o644, 0o755)
 		} else {
 			err = os.Remove(path)

@@ -201,7 +201,8 @@ func podmasterSandbox(l layout.Layout, unit string) Sandbox {
 		box.Opens = append(box.Opens, filepath.Join(l.PKI(), strings.TrimPrefix(name, "kube-")+".*"))
 	default: // a user's program gets its own directory
 		box.User, box.MakesCode, box.Guests = singletonUser(name), true, true
-		if box.State = stateDirectory(l, "podmaster/"+name); box.State != "" {
+		box.State = stateDirectory(l, "podmaster/"+name)
+		if box.State != "" {
 			box.Creates = append(box.Creates, "/var/lib/"+box.State+"/")
 		}
 	}

@@ -77,7 +77,8 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 			return err
 		}
 	}
-	if e.Type, e.Stamp = kind, (stamp{}); changed {
+	e.Type, e.Stamp = kind, (stamp{})
+	if changed {
 		c.changes++
 	}
 	switch {

@@ -172,7 +172,8 @@ func (a *agent) start(ctx context.Context) {
 func (a *agent) finish(err error) {
 	j := a.running
 	a.cancel()
-	if a.running = nil; errors.Is(err, context.Canceled) {
+	a.running = nil
+	if errors.Is(err, context.Canceled) {
 		return
 	}
 	if err != nil && j.state != a.report.Volumes[j.Name] {

@@ -22,7 +22,8 @@ func (p *planner) masters(c *config.Cluster) {
 
 func (p *planner) onMasters(t Task) (tasks []Task) {
 	for _, m := range p.machines {
-		if t.Machine = m.Name; m.Master {
+		t.Machine = m.Name
+		if m.Master {
 			tasks = append(tasks, t)
 		}
 	}

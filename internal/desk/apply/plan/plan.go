@@ -134,7 +134,8 @@ func Make(w Input) (*Plan, error) {
 	p.refuseLivingCluster()
 	p.refuseMixedPractice()
 	p.refuseOtherCluster()
-	if p.refuseStrangers(); len(p.faults) > 0 {
+	p.refuseStrangers()
+	if len(p.faults) > 0 {
 		return nil, p.err()
 	}
 	if p.Adopt == "" {
@@ -143,7 +144,8 @@ func Make(w Input) (*Plan, error) {
 	} else {
 		p.adopt()
 	}
-	if p.refuseFullDisks(); len(p.faults) > 0 {
+	p.refuseFullDisks()
+	if len(p.faults) > 0 {
 		return nil, p.err()
 	}
 	p.Kubernetes = p.served
@@ -274,7 +276,8 @@ func (p *planner) install() {
 			t = p.withKubelet(t)
 			p.noteIfBehind(t)
 		}
-		if t.About = describe(t.Packages); t.Kubernetes != "" {
+		t.About = describe(t.Packages)
+		if t.Kubernetes != "" {
 			t.About = strings.TrimPrefix(t.About+"; download Kubernetes "+t.Kubernetes, "; ")
 		}
 		if t.Kubelet != "" {

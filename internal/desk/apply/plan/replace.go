@@ -53,7 +53,8 @@ func (p *planner) replaceMasters(leaving []config.Master, final *config.Cluster)
 			continue
 		}
 		p.inTurn(1, p.removal(leaving[0].Name))
-		if leaving = leaving[1:]; fewest > 0 || majority.Tolerates(voters-1) < majority.Tolerates(voters) {
+		leaving = leaving[1:]
+		if fewest > 0 || majority.Tolerates(voters-1) < majority.Tolerates(voters) {
 			fewest = min(voters-1, cmp.Or(fewest, voters))
 		}
 	}
@@ -91,7 +92,8 @@ func (p *planner) interim(final *config.Cluster, seated []string, leaving []conf
 	for _, m := range final.Masters {
 		_, counted := p.member(m.Name)
 		role := p.Machines[m.Name].Role
-		if m.Spare = !counted && role != Master && !slices.Contains(seated, m.Name); !m.Spare || role == Spare {
+		m.Spare = !counted && role != Master && !slices.Contains(seated, m.Name)
+		if !m.Spare || role == Spare {
 			c.Masters = append(c.Masters, m)
 		}
 	}

@@ -74,7 +74,8 @@ func (w *leaderWatch) succeed(ctx context.Context) {
 		if !sleep.For(ctx, time.Until(began.Add(after))) {
 			return
 		}
-		if _, stands = w.succession().turn(n); !stands {
+		_, stands = w.succession().turn(n)
+		if !stands {
 			return
 		}
 		w.cfg.Logger.Info("stands for election", "member", w.cfg.Name)

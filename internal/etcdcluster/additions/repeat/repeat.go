@@ -109,7 +109,8 @@ func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (
 		case w.fencedOut(a):
 			a = reply{err: ErrFateUnknown}
 		}
-		if a = r.certain(w, a); w.tries > 1 {
+		a = r.certain(w, a)
+		if w.tries > 1 {
 			r.held(time.Since(began))
 			a.err = relay.AfterSending(a.err) // or the client would repeat it, too, and without our checks
 		}
@@ -277,7 +278,8 @@ func (w *pending) certain(a reply) reply {
 	for !a.succeeded() && w.open > 0 {
 		unknown = unknown || a.err != nil
 		var here bool
-		if a, here = w.within(lateAnswer); !here {
+		a, here = w.within(lateAnswer)
+		if !here {
 			return reply{err: ErrFateUnknown}
 		}
 	}

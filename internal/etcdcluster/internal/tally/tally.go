@@ -50,7 +50,8 @@ func Count(digests map[uint64]Digest, voters []uint64) Comparison {
 			case digests[other] != digests[id]:
 				different, c.Differ = append(different, other), true
 			default:
-				if same = append(same, other); slices.Contains(voters, other) {
+				same = append(same, other)
+				if slices.Contains(voters, other) {
 					votes++
 				}
 			}

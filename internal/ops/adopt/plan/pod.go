@@ -106,7 +106,9 @@ func parseFlags(argv []string) (flags map[string]string, faults []string) {
 		}
 		if !strings.HasPrefix(arg, "--") {
 			faults = append(faults, fmt.Sprintf("its argument %q is not of the form --name=value", arg))
-		} else if flags[name] = value; !hasValue {
+		} else if hasValue {
+			flags[name] = value
+		} else {
 			flags[name] = "true"
 		}
 	}

@@ -61,7 +61,8 @@ func (c *Client) Try(ctx context.Context, to *Client, f preflight.Flow) (why str
 		if err := c.call(ctx, "Send", Packet{Flow: f}, &o); err != nil {
 			return "", err
 		}
-		if why = o.Blocked; o.Refused && to != nil && slices.Contains(to.Listening, f.To) {
+		why = o.Blocked
+		if o.Refused && to != nil && slices.Contains(to.Listening, f.To) {
 			why = "rejected"
 		}
 		if why == "" {

@@ -53,7 +53,8 @@ func (s *session) openBinaries(ctx context.Context) (dir string, done func(), er
 	bin, managed := preflight.KubeBin(s.Layout, s.cluster, true)
 	from := s.From
 	if from == "" {
-		if from = bin.Newest(ctx); from == "" {
+		from = bin.Newest(ctx)
+		if from == "" {
 			return "", nil, exitcode.Errorf(exitcode.Usage, "--from is missing: where are Kubernetes' new binaries?").WithHint(hint)
 		}
 	}

@@ -112,7 +112,8 @@ func (s *session) replaceWithRollback(r *upgrade.Record, checked upgrade.Record,
 			r.Include(m.Name)
 		}
 	}
-	if s.pause(r); r.Doing == nil {
+	s.pause(r)
+	if r.Doing == nil {
 		*r, err = r.Rollback(s.By, time.Now().UTC(), down...)
 	}
 	return err

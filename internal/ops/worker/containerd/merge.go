@@ -74,7 +74,8 @@ func merge(text []byte, n Needs) (merged, error) {
 		d.useSystemd(runtime)
 	}
 	m := merged{text: text, hosts: d.hostsDir(images, len(n.registries()) > 0), plugin: images, sandbox: d.text(sandbox...)}
-	if m.changes = d.changes; d.err == nil && len(d.changes) > 0 {
+	m.changes = d.changes
+	if d.err == nil && len(d.changes) > 0 {
 		m.text, d.err = toml.Marshal(d.root)
 	}
 	return m, d.err
