@@ -16,6 +16,6 @@ spec:
     parameters: {wal_receiver_timeout: 2s, wal_retrieve_retry_interval: 500ms}
   primaryLease: {leaseDurationSeconds: 4, renewDeadlineSeconds: 2, retryPeriodSeconds: 1}
   probes:
-    liveness: {isolationCheck: {requestTimeout: 500, connectionTimeout: 500}}
+    liveness: {isolationCheck: {requestTimeout: 900, connectionTimeout: 900}} # with the two timers above, less than the lease
     startup: {periodSeconds: 2}
     readiness: {periodSeconds: 2, failureThreshold: 5}
