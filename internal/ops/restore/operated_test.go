@@ -150,7 +150,7 @@ func TestAnOperatorKeepsItsStatus(t *testing.T) {
 }
 
 var operatorMutants = mutant.Set{
-	"the status is the backup's":  mutant.New("ops/restore/replace.go", "p.Update(restored, values)", "nil", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"the status is the backup's":  mutant.New("etcdcluster/etcdrestore/carry.go", "= values[key],", "= kv.Value,", "ops/restore", "TestAnOperatorKeepsItsStatus"),
 	"a practice copy is believed": mutant.New("ops/restore/replace.go", "if r.wasMaster() {", "if true {", "ops/restore", "TestAnOperatorKeepsItsStatus"),
 	"older data is believed":      mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
 	"an older object is believed": mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
