@@ -13,6 +13,7 @@ import (
 
 	"go.etcd.io/etcd/server/v3/etcdserver/api/rafthttp"
 
+	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -50,9 +51,14 @@ var errLinkLost = errors.New("connection lost")
 
 func (l peerLink) run(ctx context.Context) {
 	alive := false
+	losses := backoff.Backoff{Base: linkLost, Max: linkRefused, Jitter: -1} // a port may close every connection
 	for ctx.Err() == nil {
-		pause := linkNoHurry
-		switch err := l.hold(ctx, &alive); {
+		pause, began, wasAlive := linkNoHurry, time.Now(), alive
+		err := l.hold(ctx, &alive)
+		if alive != wasAlive || time.Since(began) > linkRefused {
+			losses.Reset()
+		}
+		switch {
 		case errors.Is(err, syscall.ECONNREFUSED):
 			if alive {
 				l.process.lost("its process died")
@@ -61,7 +67,7 @@ func (l peerLink) run(ctx context.Context) {
 		case errors.Is(err, errLinkLost), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF):
 			// The next attempt shows whether the process is gone, or only the connection. A
 			// dying process may still accept one more.
-			pause = linkLost
+			pause = losses.Next()
 		}
 		sleep.For(ctx, pause)
 	}
