@@ -107,6 +107,7 @@ func embedConfig(streams context.Context, c etcdconf.Config, plan startPlan, lg 
 	e.CompactionBatchLimit, e.CompactionSleepInterval = compactionBatch, compactionPause
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, compactRetention
 	e.CorruptCheckTime, e.CompactHashCheckTime = 0, compactCheckEvery // see audit.go
+	e.BackendBatchInterval = commitRenewalsEvery
 	e.UnsafeNoFsync = c.NoFsync
 	e.WatchProgressNotifyInterval = progressEvery
 	e.GRPCKeepAliveInterval, e.GRPCKeepAliveTimeout = serverPingEvery, serverPingWait

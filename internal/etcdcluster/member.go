@@ -203,6 +203,8 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 	go func() {
 		e, err := embed.StartEtcd(cfg)
 		if err == nil {
+			commits := committer{server: e.Server, registry: m.cfg.Kubernetes.Dir()}
+			e.Server.GoAttach(commits.run)
 			m.server.Store(e.Server)
 			close(started)
 		}

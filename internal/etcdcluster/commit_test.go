@@ -1,0 +1,143 @@
+package etcdcluster
+
+import (
+	"fmt"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/storage/backend"
+	"go.etcd.io/etcd/server/v3/storage/schema"
+	"go.uber.org/zap"
+
+	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/testwait"
+)
+
+const nodeLease = "/registry/leases/kube-node-lease/n1"
+
+func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
+	s, client := ms[0].Server(), ms[0].Client()
+	must := func(_ any, err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	put := func(key, value string) { must(client.Put(t.Context(), key, value)) }
+	awaitCommit := func() {
+		must(client.Get(t.Context(), "barrier")) // a write is answered before its index counts as applied
+		applied := s.AppliedIndex()
+		testwait.For(t, "a commit", membertest.Patience, func() error {
+			if index, _ := schema.ReadConsistentIndex(s.Backend().ReadTx()); index < applied {
+				return fmt.Errorf("entry %d of %d", index, applied)
+			}
+			return nil
+		})
+	}
+	// commits counts the commits during work, and how many of them etcd's timer can account for.
+	commits := func(work func()) (all, timed int64) {
+		db := s.Backend().(interface{ Commits() int64 })
+		began, before := time.Now(), db.Commits()
+		work()
+		return db.Commits() - before, 1 + int64(time.Since(began)/commitRenewalsEvery)
+	}
+	testwait.For(t, "the storage version", membertest.Patience, func() error {
+		if v := s.StorageVersion(); v == nil || v.Minor < 7 {
+			return fmt.Errorf("it is %v", v)
+		}
+		return nil
+	})
+	renew := func() {
+		for _, key := range []string{nodeLease, "/registry/masterleases/10.0.0.1", "/hactl/singletons/scheduler/beat"} {
+			put(key, "x")
+		}
+	}
+	renew()
+	awaitCommit()
+	all, timed := commits(func() {
+		tick := time.Tick(commitEvery)
+		for range 10 {
+			renew()
+			<-tick
+		}
+	})
+	if all > timed+1 { // the creations may get a second one
+		t.Errorf("ten rounds of renewals caused %d commits", all)
+	}
+
+	for name, change := range map[string]func(round int){
+		"an object":           func(int) { put("/registry/pods/default/p", "x") },
+		"a record":            func(int) { put("/hactl/v1/upgrade", "x") },
+		"an operator's lease": func(int) { put("/registry/leases/shop/db", "x") },
+		"a large lease":       func(int) { put(nodeLease, strings.Repeat("x", maxRenewalBytes)) },
+		"a new lease":         func(i int) { put(fmt.Sprint(nodeLease, i), "x") },
+		"a member's address": func(i int) {
+			must(client.MemberUpdate(t.Context(), uint64(s.MemberID()), []string{fmt.Sprint(ms[0].Cfg.PeerURL, i)}))
+		},
+	} {
+		all, timed := commits(func() {
+			for i := range 6 {
+				change(i)
+				awaitCommit()
+			}
+		})
+		if all <= timed+1 {
+			t.Errorf("%s: etcd's timer accounts for %d of %d commits", name, timed, all)
+		}
+	}
+}
+
+func TestCommitterSurvivesAReplacedDatabase(t *testing.T) {
+	t.Parallel()
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
+	old := backend.NewDefaultBackend(zap.NewNop(), filepath.Join(t.TempDir(), "db"))
+	if err := old.Close(); err != nil {
+		t.Fatal(err)
+	}
+	c := committer{server: ms[0].Server()}
+	c.commitIfDue(old)
+	if c.applied != 0 {
+		t.Errorf("entry %d counts as examined", c.applied)
+	}
+}
+
+func TestAKillLosesNoRenewal(t *testing.T) {
+	t.Parallel()
+	m := membertest.NewMaster(t, "m1")
+	p := membertest.StartProcess(t, m, nil)
+	m.WaitServing()
+	client := m.Client()
+	for _, value := range []string{"created", "renewed"} {
+		if _, err := client.Defragment(membertest.Within(t), m.Cfg.ClientURL); err != nil { // commits what came before
+			t.Fatal(err)
+		}
+		membertest.MustPut(t, m, nodeLease, value)
+	}
+	if err := p.Cmd.Process.Kill(); err != nil {
+		t.Fatal(err)
+	}
+	<-p.Done
+	check := func(after string, client *clientv3.Client) {
+		got, err := client.Get(membertest.Within(t), nodeLease)
+		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "renewed" {
+			t.Errorf("after %s: %v, %v", after, got, err)
+		}
+	}
+	replay, err := etcdrestore.StartReplay(t.Context(), m.Cfg, filepath.Join(t.TempDir(), "r"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer replay.Close()
+	check("a recovery", replay.Client())
+	membertest.RunProcess(t, m)
+	m.WaitServing()
+	check("a restart", m.Client())
+}
