@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"net/url"
 	"slices"
 	"sync"
 	"time"
@@ -18,13 +19,14 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/postgres"
 )
 
 const (
-	// appPatience is how long the application is waited for. Kubernetes' defaults end its failed requests within it.
-	appPatience = 75 * time.Second
+	// appPatience is how long the application is waited for. By default, Kubernetes notices a lost node within it.
+	appPatience = 60 * time.Second
 	// usualPressure is how long the nodes are under pressure, unless -pressure says otherwise.
-	usualPressure = 30 * time.Second
+	usualPressure = 20 * time.Second
 	replicas      = 3
 	webAddress    = "10.96.0.80"
 	pressureUnit  = "pressure"
@@ -65,16 +67,32 @@ spec:
       containers: [{name: c, image: %[2]s, args: [serve, ":8080"]}]
 `
 
-// appPlane is a plane whose masters are nodes, too. They run the application, and the worker runs its client.
-type appPlane struct{ *plane }
+// appPlane is a plane whose masters are nodes, too. They run the application and the database, whose clients enter at the worker.
+type appPlane struct {
+	*plane
+	database *postgres.Client // nil until it is deployed
+	lostRows int              // in all incidents so far
+}
 
-func (p appPlane) incident(ctx context.Context, f failure) (samples, error) {
-	host, err := p.approach(ctx, f)
-	if err == nil {
-		err = p.deploy(ctx, host)
+func (p *appPlane) incident(ctx context.Context, f failure) (samples, error) {
+	switch f.name {
+	case atRest:
+		if err := p.awaitNodes(ctx); err != nil {
+			return nil, err
+		}
+		return p.rest(ctx)
+	case nodesPressed:
+		s, err := p.visitDuring(ctx, f, p.Masters[0])
+		return samples{s}, err
 	}
+	return p.losePrimary(ctx, f)
+}
+
+// visitDuring deploys the application, causes the failure once the cluster has rested, and returns what the application's client notices.
+func (p *appPlane) visitDuring(ctx context.Context, f failure, host string) (sample, error) {
+	err := p.deploy(ctx, host)
 	if err != nil {
-		return nil, err
+		return sample{}, err
 	}
 	running, stop := context.WithCancel(ctx)
 	var wg sync.WaitGroup
@@ -85,13 +103,17 @@ func (p appPlane) incident(ctx context.Context, f failure) (samples, error) {
 	wg.Go(func() { byAddress.run(running, p.Rate, p.visitor(webAddress)) })
 	wg.Go(func() { byName.run(running, p.Rate, p.visitor("web.default.svc.cluster.local.")) })
 	served := func(since time.Time) bool { return byAddress.served(since) && byName.served(since) }
-	if err := waitFor(ctx, "the application to answer", func() error {
+	pause(ctx, time.Until(p.rested))
+	if err := waitFor(ctx, "the application to answer", func() (err error) {
 		if !served(time.Time{}) {
 			return errors.New("requests fail")
 		}
-		return nil
+		if f.needsDatabase() {
+			_, err = p.database.Pause(time.Time{})
+		}
+		return err
 	}); err != nil {
-		return nil, err
+		return sample{}, err
 	}
 
 	s := sample{Failure: f.name, Host: host, Time: time.Now()}
@@ -101,25 +123,63 @@ func (p appPlane) incident(ctx context.Context, f failure) (samples, error) {
 		err = p.press(ctx, cmp.Or(p.Pressure, usualPressure))
 	} else {
 		p.harmed = host
-		if err = p.PowerOff(ctx, host); err == nil {
+		err = errors.Join(p.Isolate(ctx, host, true), p.PowerOff(ctx, host)) // or its kernel would close the connections
+		if err == nil {
 			s.App.Replicas, s.App.Stateful = p.awaitPods(ctx, host, s.Time, served)
 		}
 	}
 	stop()
 	wg.Wait()
 	s.App.ByAddress, s.App.ByName, s.App.FalseAlarms = byAddress.noticed(s.Time), byName.noticed(s.Time), figure{Value: float64(alarms.count)}
-	return samples{s}, cmp.Or(err, context.Cause(ctx))
+	return s, cmp.Or(err, context.Cause(ctx))
 }
 
-// deploy starts the application anew, and gives each node one of the Deployment's CoreDNS again.
-func (p appPlane) deploy(ctx context.Context, host string) error {
-	for _, args := range [][]string{
-		{"wait", "--for=condition=Ready", "--timeout=3m", "nodes", "--all"},
-		{"delete", "deployments,statefulsets", "-l", "app", "--cascade=foreground", "--timeout=3m"},
-		{"-n", "kube-system", "rollout", "restart", "deployment/coredns"},
-		{"-n", "kube-system", "rollout", "status", "deployment/coredns", "--timeout=3m"},
-	} {
-		if _, err := p.Kubectl(ctx, args...); err != nil {
+// awaitNodes waits until each node takes pods, can fence itself if it should, and has one of CoreDNS's replicas.
+func (p *appPlane) awaitNodes(ctx context.Context) error {
+	return waitWithin(ctx, 3*longest, "the nodes", func() error {
+		var nodes corev1.NodeList
+		if err := p.admin.do(ctx, http.MethodGet, string(apiclient.Nodes), nil, &nodes); err != nil {
+			return err
+		}
+		for _, n := range nodes.Items {
+			if takenForLost(n) {
+				return fmt.Errorf("%s is tainted", n.Name)
+			}
+			if p.fences() && n.Name != worker && n.Annotations[failover.PromiseAnnotation] == "" {
+				return fmt.Errorf("%s cannot fence itself yet", n.Name)
+			}
+		}
+		return p.spreadDNS(ctx)
+	})
+}
+
+// spreadDNS returns nil if each node has a ready replica of CoreDNS. Otherwise it deletes one that shares a node.
+func (p *appPlane) spreadDNS(ctx context.Context) error {
+	const systemPods = "/api/v1/namespaces/kube-system/pods"
+	ready, err := p.listReady(ctx, systemPods, "k8s-app=kube-dns,!hactl.dev/dns")
+	has, surplus := map[string]bool{}, ""
+	for _, pod := range ready {
+		if has[pod.Spec.NodeName] {
+			surplus = pod.Name
+		}
+		has[pod.Spec.NodeName] = true
+	}
+	if err != nil || len(has) == len(p.Names()) {
+		return err
+	}
+	if surplus != "" {
+		err = p.admin.do(ctx, http.MethodDelete, systemPods+"/"+surplus, nil, nil)
+	}
+	return cmp.Or(err, fmt.Errorf("CoreDNS is ready on %d nodes", len(has)))
+}
+
+// deploy starts the application anew.
+func (p *appPlane) deploy(ctx context.Context, host string) error {
+	if err := p.awaitNodes(ctx); err != nil {
+		return err
+	}
+	for _, resources := range []string{"deployments,statefulsets", "pods"} { // a pod that hactl has released may outlive its Deployment
+		if _, err := p.Kubectl(ctx, "delete", resources, "-l", "app", "--cascade=foreground", "--timeout=3m"); err != nil {
 			return err
 		}
 	}
@@ -127,12 +187,6 @@ func (p appPlane) deploy(ctx context.Context, host string) error {
 		return err
 	}
 	return waitFor(ctx, "the application's pods", func() error {
-		if p.name == ours {
-			var n corev1.Node
-			if err := p.admin.do(ctx, http.MethodGet, apiclient.Nodes.Named(host), nil, &n); err != nil || n.Annotations[failover.PromiseAnnotation] == "" {
-				return cmp.Or(err, fmt.Errorf("%s cannot fence itself yet", host))
-			}
-		}
 		on, err := p.readyPods(ctx)
 		if err == nil && (len(on["web"]) != replicas || !slices.Contains(on["web"], host) || !slices.Equal(on["store"], []string{host})) {
 			err = fmt.Errorf("they are ready on %v, and %s is to fail", on, host)
@@ -142,23 +196,30 @@ func (p appPlane) deploy(ctx context.Context, host string) error {
 }
 
 // readyPods returns the nodes of the application's ready pods, by their label.
-func (p appPlane) readyPods(ctx context.Context) (map[string][]string, error) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	var list corev1.PodList
-	err := p.admin.do(ctx, http.MethodGet, pods+"?labelSelector=app", nil, &list)
+func (p *appPlane) readyPods(ctx context.Context) (map[string][]string, error) {
+	ready, err := p.listReady(ctx, pods, "app")
 	on := map[string][]string{}
-	for _, pod := range list.Items {
-		if slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }) {
-			on[pod.Labels["app"]] = append(on[pod.Labels["app"]], pod.Spec.NodeName)
-		}
+	for _, pod := range ready {
+		on[pod.Labels["app"]] = append(on[pod.Labels["app"]], pod.Spec.NodeName)
 	}
 	return on, err
 }
 
+// listReady returns the selected pods that are ready, and are not being deleted.
+func (p *appPlane) listReady(ctx context.Context, path, selector string) ([]corev1.Pod, error) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	var list corev1.PodList
+	err := p.admin.do(ctx, http.MethodGet, path+"?labelSelector="+url.QueryEscape(selector), nil, &list)
+	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
+	return slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool {
+		return pod.DeletionTimestamp != nil || !slices.ContainsFunc(pod.Status.Conditions, ready)
+	}), err
+}
+
 // awaitPods returns how long it took until the pods were ready on other nodes than the lost one. It also waits
 // until the client is served.
-func (p appPlane) awaitPods(ctx context.Context, lost string, began time.Time, served func(since time.Time) bool) (web, store figure) {
+func (p *appPlane) awaitPods(ctx context.Context, lost string, began time.Time, served func(since time.Time) bool) (web, store figure) {
 	web.Open, store.Open = true, true
 	for ; ctx.Err() == nil && time.Since(began) < appPatience && (web.Open || store.Open || !served(began)); pause(ctx, time.Second/4) {
 		on, _ := p.readyPods(ctx) // without an answer, none is known to be ready
@@ -173,7 +234,7 @@ func (p appPlane) awaitPods(ctx context.Context, lost string, began time.Time, s
 }
 
 // press keeps the processors and the disk of all machines busy for a while. The loops have the priority of any pod.
-func (p appPlane) press(ctx context.Context, lasts time.Duration) error {
+func (p *appPlane) press(ctx context.Context, lasts time.Duration) error {
 	const loops = `for i in 1 2; do (while :; do :; done) & done; while :; do dd if=/dev/zero of=/var/tmp/pressure bs=1M count=32 conv=fsync status=none; done`
 	err := p.Each(p.Names(), func(h *hosts.Host) error {
 		return p.do(ctx, h.Name(), "systemd-run", "--quiet", "--collect", "--unit", pressureUnit, "sh", "-c", loops)
@@ -186,20 +247,23 @@ func (p appPlane) press(ctx context.Context, lasts time.Duration) error {
 	}))
 }
 
-func (p appPlane) repair(ctx context.Context, _ failure) error {
+func (p *appPlane) repair(ctx context.Context, _ failure) error {
 	if host := p.harmed; host != "" {
 		p.harmed = ""
-		if err := p.PowerOn(ctx, host); err != nil {
+		if err := errors.Join(p.Heal(ctx), p.PowerOn(ctx, host)); err != nil {
 			return err
 		}
 	}
-	err := waitFor(ctx, "everything to work again", func() error { return p.ready(ctx) })
-	p.rested = time.Now().Add(recovery)
-	return err
+	if p.database != nil {
+		if err := p.healthy(ctx); err != nil {
+			return err
+		}
+	}
+	return waitFor(ctx, "everything to work again", func() error { return p.ready(ctx) })
 }
 
 // visitor returns a Go client in the pod. Each of its requests has a new connection, a new lookup, and one second.
-func (p appPlane) visitor(host string) func(context.Context) error {
+func (p *appPlane) visitor(host string) func(context.Context) error {
 	fromPod := p.clients[slices.Index(kinds(), inPod)].dial
 	dns, _ := p.config.Kubernetes.DNSAddress()
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {

@@ -32,9 +32,9 @@ type outage struct {
 	Failed figure
 }
 
-// appMetrics returns the figures of one of appFailures.
+// appMetrics returns the figures of one of appSamples.
 func appMetrics(failure string) []metric {
-	if workloadOf(failure).isDatabase() {
+	if failure == primaryLost || failure == primaryLostDefaults {
 		return []metric{
 			{"how long commits pause", func(s sample) figure { return s.App.Commits }, duration, resolution},
 			{"acknowledged commits lost", func(s sample) figure { return s.App.LostRows }, number, 1},
@@ -125,9 +125,7 @@ func (a *alarms) changed(_ string, object json.RawMessage) {
 	if json.Unmarshal(object, &n) != nil {
 		return
 	}
-	lost := slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
-		return t.Key == failover.Taint || t.Key == corev1.TaintNodeUnreachable || t.Key == corev1.TaintNodeNotReady
-	})
+	lost := takenForLost(n)
 	if a.lost == nil {
 		a.lost = map[string]bool{}
 	}
@@ -135,4 +133,10 @@ func (a *alarms) changed(_ string, object json.RawMessage) {
 		a.count++
 	}
 	a.lost[n.Name] = lost
+}
+
+func takenForLost(n corev1.Node) bool {
+	return slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool {
+		return t.Key == failover.Taint || t.Key == corev1.TaintNodeUnreachable || t.Key == corev1.TaintNodeNotReady
+	})
 }

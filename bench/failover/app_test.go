@@ -60,7 +60,7 @@ func TestOnlyTheApplicationsTunedStackHasShortNodeTimers(t *testing.T) {
 	for _, name := range []string{guide, tuned} {
 		for _, app := range []bool{false, true} {
 			p := planeOf(t, name)
-			p.workload = map[bool]workload{false: noWorkload, true: webApplication}[app]
+			p.workload = map[bool]workload{false: noWorkload, true: applications}[app]
 			files, script, err := stock{p}.files("m2")
 			for _, timer := range []string{"--node-monitor-grace-period", "--default-unreachable-toleration-seconds", "nodeLeaseDurationSeconds"} {
 				if want := app && name == tuned; err != nil || strings.Contains(fmt.Sprint(files, script), timer) != want {

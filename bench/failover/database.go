@@ -28,16 +28,10 @@ const (
 	onWorker  = "      - {op: add, path: /spec/template/spec/nodeSelector, value: {kubernetes.io/hostname: " + worker + "}}\n"
 )
 
-// databasePlane is a plane whose masters run examples/postgres. Its client enters at the worker.
-type databasePlane struct {
-	*plane
-	client *postgres.Client
-	lost   int // rows, in all incidents so far
-}
-
-func (p *databasePlane) incident(ctx context.Context, f failure) (samples, error) {
-	if p.client == nil {
-		if err := p.deploy(ctx); err != nil {
+// losePrimary cuts the power of the primary's machine, and returns what the database's client and the web application's notice.
+func (p *appPlane) losePrimary(ctx context.Context, f failure) (samples, error) {
+	if p.database == nil {
+		if err := p.deployDatabase(ctx); err != nil {
 			return nil, fmt.Errorf("%w\n%s", err, p.Logs(ctx, "db", "cnpg-system"))
 		}
 	}
@@ -45,50 +39,53 @@ func (p *databasePlane) incident(ctx context.Context, f failure) (samples, error
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	defer stop()
-	wg.Go(func() { p.client.Run(running) })
+	wg.Go(func() { p.database.Run(running) })
 	host, err := p.Kubectl(ctx, postgres.PrimaryNode...)
 	if err == nil {
 		err = p.makeLeader(ctx, host)
 	}
+	if err != nil {
+		return nil, err
+	}
+	p.rested = time.Now().Add(databaseRest)
+	web, err := p.visitDuring(ctx, f, host)
 	if err == nil {
-		pause(ctx, databaseRest)
-		err = p.resumed(ctx, time.Now())
+		err = p.resumed(ctx, web.Time)
 	}
 	if err != nil {
 		return nil, err
 	}
-
-	s := sample{Failure: f.name, Host: host, Time: time.Now()}
-	p.harmed = host
-	if err := errors.Join(p.Isolate(ctx, host, true), p.PowerOff(ctx, host)); err != nil { // or its kernel would close the connections
+	paused, _ := p.database.Pause(web.Time)
+	lost, _, err := p.database.Lost(ctx)
+	if err != nil {
 		return nil, err
 	}
-	if err := p.resumed(ctx, time.Now()); err != nil {
-		return nil, err
+	s := sample{Failure: primaryLost, Host: host, Time: web.Time}
+	s.App.Commits, s.App.LostRows = figure{Value: paused.Seconds()}, figure{Value: float64(lost - p.lostRows)}
+	p.lostRows = lost
+	if f.name == primaryLostDefaults {
+		s.Failure = f.name
+		return samples{s}, nil
 	}
-	paused, _ := p.client.Pause(s.Time)
-	lost, _, err := p.client.Lost(ctx)
-	s.App.Commits, s.App.LostRows = figure{Value: paused.Seconds()}, figure{Value: float64(lost - p.lost)}
-	p.lost = lost
-	return samples{s}, err
+	return samples{web, s}, nil
 }
 
-func (p *databasePlane) resumed(ctx context.Context, since time.Time) error {
+func (p *appPlane) resumed(ctx context.Context, since time.Time) error {
 	return waitWithin(ctx, databasePatience, "commits", func() error {
-		_, err := p.client.Pause(since)
+		_, err := p.database.Pause(since)
 		return err
 	})
 }
 
-// deploy installs the operator and the database with kubectl, which all stacks have.
-func (p *databasePlane) deploy(ctx context.Context) error {
+// deployDatabase installs the operator and the database with kubectl, which all stacks have.
+func (p *appPlane) deployDatabase(ctx context.Context) error {
 	files, err := postgres.Files(ctx)
 	if err != nil {
 		return err
 	}
 	files["kustomization.yaml"] += onWorker
 	database := strings.Replace(files["database.yaml"], "affinity: {", onMasters, 1)
-	if p.workload == defaultDatabase {
+	if p.workload == defaultTimers {
 		database = postgres.WithDefaultTimers(database)
 	}
 	for name, text := range files {
@@ -116,11 +113,11 @@ func (p *databasePlane) deploy(ctx context.Context) error {
 		return err
 	}
 	door := p.Hosts()[slices.Index(p.Names(), worker)].Address()
-	p.client = &postgres.Client{Dial: p.DialContext, Nodes: []netip.Addr{door}, Password: password}
+	p.database = &postgres.Client{Dial: p.DialContext, Nodes: []netip.Addr{door}, Password: password}
 	return nil
 }
 
-func (p *databasePlane) healthy(ctx context.Context) error {
+func (p *appPlane) healthy(ctx context.Context) error {
 	return waitWithin(ctx, 2*whole.Patience, "the database", func() error {
 		state, err := p.Kubectl(ctx, postgres.State...)
 		if err == nil && state != postgres.Healthy {
@@ -129,17 +126,4 @@ func (p *databasePlane) healthy(ctx context.Context) error {
 		}
 		return err
 	})
-}
-
-func (p *databasePlane) repair(ctx context.Context, _ failure) error {
-	if host := p.harmed; host != "" {
-		p.harmed = ""
-		if err := errors.Join(p.Heal(ctx), p.PowerOn(ctx, host)); err != nil {
-			return err
-		}
-	}
-	if err := p.healthy(ctx); err != nil {
-		return err
-	}
-	return waitFor(ctx, "everything to work again", func() error { return p.ready(ctx) })
 }

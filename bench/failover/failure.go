@@ -1,6 +1,8 @@
 package main
 
 import (
+	"errors"
+	"regexp"
 	"slices"
 	"time"
 
@@ -58,43 +60,62 @@ const (
 	mastersStarved = "masters overloaded"
 )
 
-// The failures that are measured with an application.
+// What is measured on masters that are nodes.
 const (
-	primaryLost         = "database's primary without power"
-	primaryLostDefaults = "database with default timers"
+	atRest              = "at rest"
 	nodeLost            = "node without power"
+	primaryLost         = "database's primary without power" // a second sample of each nodeLost
+	primaryLostDefaults = "database with default timers"
 	nodesPressed        = "nodes under CPU and disk pressure"
 )
 
+// appFailures are those of the usual run.
 func appFailures() []failure {
-	return []failure{
-		{name: primaryLost, what: silent, skips: 3},
-		{name: primaryLostDefaults, what: silent, skips: 3},
-		{name: nodeLost, what: silent, at: addressPart, skips: 4},
-		{name: nodesPressed, what: pressed, at: addressPart, skips: 4},
+	return []failure{{name: atRest}, {name: nodeLost, what: silent, skips: 3}, {name: nodesPressed, what: pressed}}
+}
+
+// appSamples names the samples that have appMetrics.
+func appSamples() []string { return []string{primaryLost, primaryLostDefaults, nodeLost, nodesPressed} }
+
+// matching returns the failures in whose name a regular expression matches whole words.
+func matching(pattern string) ([]failure, error) {
+	words, err := regexp.Compile(`\b(?:` + pattern + `)\b`)
+	if err != nil {
+		return nil, err
 	}
+	var found []failure
+	for _, f := range slices.Concat(appFailures(), failures(), []failure{{name: primaryLostDefaults, what: silent, skips: 3}}) {
+		if words.MatchString(f.name) || f.name == nodeLost && words.MatchString(primaryLost) {
+			found = append(found, f)
+		}
+	}
+	if len(found) == 0 {
+		return nil, errors.New("no failure has such words in its name; bench/failover/failure.go lists them")
+	}
+	return found, nil
 }
 
 // workload is what runs in a cluster. Each gets a cluster of its own.
 type workload int
 
 const (
-	quickDatabase workload = iota
-	defaultDatabase
-	webApplication
-	noWorkload
+	noWorkload    workload = iota // the masters are not nodes
+	onlyAddons                    // hactl at rest
+	applications                  // the web application and the database
+	defaultTimers                 // the same, with the operator's default timers
 )
 
-func (w workload) isDatabase() bool { return w == quickDatabase || w == defaultDatabase }
-
-func workloadOf(failure string) workload {
-	switch failure {
-	case primaryLost:
-		return quickDatabase
-	case primaryLostDefaults:
-		return defaultDatabase
+func (f failure) workload(stack string) workload {
+	switch f.name {
+	case atRest:
+		if stack == ours { // its applications need fencing, which the README's cluster does not have
+			return onlyAddons
+		}
+		return applications
 	case nodeLost, nodesPressed:
-		return webApplication
+		return applications
+	case primaryLostDefaults:
+		return defaultTimers
 	}
 	return noWorkload
 }
@@ -141,8 +162,25 @@ func failures() []failure {
 
 // possible reports whether the failure is measured in the stack.
 func (f failure) possible(stack string) bool {
+	if f.name == atRest {
+		return stack != tuned
+	}
 	return stack == ours || f.part != podmasterPart && f.name != primaryLostDefaults
 }
+
+// due reports whether the failure belongs to a round, and how many of its incidents come before that.
+func (f failure) due(round, repeats int) (due bool, earlier int) {
+	switch f.name {
+	case atRest: // before anything is deployed
+		return round == 0, 0
+	case nodesPressed:
+		return round == repeats-1, 0
+	}
+	every := max(1, min(f.skips+1, repeats/fewestRepeats)) // a short run leaves out fewer
+	return round%every == 0, round / every
+}
+
+func (f failure) needsDatabase() bool { return f.name == nodeLost || f.name == primaryLostDefaults }
 
 // passes reports whether the failure ends after f.lasts, while the clients still run. No stack can
 // get rid of these, so requests would be under way whenever the measurement ended.

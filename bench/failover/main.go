@@ -19,7 +19,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -33,11 +32,12 @@ type options struct {
 	setting
 	stacks   []string
 	failures []failure
+	skipped  []failure
 	repeats  int
 	tries    int // how often one failure, or the start, may go wrong in a stack
 
 	peers, results, journals, commit string
-	time                             time.Duration
+	time, settleFor, window          time.Duration
 	write, smoke, again              bool
 
 	workload workload
@@ -50,7 +50,9 @@ func main() {
 	flag.DurationVar(&o.Patience, "patience", usual().Patience, "how long to wait for a client that is not served")
 	flag.IntVar(&o.Rate, "rate", usual().Rate, "reads a second of each client, and as many writes")
 	flag.IntVar(&o.Watches, "watches", 0, "idle watches that are open besides, as those of kubelets")
-	flag.DurationVar(&o.Pressure, "pressure", 0, "how long the nodes are under pressure each time, instead of "+usualPressure.String())
+	flag.DurationVar(&o.Pressure, "pressure", 0, "how long the nodes are under pressure, instead of "+usualPressure.String())
+	flag.DurationVar(&o.settleFor, "settle", 45*time.Second, "how long a cluster settles before it is measured at rest")
+	flag.DurationVar(&o.window, "window", 12*time.Second, "the length of each of the five measurements at rest")
 	flag.StringVar(&o.peers, "peers", "", "directory of stock etcd and etcdctl")
 	flag.StringVar(&o.results, "results", "bin/failover.jsonl", "where each result is kept; what is there counts, too")
 	flag.StringVar(&o.journals, "journals", "bin/failover-journals", "directory for the hosts' journals")
@@ -58,7 +60,8 @@ func main() {
 	flag.BoolVar(&o.smoke, "smoke", false, "cause each failure once, and keep nothing")
 	flag.BoolVar(&o.write, "write", false, "if the run is complete, update the documentation and move the results to "+recorded)
 	flag.Func("stack", "only these, with commas: "+strings.Join(stacks(), ","), o.chooseStacks)
-	flag.Func("only", "the failures whose name this regular expression matches, also those that are not in the usual run", o.chooseFailures)
+	flag.Func("only", "the failures in whose name this regular expression matches whole words, also those that are not in the usual run", chooseFailures(&o.failures))
+	flag.Func("skip", "leave out the failures that match in the same way; a run is complete without them", chooseFailures(&o.skipped))
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	err := run(ctx, o)
@@ -79,15 +82,15 @@ func (o *options) chooseStacks(list string) error {
 	return nil
 }
 
-func (o *options) chooseFailures(pattern string) error {
-	only, err := regexp.Compile(pattern)
-	if err != nil {
+func chooseFailures(chosen *[]failure) func(string) error {
+	return func(pattern string) (err error) {
+		*chosen, err = matching(pattern)
 		return err
 	}
-	if o.failures = slices.DeleteFunc(append(appFailures(), failures()...), func(f failure) bool { return !only.MatchString(f.name) }); len(o.failures) == 0 {
-		return errors.New("no failure has such a name; bench/failover/failure.go lists them")
-	}
-	return nil
+}
+
+func (o *options) withoutSkipped(all []failure) []failure {
+	return slices.DeleteFunc(slices.Clone(all), func(f failure) bool { return slices.Contains(o.skipped, f) })
 }
 
 func run(ctx context.Context, o options) error {
@@ -115,7 +118,7 @@ func run(ctx context.Context, o options) error {
 // ending is the time that is kept for the last incident, and for shutting its lab down.
 const ending = time.Minute
 
-// measure brings up one stack after the other, and causes the failures that have too few results.
+// measure brings up one cluster after the other, and causes the failures that have too few results.
 func measure(ctx context.Context, o options) error {
 	end := time.Now().Add(o.time - ending)
 	had, err := readSamples(o.results, o.setting)
@@ -126,13 +129,16 @@ func measure(ctx context.Context, o options) error {
 		fmt.Fprintf(os.Stderr, "going on from %d results of %s in %s; -again deletes them\n", len(had), commitsOf(had), o.results)
 	}
 	var errs []error
-	for _, name := range o.stacks {
-		for w := range noWorkload + 1 {
-			r := rounds{options: o, stack: name, end: end, log: os.Stderr}
-			r.workload, r.failures = w, slices.DeleteFunc(slices.Clone(o.failures), func(f failure) bool { return workloadOf(f.name) != w })
-			r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, r.options) }
-			if err := r.run(ctx); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	// In this order, the figures that are compared are measured soon after each other.
+	for _, workloads := range [][]workload{{applications, onlyAddons}, {noWorkload, defaultTimers}} {
+		for _, name := range o.stacks {
+			for _, w := range workloads {
+				r := rounds{options: o, stack: name, end: end, log: os.Stderr}
+				r.workload, r.failures = w, slices.DeleteFunc(o.withoutSkipped(o.failures), func(f failure) bool { return f.workload(name) != w })
+				r.start = func(ctx context.Context) (cluster, error) { return up(ctx, name, r.options) }
+				if err := r.run(ctx); err != nil {
+					errs = append(errs, fmt.Errorf("%s: %w", name, err))
+				}
 			}
 		}
 	}
@@ -145,14 +151,14 @@ func measure(ctx context.Context, o options) error {
 // report prints the tables, and writes the documentation if the results are fit for it.
 func report(w io.Writer, o options) error {
 	all, err := readSamples(o.results, o.setting)
-	if err != nil || len(all.measured()) == 0 && appTable(all) == "" {
+	if err != nil || len(all) == 0 {
 		return err
 	}
-	fmt.Fprintf(w, "\n%s\n%s\n%s", spreadTable(all), medianTable(all, otherFigures), summary(all))
+	fmt.Fprintf(w, "\n%s\n%s\n%s", spreadTable(all), medianTable(all, otherFigures), summary(all)+"\n"+restTable(all, true))
 	if err := all.controlHolds(); err != nil || !o.write {
 		return err
 	}
-	if o.Watches > 0 || o.Pressure != 0 || !all.complete(o.repeats) {
+	if o.Watches > 0 || o.Pressure != 0 || !all.complete(o.withoutSkipped(usualFailures()), o.repeats) {
 		fmt.Fprintf(os.Stderr, "the documentation stays as it is: it takes a complete run of at least %d rounds, without -watches and -pressure\n", fewestRepeats)
 		return nil
 	}

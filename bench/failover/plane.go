@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -72,7 +73,7 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	if o.workload != noWorkload {
 		shape.MastersAsNodes = "schedulable"
 	}
-	if o.workload.isDatabase() {
+	if slices.ContainsFunc(o.failures, failure.needsDatabase) {
 		shape.Images = images.Postgres()
 	}
 	c, err := whole.Prepare(ctx, shape)
@@ -89,11 +90,8 @@ func up(ctx context.Context, name string, o options) (cluster, error) {
 	}
 	disperse := crowd(ctx, p.admin, o.Watches)
 	p.leave = func() error { disperse(); return unshare() }
-	switch {
-	case o.workload.isDatabase():
-		return &databasePlane{plane: p}, nil
-	case o.workload == webApplication:
-		return appPlane{p}, nil
+	if o.workload != noWorkload {
+		return &appPlane{plane: p}, nil
 	}
 	return p, nil
 }
@@ -118,23 +116,32 @@ func (p *plane) close(ctx context.Context) error {
 
 // clusterSettings returns the sections of cluster.yaml with which hactl sets a stack up.
 func clusterSettings(name string, w workload) string {
-	nodes, ownFailover := 1, ""
-	switch {
-	case w.isDatabase():
-		nodes, ownFailover = 4, "nodeFailover: evict\n"
-	case w == webApplication:
-		nodes, ownFailover = 4, "nodeFailover: fence\n"
+	dns, own := "replicas: 4", "frontDoor: {vip: "+virtual+"}\n"
+	switch w {
+	case noWorkload:
+		dns = "replicas: 1"
+	case onlyAddons:
+		// Each node has one CoreDNS, as with stock. The daily test restore would run during the measurement.
+		dns += ", everyNode: false"
+		own += "nodeFailover: evict\netcd: {backup: {rehearse: never}}\n"
+	case applications, defaultTimers:
+		own += "nodeFailover: fence\n"
 	}
-	all := fmt.Sprintf("addons: {metrics: {enabled: false}, dns: {replicas: %d}, storage: {enabled: %t}}\n", nodes, w.isDatabase())
+	all := fmt.Sprintf("addons: {metrics: {enabled: false}, dns: {%s}, storage: {enabled: %t}}\n", dns, w != noWorkload)
 	if name == ours {
-		return all + ownFailover + "frontDoor: {vip: " + virtual + "}\n"
+		return all + own
 	}
 	return all + "nodeFailover: off\napiServer: {podAccess: stock}\n"
 }
 
+// fences reports whether the cluster has nodeFailover: fence.
+func (p *plane) fences() bool {
+	return p.name == ours && (p.workload == applications || p.workload == defaultTimers)
+}
+
 // start lets hactl make the cluster, replaces hactl unless it is the stack, and connects the clients.
 func (p *plane) start(ctx context.Context) error {
-	if p.workload == webApplication && p.name == ours {
+	if p.fences() {
 		if err := p.Each(p.Names(), func(h *hosts.Host) error { return node.Watchdog(ctx, h) }); err != nil {
 			return err
 		}

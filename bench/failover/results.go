@@ -47,6 +47,7 @@ type sample struct {
 	NewPod  figure             `json:",omitzero"`  // seconds until it had a node
 	Address handOver           `json:",omitzero"`
 	App     appNoticed         `json:",omitzero"`
+	Rest    map[string]costs   `json:",omitempty"` // by role
 	// Mishap, if it is set, says what went wrong instead: the incident could not be measured, or the
 	// cluster did not recover from it.
 	Mishap string `json:",omitempty"`
@@ -71,8 +72,11 @@ func (s sample) String() string {
 	if s.Mishap != "" {
 		return t + ": MISHAP: " + s.Mishap + "\n"
 	}
+	if s.Failure == atRest {
+		return t + "\n" + restTable(samples{s}, false)
+	}
 	t += " (" + s.Host + ")\n"
-	if workloadOf(s.Failure) != noWorkload {
+	if slices.Contains(appSamples(), s.Failure) {
 		for _, m := range appMetrics(s.Failure) {
 			t += fmt.Sprintf("  %s: %s\n", m.name, m.text(m.of(s)))
 		}
@@ -162,8 +166,8 @@ func (all samples) of(stack, failure string) samples {
 func (all samples) lacking(stack string, failures []failure, repeats int) (todo []failure) {
 	for round := range repeats {
 		for _, f := range failures {
-			every := max(1, min(f.skips+1, repeats/fewestRepeats)) // a short run leaves out fewer
-			if f.possible(stack) && round%every == 0 && len(all.of(stack, f.name)) <= round/every {
+			due, earlier := f.due(round, repeats)
+			if due && f.possible(stack) && len(all.of(stack, f.name)) <= earlier {
 				todo = append(todo, f)
 			}
 		}
@@ -171,10 +175,10 @@ func (all samples) lacking(stack string, failures []failure, repeats int) (todo 
 	return todo
 }
 
-// complete reports whether each stack has had so many rounds of the usual failures, and enough for verdicts.
-func (all samples) complete(repeats int) bool {
+// complete reports whether each stack has had so many rounds of the failures, and enough for verdicts.
+func (all samples) complete(failures []failure, repeats int) bool {
 	repeats = max(repeats, fewestRepeats)
-	return !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.lacking(stack, usualFailures(), repeats)) > 0 })
+	return !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.lacking(stack, failures, repeats)) > 0 })
 }
 
 // controlHolds returns an error if requests have failed although nothing else did.

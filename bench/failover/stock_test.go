@@ -17,6 +17,23 @@ func planeOf(t *testing.T, name string) *plane {
 	return &plane{name: name, config: c, options: options{workload: noWorkload}}
 }
 
+func TestEachClustersSettingsAreValid(t *testing.T) {
+	const head = "apiVersion: hactl/v1\nkind: Cluster\nname: bench\nmastersAsNodes: schedulable\n" +
+		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}, {name: m3, address: 10.245.1.13}]\n"
+	for _, name := range stacks() {
+		for w := range defaultTimers + 1 {
+			c, err := config.Parse("cluster.yaml", []byte(head+clusterSettings(name, w)))
+			if err != nil {
+				t.Fatal(err)
+			}
+			p := plane{name: name, options: options{workload: w}}
+			if p.fences() != (c.Failover() == config.FailoverFence) || len(c.Etcd.Backup.To) == 0 {
+				t.Errorf("%s, workload %d: failover %v, backups %+v", name, w, c.Failover(), c.Etcd.Backup)
+			}
+		}
+	}
+}
+
 func TestOnlyHactlMovesItsAddress(t *testing.T) {
 	for _, name := range stacks() {
 		if vip := planeOf(t, name).config.FrontDoor.VIP; (vip == virtual) != (name == ours) {

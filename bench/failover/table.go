@@ -88,14 +88,14 @@ func medianTable(all samples, selected selection) string {
 // appTable returns what the application has noticed, with an empty line after it; nothing if that was not measured.
 func appTable(all samples) string {
 	var t string
-	for _, f := range appFailures() {
-		name := f.name
+	for _, failure := range appSamples() {
+		name := failure
 		if !slices.ContainsFunc(stacks(), func(stack string) bool { return len(all.of(stack, name)) > 0 }) {
 			continue
 		}
-		for _, m := range appMetrics(f.name) {
-			cells, _ := m.cells(all, f.name)
-			if len(all.of(ours, f.name)) < fewestRepeats {
+		for _, m := range appMetrics(failure) {
+			cells, _ := m.cells(all, failure)
+			if len(all.of(ours, failure)) < fewestRepeats {
 				cells[len(cells)-1] = "not judged: too few repeats"
 			}
 			t, name = t+tableLine(append([]string{name, m.name}, cells...)...), ""

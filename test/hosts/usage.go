@@ -1,0 +1,103 @@
+package hosts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strconv"
+	"time"
+
+	"github.com/prometheus/procfs"
+
+	"github.com/hactl/hactl/test/hosts/internal/labdir"
+)
+
+// Usage is what some processes have used so far, including their children that have ended.
+type Usage struct {
+	CPU     time.Duration
+	Memory  uint64 // the present proportional set size, in bytes
+	Written uint64 // bytes of the page cache that they have made dirty
+	Sent    uint64 // bytes on the lab's network; only known for a whole host
+}
+
+// WholeHost is the key of a host's total among its units.
+const WholeHost = "all"
+
+// Usage returns what the host has used, by systemd unit. Pods count as containerd.service. It runs nothing in the host.
+func (h *Host) Usage(ctx context.Context) (map[string]Usage, error) {
+	lab, err := labdir.Group(h.lab.state.Cgroup)
+	if err != nil {
+		return nil, err
+	}
+	units := map[string]Usage{}
+	total, errGroup := groupUsage(lab.Sub(h.name).Sub("payload"), units)
+	total.Sent, err = h.sent(ctx)
+	units[WholeHost] = total
+	return units, errors.Join(errGroup, err)
+}
+
+func (h *Host) sent(ctx context.Context) (uint64, error) {
+	status, err := h.Status(ctx)
+	if err != nil {
+		return 0, err
+	}
+	leader, err := procfs.NewFS(fmt.Sprintf("/proc/%d/root/proc/%d", h.lab.state.KeeperPID, status.Leader))
+	if err != nil {
+		return 0, err
+	}
+	devices, err := leader.NetDev()
+	return devices["host0"].TxBytes, err
+}
+
+// groupUsage returns the usage of a group with all below it, and adds the units among them to the map.
+func groupUsage(g labdir.Cgroup, units map[string]Usage) (u Usage, err error) {
+	stat, errStat := os.ReadFile(filepath.Join(string(g), "cpu.stat"))
+	pids, errProcs := g.Procs()
+	entries, errDir := os.ReadDir(string(g))
+	if err := cmp.Or(errStat, errProcs, errDir); err != nil {
+		return u, err
+	}
+	var microseconds int64
+	if _, err := fmt.Sscanf(string(stat), "usage_usec %d", &microseconds); err != nil {
+		return u, fmt.Errorf("cpu.stat of %s: %w", g, err)
+	}
+	u.CPU = time.Duration(microseconds) * time.Microsecond
+	for _, pid := range pids {
+		if err := u.addProcess(pid); errors.Is(err, fs.ErrPermission) { // other errors mean that it has just ended
+			return u, err
+		}
+	}
+	for _, e := range entries {
+		if !e.IsDir() {
+			continue
+		}
+		below, err := groupUsage(g.Sub(e.Name()), units)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return u, err
+		}
+		u.Memory, u.Written = u.Memory+below.Memory, u.Written+below.Written
+		if kind := filepath.Ext(e.Name()); kind == ".service" || kind == ".scope" {
+			units[e.Name()] = below
+		}
+	}
+	return u, nil
+}
+
+func (u *Usage) addProcess(pid string) error {
+	id, err := strconv.Atoi(pid)
+	if err != nil {
+		return err
+	}
+	p, err := procfs.NewProc(id)
+	if err != nil {
+		return err
+	}
+	io, errIO := p.IO()
+	memory, errMemory := p.ProcSMapsRollup()
+	u.Memory, u.Written = u.Memory+memory.Pss, u.Written+io.WriteBytes
+	return errors.Join(errIO, errMemory)
+}
