@@ -38,12 +38,12 @@ func TestEachAlarmCountsOnce(t *testing.T) {
 	}
 }
 
-func TestTheSummaryBeginsWithTheApplication(t *testing.T) {
+func TestTheRecordBeginsWithTheApplication(t *testing.T) {
 	all := append(some(ours, powerCut, 1, figure{}, 0),
 		sample{Stack: ours, Failure: nodeLost, App: appNoticed{Stateful: figure{14, false}}},
 		sample{Stack: guide, Failure: nodeLost, App: appNoticed{Stateful: figure{75, true}}},
 		sample{Stack: tuned, Failure: nodesPressed, App: appNoticed{FalseAlarms: figure{Value: 2}}})
-	before, _, _ := strings.Cut(summary(all), "| goal |")
+	before, _, _ := strings.Cut(record(all), "| goal |")
 	for _, want := range []string{
 		"| until the StatefulSet's pod runs | 14 s | at least 75 s | not measured | not judged", "| " + nodesPressed + " | false alarms | not measured | not measured | 2 |",
 	} {
@@ -51,7 +51,7 @@ func TestTheSummaryBeginsWithTheApplication(t *testing.T) {
 			t.Errorf("%q is not in\n%s", want, before)
 		}
 	}
-	if got := summary(all[:1]); strings.Contains(got, "StatefulSet") {
+	if got := record(all[:1]); strings.Contains(got, "StatefulSet") {
 		t.Errorf("it has rows that were not measured:\n%s", got)
 	}
 }

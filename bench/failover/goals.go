@@ -28,7 +28,7 @@ func goals() []goal {
 		{partition, metric{"until only one master has the virtual IP", func(s sample) figure { return s.Address.Shared }, duration, resolution}, 2},
 		{partition, nodeWaits, 1},
 		{balancersDie, metric{"a node's pause", func(s sample) figure { return s.Clients[onNode].Pause }, duration, resolution}, 0.2},
-		{lateLoss, metric{"after 5 s: " + nodeWaits.name, nodeWaits.of, duration, resolution}, 1},
+		{lateLoss, nodeWaits, 1},
 		{mastersStarved, metric{"all failed requests", sample.failed, number, 1}, asHAProxy},
 	}
 }
@@ -61,7 +61,7 @@ func goalTable(all samples) string {
 			times = "**" + times + ": missed**"
 		}
 		cells, _ := g.cells(all, g.failure)
-		t += tableLine(slices.Concat([]string{strings.Replace(g.failure, lateLoss, packetLoss, 1), g.name, limit}, cells, []string{times})...)
+		t += tableLine(slices.Concat([]string{strings.Replace(g.failure, lateLoss, packetLoss+", after 5 s", 1), g.name, limit}, cells, []string{times})...)
 	}
 	return t
 }

@@ -1,10 +1,11 @@
 // Command failover causes one failure after the other in a cluster of systemd hosts, and records what
 // three kinds of client notice: one on a node, one in a pod, and a person at the virtual address. It
 // does so with hactl, with a stock control plane as in kubeadm's guide, and with a tuned one. In further
-// clusters of each, it records what a database and a web application notice when a node is lost or busy.
+// clusters of each, it records what the machines use at rest, and what a database and a web application
+// notice when a node is lost or busy.
 //
 // A run that is stopped goes on where it was. A complete one replaces the tables in docs/benchmarks.md
-// and in the README.md beside this file, which has the method.
+// and in bench/records/failover.md. The README.md beside this file has the method.
 //
 //	make bench-failover BENCH='-smoke -stack tuned'
 package main
@@ -25,8 +26,10 @@ import (
 	"time"
 )
 
-// recorded has the samples behind the documentation.
-const recorded = "bench/failover/results.jsonl"
+const (
+	recorded   = "bench/failover/results.jsonl" // the samples behind the documentation
+	recordPage = "bench/records/failover.md"    // all their tables
+)
 
 type options struct {
 	setting
@@ -154,7 +157,7 @@ func report(w io.Writer, o options) error {
 	if err != nil || len(all) == 0 {
 		return err
 	}
-	fmt.Fprintf(w, "\n%s\n%s\n%s", spreadTable(all), medianTable(all, otherFigures), summary(all)+"\n"+restTable(all, true))
+	fmt.Fprint(w, "\n", record(all))
 	if err := all.controlHolds(); err != nil || !o.write {
 		return err
 	}
@@ -163,7 +166,7 @@ func report(w io.Writer, o options) error {
 		return nil
 	}
 	if err := errors.Join(
-		replaceTable("bench/failover/README.md", medianTable(all, otherFigures)),
+		os.WriteFile(recordPage, []byte(record(all)), 0o644),
 		replaceTable("docs/benchmarks.md", summary(all)+caption),
 		os.WriteFile("docs/failover.svg", picture(all), 0o644),
 	); err != nil {

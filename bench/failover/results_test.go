@@ -60,11 +60,17 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 	)
 	for table, wants := range map[string][]string{
 		summary(all): {
+			"| the pause at the virtual IP (0.70 s) | **0.70 s** | ≥8.00 s | 0.30 s |\n",
+			"1 wins, 11 ties and 0 losses against stock, and 0, 11 and 1 against tuned", "tuned, master without power (no recovery).",
+		},
+		summary(append(some(ours, plannedMove, 5, figure{Value: 2}, 0), some(guide, plannedMove, 5, figure{Value: 1}, 0)...)): {
+			"| pause at the virtual IP | **2.00 s** | 1.00 s |", // a loss without a goal
+		},
+		record(all): {
 			"Recorded at `abc`", "| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |  |\n",
 			"| at the virtual IP | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
-			"| stock | 1 | 11 | 0 |\n| tuned | 0 | 11 | 1 |", "tuned, master without power (no recovery).",
 		},
-		medianTable(all, otherFigures): {"|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |"},
+		medianTable(all): {"|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |"},
 		spreadTable(all): {
 			"| at the virtual IP | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
 			"| new pod | wait | not measured | not measured | 17 s | 17 s | not measured | not measured | 0, 1, 0 |",
@@ -160,7 +166,7 @@ func TestOnlyACleanRunIsWritten(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Chdir(t.TempDir())
 			var errs []error
-			for _, page := range []string{"docs/benchmarks.md", "bench/failover/README.md"} {
+			for _, page := range []string{"docs/benchmarks.md", recordPage, recorded} {
 				errs = append(errs, os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(page, []byte(tableBegins+"old\n"+tableEnds), 0o644))
 			}
 			if err := errors.Join(append(errs, c.all.keep("results"))...); err != nil {

@@ -54,20 +54,13 @@ func (all samples) measured() (names []string) {
 	})
 }
 
-// A selection chooses among a row's figures, of which the first is the pause.
-type selection func([]metric) []metric
-
-func pauses(m []metric) []metric       { return m[:1] }
-func otherFigures(m []metric) []metric { return m[1:] }
-func allFigures(m []metric) []metric   { return m }
-
-// each calls f for every selected figure that was measured. names has the failure, the client and the figure, of which
+// each calls f for every figure that was measured. names has the failure, the client and the figure, of which
 // the first two are empty unless they differ from the call before.
-func (all samples) each(selected selection, f func(names []string, failure string, m metric)) {
+func (all samples) each(f func(names []string, failure string, m metric)) {
 	for _, name := range all.measured() {
 		failure := name
 		for _, r := range all.rows(name) {
-			for _, m := range selected(r.metrics) {
+			for _, m := range r.metrics {
 				f([]string{failure, r.name, m.name}, name, m)
 				failure, r.name = "", ""
 			}
@@ -76,16 +69,16 @@ func (all samples) each(selected selection, f func(names []string, failure strin
 }
 
 // medianTable returns medians with their verdicts.
-func medianTable(all samples, selected selection) string {
+func medianTable(all samples) string {
 	t := tableHead(comparing([]string{"failure", "client", "median of"})...)
-	all.each(selected, func(names []string, failure string, m metric) {
+	all.each(func(names []string, failure string, m metric) {
 		cells, _ := m.cells(all, failure)
 		t += tableLine(append(names, cells...)...)
 	})
 	return t
 }
 
-// appTable returns what the application has noticed, with an empty line after it; nothing if that was not measured.
+// appTable returns what the application has noticed; nothing if that was not measured.
 func appTable(all samples) string {
 	var t string
 	for _, failure := range appSamples() {
@@ -98,13 +91,24 @@ func appTable(all samples) string {
 			if len(all.of(ours, failure)) < fewestRepeats {
 				cells[len(cells)-1] = "not judged: too few repeats"
 			}
-			t, name = t+tableLine(append([]string{name, m.name}, cells...)...), ""
+			t, name = t+tableLine(slices.Concat([]string{name, m.name}, cells, []string{m.ranges(all, failure)})...), ""
 		}
 	}
 	if t == "" {
 		return ""
 	}
-	return tableHead(comparing([]string{"failure", "the application: median, or the worse of two"})...) + t + "\n"
+	return tableHead(comparing([]string{"failure", "median of"}, "best and worst repeat")...) + t
+}
+
+// ranges returns each stack's best and worst figure.
+func (m metric) ranges(all samples, failure string) string {
+	var texts []string
+	for _, stack := range stacks() {
+		if got := m.sorted(all.of(stack, failure)); len(got) > 1 {
+			texts = append(texts, fmt.Sprintf("%s: %s to %s", stack, m.text(got[0]), m.text(got[len(got)-1])))
+		}
+	}
+	return strings.Join(texts, "; ")
 }
 
 // spreadTable returns each figure's worst repeats.
@@ -114,7 +118,7 @@ func spreadTable(all samples) string {
 		head = append(head, stack+": 90th percentile", stack+": worst")
 	}
 	t := tableHead(append(head, "repeats of each")...)
-	all.each(allFigures, func(cells []string, failure string, m metric) {
+	all.each(func(cells []string, failure string, m metric) {
 		var repeats []string
 		for _, stack := range stacks() {
 			got := m.sorted(all.of(stack, failure))
@@ -129,25 +133,23 @@ func spreadTable(all samples) string {
 	return t
 }
 
-// summary returns the section for docs/benchmarks.md: the goals, each client's pause with its verdicts, and
-// how many wins, ties and losses there are in all figures.
-func summary(all samples) string {
-	t := fmt.Sprintf("Recorded at %s on %s; each client read and wrote %d times a second.\n\n", commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate)
-	t += appTable(all) + goalTable(all) + "\n" + medianTable(all, pauses)
-	tally := map[string]map[verdict]int{guide: {}, tuned: {}}
-	all.each(allFigures, func(_ []string, failure string, m metric) {
-		_, verdicts := m.cells(all, failure)
-		for stack, v := range verdicts {
-			tally[stack][v]++
+// record returns a page with all tables.
+func record(all samples) string {
+	t := fmt.Sprintf("# The failover benchmark's figures\n\n[The benchmark](../failover/README.md) writes this page. Recorded at %s on %s; each client read and wrote %d times a second.\n",
+		commitsOf(all), all[len(all)-1].Time.Format(time.DateOnly), all[0].Rate) + mishaps(all)
+	section := func(title, table string) {
+		if table != "" {
+			t += "\n## " + title + "\n\n" + strings.TrimSpace(table) + "\n"
 		}
-	})
-	t += "\nThis table counts the verdicts on the pauses above, and on the other medians in the benchmark's README.\n\n"
-	t += tableHead("hactl against", "wins", "ties", "losses")
-	for _, stack := range []string{guide, tuned} {
-		n := tally[stack]
-		t += tableLine(stack, fmt.Sprint(n[win]), fmt.Sprint(n[tie]), fmt.Sprint(n[loss]))
 	}
-	return t + mishaps(all)
+	section("At rest", restTable(all, true))
+	section("The application and the database", appTable(all))
+	if len(all.measured()) > 0 {
+		section("The goals", goalTable(all))
+		section("The API's clients", medianTable(all))
+		section("Their worst repeats", spreadTable(all))
+	}
+	return t
 }
 
 // mishaps returns a paragraph on what went wrong, if anything did. Medians would hide it.
