@@ -3,11 +3,9 @@ package standby
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"log"
 	"net/http"
-	"net/url"
 	"path"
 	"strconv"
 	"sync"
@@ -21,10 +19,8 @@ import (
 const (
 	// catchUpLimit is how long the election waits for the caches. Upstream's election waits as long after a crash.
 	catchUpLimit = 15 * time.Second
-	// listLimit is how many objects are read to find the newest. With more, a bookmark comes about as soon.
-	listLimit = 5000
-	// listTimeout is the deadline of that read, and listPause the pause after it has failed.
-	listTimeout, listPause = 5 * time.Second, 100 * time.Millisecond
+	// listPause is the pause after the first page of a list has failed.
+	listPause = 100 * time.Millisecond
 
 	// client-go lists everything again if a watch ends within shortWatch and without an event. It counts from
 	// the moment at which it has stored the initial events. A watch may be cut so long after its first bytes
@@ -120,19 +116,24 @@ func (cs *caches) catchUp() {
 	})
 }
 
+// catchUp returns when the informer has reached the target of a new list. It does not wait for all pages: in a
+// busy cluster, an event passes the first page's target sooner.
 func (c *cache) catchUp(ctx context.Context, api http.RoundTripper, path string) error {
 	now, changed := c.reading.Get()
-	target, err := newest(ctx, api, path, now.selector)
-	for err != nil {
+	l := &list{api: api, path: path, selector: now.selector}
+	for err := l.readPage(ctx); err != nil; err = l.readPage(ctx) {
 		if !sleep.For(ctx, listPause) {
-			return err
+			return fmt.Errorf("list: %w", err)
 		}
-		target, err = newest(ctx, api, path, now.selector)
 	}
+	target := l.target()
 	c.target.Store(target)
 	defer c.target.Store(0)
+	lowered := make(chan uint64, 1)
+	go func() { lowered <- l.finish(ctx) }()
 	for ripe := now.ripe; now.from < target; {
 		select {
+		case target = <-lowered:
 		case <-ripe:
 			now.cut()
 			ripe = nil
@@ -144,44 +145,6 @@ func (c *cache) catchUp(ctx context.Context, api http.RoundTripper, path string)
 		}
 	}
 	return nil
-}
-
-// newest returns a revision at which a watch has seen every object as it is now. That is the newest object's,
-// which an event brings. If there are too many objects, it is the current one, which only a later event or a
-// bookmark brings.
-func newest(ctx context.Context, api http.RoundTripper, path, selector string) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
-	defer cancel()
-	query := url.Values{"fieldSelector": {selector}, "limit": {strconv.Itoa(listLimit)}} // without a revision, the read is consistent
-	r, err := http.NewRequestWithContext(ctx, http.MethodGet, path+"?"+query.Encode(), nil)
-	if err != nil {
-		return 0, err
-	}
-	r.Header.Set("Accept", "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1")
-	resp, err := api.RoundTrip(r)
-	if err != nil {
-		return 0, fmt.Errorf("list: %w", err)
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return 0, fmt.Errorf("list: %s", resp.Status)
-	}
-	type metadata struct{ ResourceVersion, Continue string }
-	var list struct {
-		Metadata metadata
-		Items    []struct{ Metadata metadata }
-	}
-	if err := json.NewDecoder(resp.Body).Decode(&list); err != nil {
-		return 0, fmt.Errorf("list: %w", err)
-	}
-	if list.Metadata.Continue != "" {
-		return revision(list.Metadata.ResourceVersion), nil
-	}
-	var most uint64
-	for _, item := range list.Items {
-		most = max(most, revision(item.Metadata.ResourceVersion))
-	}
-	return most, nil
 }
 
 // revision returns the number in a resource version, or 0.

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -15,6 +16,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -22,24 +26,54 @@ import (
 type promotion struct {
 	path     string
 	newest   uint64        // the revision of the last event
-	many     bool          // a list is incomplete
+	many     bool          // a list has three pages, and the second has the newest object
+	pageLag  time.Duration // of each page but the first
 	lag      time.Duration // of every watch
 	failures int           // of the list
 	relists  bool          // the first watch sends initial events, for 5 s
 
-	at  atomic.Uint64 // the informer's revision
-	bad atomic.Bool   // client-go would have listed again
+	mutant mutant
+	at     atomic.Uint64 // the informer's revision
+	bad    atomic.Bool   // client-go would have listed again
+}
+
+// mutant breaks a rule by altering what the proxy sees.
+type mutant struct {
+	request func(*http.Request) // of the scheduler
+	page    func(*metav1.PartialObjectMetadataList)
+}
+
+func pageOf(next string, revisions ...uint64) *metav1.PartialObjectMetadataList {
+	page := &metav1.PartialObjectMetadataList{ListMeta: metav1.ListMeta{ResourceVersion: "20", Continue: next}}
+	for _, r := range revisions {
+		page.Items = append(page.Items, metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "99", ResourceVersion: fmt.Sprint(r)}})
+	}
+	return page
+}
+
+func encode(page *metav1.PartialObjectMetadataList) []byte {
+	return append([]byte(protobufMagic), must((&runtime.Unknown{Raw: must(page.Marshal())}).Marshal())...)
 }
 
 func (p *promotion) RoundTrip(r *http.Request) (*http.Response, error) {
-	if p.failures--; p.failures >= 0 || r.URL.Query().Get("fieldSelector") != "a!=b" || r.URL.Query().Has("resourceVersion") {
+	query := r.URL.Query()
+	token := query.Get("continue")
+	if token == "" {
+		p.failures--
+	} else if !sleep.For(r.Context(), p.pageLag) {
+		return nil, r.Context().Err()
+	}
+	if p.failures >= 0 || query.Get("fieldSelector") != "a!=b" || query.Has("resourceVersion") {
 		return nil, errors.New("no answer")
 	}
-	list := fmt.Sprintf(`{"metadata":{"resourceVersion":"20"},"items":[{"metadata":{"resourceVersion":"%d"}},{"metadata":{"resourceVersion":"2"}}]}`, p.newest)
+	page := pageOf("", p.newest, 2)
 	if p.many {
-		list = `{"metadata":{"resourceVersion":"20","continue":"x"},"items":[{"metadata":{"resourceVersion":"2"}}]}`
+		page = map[string]*metav1.PartialObjectMetadataList{"": pageOf("b", 2), "b": pageOf("c", p.newest, 3), "c": pageOf("", 4)}[token]
 	}
-	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(list))}, nil
+	if p.mutant.page != nil {
+		p.mutant.page(page)
+	}
+	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(bytes.NewReader(encode(page)))}, nil
 }
 
 // ServeHTTP is a watch, and the informer that reads it.
@@ -68,8 +102,9 @@ func (p *promotion) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// promote returns what is wrong when the election is answered. change may alter the scheduler's requests.
-func (p *promotion) promote(t *testing.T, change func(*http.Request)) (wrong string) {
+// promote returns what is wrong when the election is answered.
+func (p *promotion) promote(t *testing.T, m mutant) (wrong string) {
+	p.mutant = m
 	synctest.Test(t, func(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
@@ -84,7 +119,9 @@ func (p *promotion) promote(t *testing.T, change func(*http.Request)) (wrong str
 					target += "&sendInitialEvents=true"
 				}
 				r := httptest.NewRequestWithContext(ctx, http.MethodGet, target, nil)
-				change(r)
+				if m.request != nil {
+					m.request(r)
+				}
 				h.ServeHTTP(httptest.NewRecorder(), r)
 			}
 		}()
@@ -99,7 +136,7 @@ func (p *promotion) promote(t *testing.T, change func(*http.Request)) (wrong str
 			wrong = "the cache is stale"
 		case p.bad.Load():
 			wrong = "the informer lists again"
-		case p.lag == 0 && !p.many && !p.relists && p.failures == -1 && time.Since(began) > time.Second/2:
+		case p.lag == 0 && !p.relists && p.failures == -1 && time.Since(began) > min(p.pageLag, time.Second)+time.Second/2:
 			wrong = "it waits for nothing"
 		}
 	})
@@ -107,7 +144,7 @@ func (p *promotion) promote(t *testing.T, change func(*http.Request)) (wrong str
 }
 
 func TestCatchUpMutants(t *testing.T) {
-	broken := func(change func(*http.Request)) string {
+	broken := func(m mutant) string {
 		for name, p := range map[string]*promotion{
 			"nothing is new":          {newest: 5},
 			"a prompt watch":          {newest: 9},
@@ -115,27 +152,56 @@ func TestCatchUpMutants(t *testing.T) {
 			"a slow watch of claims":  {newest: 9, lag: time.Second / 2, path: "/apis/resource.k8s.io/v1/resourceclaims"},
 			"many pods":               {newest: 9, lag: time.Second / 2, many: true},
 			"many pods, and no event": {newest: 5, many: true},
+			"a bookmark comes first":  {newest: 9, many: true, pageLag: 4 * time.Second},
+			"a page fails":            {newest: 9, lag: pageTimeout + time.Second, many: true, pageLag: time.Hour},
 			"the API fails, too":      {newest: 9, lag: 2 * time.Second, failures: 3},
 			"during a list":           {newest: 9, relists: true},
 		} {
-			if wrong := p.promote(t, change); wrong != "" {
+			if wrong := p.promote(t, m); wrong != "" {
 				return name + ": " + wrong
 			}
 		}
 		return ""
 	}
-	if wrong := broken(func(*http.Request) {}); wrong != "" {
+	if wrong := broken(mutant{}); wrong != "" {
 		t.Error(wrong)
 	}
-	for name, change := range map[string]func(*http.Request){
-		"a standby's caches are fresh": func(r *http.Request) { r.URL.Path += "/unknown" },
-		"only pods matter":             func(r *http.Request) { r.URL.Path = strings.TrimSuffix(r.URL.Path, "claims") },
-		"an open watch has caught up":  func(r *http.Request) { r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "Version=5", "Version=20", 1) },
+	for name, m := range map[string]mutant{
+		"a standby's caches are fresh": {request: func(r *http.Request) { r.URL.Path += "/unknown" }},
+		"only pods matter":             {request: func(r *http.Request) { r.URL.Path = strings.TrimSuffix(r.URL.Path, "claims") }},
+		"an open watch has caught up":  {request: func(r *http.Request) { r.URL.RawQuery = strings.Replace(r.URL.RawQuery, "Version=5", "Version=20", 1) }},
+		"the first page is enough":     {page: func(l *metav1.PartialObjectMetadataList) { l.Continue = "" }},
 	} {
-		if broken(change) == "" {
+		if broken(m) == "" {
 			t.Errorf("not caught: %s", name)
 		}
 	}
+}
+
+// A page that is cut short must not pass for the last one, or for one with older objects.
+func TestATruncatedPage(t *testing.T) {
+	page := encode(pageOf("b", 2, 9))
+	for n := range page {
+		var got, want progress
+		if err := got.add(page[:n]); err == nil { // only the wrapper's last fields are missing
+			want = progress{current: 20, newest: 9, next: "b"}
+		}
+		if got != want {
+			t.Errorf("%d of %d bytes: %+v, want %+v", n, len(page), got, want)
+		}
+	}
+}
+
+func FuzzPage(f *testing.F) {
+	f.Add(encode(pageOf("b", 2, 9)))
+	f.Add([]byte(`{"items":[]}`))
+	f.Fuzz(func(t *testing.T, page []byte) {
+		before := progress{current: 20, newest: 5, next: "a"}
+		after := before
+		if err := after.add(page); after.newest < before.newest || (err != nil && after != before) {
+			t.Errorf("%+v, %v", after, err)
+		}
+	})
 }
 
 func TestCatchUpEnds(t *testing.T) {
@@ -143,7 +209,7 @@ func TestCatchUpEnds(t *testing.T) {
 		"it is at revision 5 of 9": {newest: 9, lag: time.Hour},
 		"list: no answer":          {newest: 9, failures: 1e6},
 	} {
-		if got := p.promote(t, func(*http.Request) {}); !strings.Contains(got, "/api/v1/pods may be stale: "+want) {
+		if got := p.promote(t, mutant{}); !strings.Contains(got, "/api/v1/pods may be stale: "+want) {
 			t.Errorf("the log has %q, want %q", got, want)
 		}
 	}

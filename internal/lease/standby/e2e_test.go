@@ -35,7 +35,8 @@ const patience = 5 * time.Minute
 // lagging is a way to the API on which the first watch of pods can stop delivering.
 type lagging struct {
 	http.RoundTripper
-	limit   string // replaces listLimit
+	limit   string // replaces pageSize
+	onePage bool   // further pages fail
 	deaf    atomic.Bool
 	watches atomic.Int32
 	lists   atomic.Int32 // of all pods, by the scheduler
@@ -47,6 +48,9 @@ func (l *lagging) RoundTrip(r *http.Request) (*http.Response, error) {
 		return l.RoundTripper.RoundTrip(r)
 	}
 	if strings.Contains(r.Header.Get("Accept"), "PartialObjectMetadataList") {
+		if l.onePage && query.Get("continue") != "" {
+			return nil, errors.New("no answer")
+		}
 		query.Set("limit", l.limit)
 		r.URL.RawQuery = query.Encode()
 	} else if !query.Has("watch") || query.Has("sendInitialEvents") {
@@ -90,13 +94,13 @@ func TestARealSchedulerCatchesUp(t *testing.T) {
 		create(t, "nodes", fmt.Sprintf(`{"metadata":{"name":%q,"labels":{"host":%[1]q}},"status":{"allocatable":{"pods":"99","cpu":"9","memory":"9Gi"}}}`, node))
 	}
 	for _, c := range []struct{ name, limit, want string }{
-		{"few-pods", "5000", "y"}, {"many-pods", "1", "y"}, {"mutant-that-does-not-wait", "5000", "x"},
+		{"few-pods", "5000", "y"}, {"many-pods", "1", "y"}, {"one-page", "1", "y"}, {"mutant-that-does-not-wait", "5000", "x"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			create(t, "namespaces/default/pods", fmt.Sprintf(`{"metadata":{"name":%q},"spec":{"containers":[{"name":"c","image":"none"}],"affinity":{
 				"nodeAffinity":{"preferredDuringSchedulingIgnoredDuringExecution":[{"weight":100,"preference":{"matchExpressions":[{"key":"host","operator":"In","values":["x"]}]}}]},
 				"podAntiAffinity":{"requiredDuringSchedulingIgnoredDuringExecution":[{"topologyKey":"host","labelSelector":{"matchLabels":{"case":%[1]q}}}]}}}}`, c.name))
-			way, begun, synced := &lagging{RoundTripper: &upstream{kubeconfig: admin}, limit: c.limit}, make(chan struct{}), make(chan struct{})
+			way, begun, synced := &lagging{RoundTripper: &upstream{kubeconfig: admin}, limit: c.limit, onePage: c.name == "one-page"}, make(chan struct{}), make(chan struct{})
 			p := proxy{begun, forward(way, log.New(t.Output(), "", 0)), &caches{api: way, log: log.New(failing{t}, "", 0)}}
 			if c.want == "x" {
 				p.caches.once.Do(func() {})
