@@ -34,6 +34,7 @@ type bench struct {
 	*devcluster.Cluster
 	size    size
 	results *results
+	killed  time.Time // when the scheduler was last killed
 
 	tls   *tls.Config                  // the administrator's
 	api   map[string]*apiclient.Client // of each master's API server

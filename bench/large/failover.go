@@ -14,6 +14,10 @@ import (
 	"github.com/hactl/hactl/internal/master"
 )
 
+// warmUp is how long a standby that has just filled its caches may need before it can catch up: afterInitialEvents in
+// internal/lease/standby. Most steps restart a standby, so without this pause the next would time the rest of that start.
+const warmUp = 2 * time.Second
+
 // holder returns the master that holds a singleton's lease, and another one. First it waits until due reports true
 // for the lease, but not for ever: a failure does not, either.
 func (b *bench) holder(ctx context.Context, name string, due func(lease.Record) bool) (holder, other string, err error) {
@@ -51,13 +55,13 @@ func (b *bench) kill(ctx context.Context, name, program string, works func(conte
 
 func (b *bench) killScheduler(ctx context.Context) error {
 	// Two masters take turns, and each stays within its crash budget.
-	next := time.Now().Add(singleton.DefaultCrashWindow / singleton.DefaultCrashBudget / 2)
-	err := b.timed(schedulerCalm, func() error { return b.schedules(ctx, masters[0]) })
-	if err == nil {
-		err = b.kill(ctx, schedulerKilled, config.KubeScheduler, b.schedules)
+	next := b.killed.Add(singleton.DefaultCrashWindow / singleton.DefaultCrashBudget / 2)
+	sleep.For(ctx, max(warmUp, time.Until(next)))
+	if err := b.timed(schedulerCalm, func() error { return b.schedules(ctx, masters[0]) }); err != nil {
+		return err
 	}
-	sleep.For(ctx, time.Until(next))
-	return err
+	b.killed = time.Now()
+	return b.kill(ctx, schedulerKilled, config.KubeScheduler, b.schedules)
 }
 
 func (b *bench) killControllers(ctx context.Context) error {
@@ -67,6 +71,7 @@ func (b *bench) killControllers(ctx context.Context) error {
 // silenceScheduler stops all processes of the scheduler's master until a new pod is bound. They are as silent as
 // after a power cut, and the next repeat need not wait for their start.
 func (b *bench) silenceScheduler(ctx context.Context) error {
+	sleep.For(ctx, warmUp)
 	short := func(rec lease.Record) bool { return rec.ValidFor > 0 } // as any but a new lease is
 	holder, other, err := b.holder(ctx, config.KubeScheduler, short)
 	if err != nil {

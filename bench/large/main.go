@@ -25,7 +25,7 @@ import (
 
 type options struct {
 	bin, network, standby, results string
-	repeats                        int
+	repeats, silences              int
 	sizes                          []size
 	only                           []string // empty: all
 	write                          bool
@@ -39,6 +39,7 @@ func main() {
 	flag.StringVar(&o.results, "results", "bench/large/results.jsonl", "`file` to append to; what it has is not measured again")
 	flag.BoolVar(&o.write, "write", false, "replace the tables in "+sizingPage+" and "+limitsPage)
 	flag.IntVar(&o.repeats, "repeats", 20, "repetitions of each failure of the scheduler")
+	flag.IntVar(&o.silences, "silences", 0, "fewer repetitions for the step silence, which is slow (default: as -repeats)")
 	flag.Func("pods", "the `sizes`, in ascending order; 75 pods share two nodes (default 3000,30000,75000)", func(text string) (err error) {
 		o.sizes, err = parseSizes(text)
 		return err
@@ -93,6 +94,9 @@ func missing(o options, r *results) (tasks []task) {
 			want := 1
 			if s.repeated {
 				want = o.repeats
+			}
+			if s.last == schedulerPowerCut && o.silences > 0 {
+				want = min(want, o.silences)
 			}
 			return want - len(r.values(size, s.last))
 		}

@@ -76,10 +76,10 @@ func TestARunContinuesTheLast(t *testing.T) {
 		sizes[2]: {backupSave: {1}},
 	})
 	var got []string
-	for _, task := range missing(options{sizes: sizes, repeats: 3, only: []string{"kill", "backup"}}, r) {
+	for _, task := range missing(options{sizes: sizes, repeats: 3, silences: 1, only: []string{"kill", "silence", "backup"}}, r) {
 		got = append(got, fmt.Sprint(task.name, " ", task.pods))
 	}
-	if want := []string{"kill 30000", "kill 30000", "backup 75000"}; !slices.Equal(got, want) {
+	if want := []string{"silence 3000", "kill 30000", "silence 30000", "kill 30000", "backup 75000"}; !slices.Equal(got, want) {
 		t.Errorf("missing: %q, want %q", got, want)
 	}
 }
