@@ -50,7 +50,9 @@ func caFromSecret(w *world) {
 	for _, ca := range []string{"b2xk", "bmV3"} {
 		w.patch(secret, `{"data": {"ca.crt": "`+ca+`"}}`)
 		for range 2 {
-			must(w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), "x"))(w.T), cache))(w.T)
+			if _, _, err := w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), "x"))(w.T), cache); err != nil {
+				w.Fatal(err)
+			}
 		}
 		w.equal("in a rotation", text(w.live(verified), "spec", "caBundle"), ca)
 	}

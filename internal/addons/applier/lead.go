@@ -20,6 +20,8 @@ import (
 const (
 	// checkEvery is the pause between two passes over an add-on that is ready: drift lasts so long.
 	checkEvery = 30 * time.Second
+	// pollEvery is the pause between two reads of an object that an add-on waits for.
+	pollEvery = 500 * time.Millisecond
 	// unreachableFor is how long passes may fail to reach Kubernetes before another master should try.
 	unreachableFor = time.Minute
 )
@@ -117,7 +119,7 @@ func (a *Applier) keep(ctx context.Context, l Lease, addon addons.Addon) error {
 	again := backoff.Backoff{Base: 500 * time.Millisecond, Max: checkEvery / 3}
 	for {
 		began := time.Now()
-		s, err := a.once(ctx, l, addon, verified)
+		s, await, err := a.once(ctx, l, addon, verified)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -136,7 +138,18 @@ func (a *Applier) keep(ctx context.Context, l Lease, addon addons.Addon) error {
 			said = err.Error()
 			a.Logger.Warn("an add-on could not be checked", "addon", addon.Name, "err", err)
 		}
-		if !a.rest(ctx, time.Since(began), again.Next(), err == nil && s.State == addons.Ready) {
+		pause, starting := again.Next(), err == nil && s.State == addons.Progressing
+		next := time.Now().Add(pause)
+		if starting {
+			pause = pollEvery
+		}
+		if !a.rest(ctx, time.Since(began), pause, err == nil && s.State == addons.Ready) {
+			return nil
+		}
+		if starting {
+			await(next)
+		}
+		if ctx.Err() != nil {
 			return nil
 		}
 	}
@@ -159,8 +172,34 @@ func (a *Applier) rest(ctx context.Context, took, least time.Duration, ready boo
 	return false
 }
 
-// once makes one pass and records its result.
-func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string) (_ addons.Status, err error) {
+// awaitReady waits until the deadline, or until the workloads and APIServices that the pass found unready have become
+// ready. It reads one object at a time, which costs far less than a pass.
+func (p *pass) awaitReady(ctx context.Context, items []*item, deadline time.Time) {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	awaited := slices.DeleteFunc(slices.Clone(items), func(it *item) bool {
+		return it.live == nil || !runsPods(it.Ref) && it.Kind != "APIService" || p.unready(it) == ""
+	})
+	if len(awaited) == 0 {
+		<-ctx.Done()
+	}
+	for len(awaited) > 0 && ctx.Err() == nil {
+		it := *awaited[0]
+		var err error
+		it.live, err = get(ctx, p.kube, it.Ref, it.live.GroupVersionKind().Version)
+		switch {
+		case err != nil: // the next pass reports it
+			<-ctx.Done()
+		case p.unready(&it) == "":
+			awaited = awaited[1:]
+		default:
+			sleep.For(ctx, pollEvery)
+		}
+	}
+}
+
+// once makes one pass and records its result. Unless it fails, await is that pass's awaitReady.
+func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string) (_ addons.Status, await func(deadline time.Time), err error) {
 	defer func() { // an object that makes a library panic must not take down each master's agent in turn
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v", v)
@@ -168,7 +207,7 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 	}()
 	api, err := Connect(a.Kubeconfig)
 	if err != nil {
-		return addons.Status{}, err
+		return addons.Status{}, nil, err
 	}
 	defer api.Close()
 	p := &pass{Record: addon.Record, store: a.Store, token: l.Token(), last: addon.Status, rules: safeRules(), verified: verified}
@@ -187,27 +226,31 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 		return nil
 	})
 	if err != nil {
-		return addons.Status{}, err
+		return addons.Status{}, nil, err
 	}
 	items, err := p.run(ctx)
 	if len(p.repairs) > 0 {
 		a.Repaired(p.Name, p.repairs)
 	}
 	if interrupted(err) {
-		return addons.Status{}, err
+		return addons.Status{}, nil, err
 	}
 	s, err := p.status(ctx, items, err)
 	if err != nil {
-		return s, err
+		return s, nil, err
+	}
+	await = func(deadline time.Time) {
+		defer api.Close()
+		p.awaitReady(ctx, items, deadline)
 	}
 	switch s = after(addon.Status, s, time.Now()); {
 	case s.State == addons.Disabled && p.Removed:
-		return s, p.record(ctx, p.fenced().Delete)
+		return s, await, p.record(ctx, p.fenced().Delete)
 	case reflect.DeepEqual(s, addon.Status):
-		return s, nil
+		return s, await, nil
 	}
 	if err = p.record(ctx, func(ctx context.Context) error { return p.fenced().SetStatus(ctx, s) }); err == nil && s.State != addon.Status.State {
 		a.Entered(p.Name, s)
 	}
-	return s, err
+	return s, await, err
 }

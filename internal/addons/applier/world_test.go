@@ -236,7 +236,8 @@ func (w *world) wantAs(name string, change func(*addons.Spec), manifests ...stri
 func removed(s *addons.Spec) { s.Removed = true }
 
 func (w *world) try(name string) (addons.Status, error) {
-	return w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), name))(w.T), map[addons.Ref]string{})
+	s, _, err := w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), name))(w.T), map[addons.Ref]string{})
+	return s, err
 }
 
 func (w *world) pass(name string) addons.Status { w.Helper(); return must(w.try(name))(w.T) }
