@@ -87,11 +87,8 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := r.cfg.Host.Install(ctx, units); err != nil {
-		return "", err
-	}
 	started := []string{balancerName + ".socket", balancerName + ".service"}
-	if err := r.cfg.Host.Enable(ctx, started...); err != nil {
+	if err := r.installEnabled(ctx, units, started...); err != nil {
 		return "", err
 	}
 	for _, name := range started {
@@ -126,13 +123,15 @@ func (r *run) follow(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := r.cfg.Host.Install(ctx, map[string][]byte{follower + ".service": service, follower + ".timer": timer}); err != nil {
-		return err
-	}
+	files := map[string][]byte{follower + ".service": service, follower + ".timer": timer}
 	if r.settings != nil && r.cfg.master == nil { // a master follows with hactl bootstrap
-		if err := r.installRejoiner(ctx); err != nil {
+		files[rejoiner], err = r.renderRejoiner()
+		if err != nil {
 			return err
 		}
+	}
+	if err := r.installEnabled(ctx, files, follower+".timer"); err != nil {
+		return err
 	}
 	if err := r.tunnel(ctx); err != nil {
 		return err
@@ -144,9 +143,6 @@ func (r *run) follow(ctx context.Context) error {
 		return err
 	}
 	if err := r.keepFencer(ctx); err != nil {
-		return err
-	}
-	if err := r.cfg.Host.Enable(ctx, follower+".timer"); err != nil {
 		return err
 	}
 	return r.cfg.Host.Start(ctx, follower+".timer")

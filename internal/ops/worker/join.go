@@ -243,13 +243,10 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
-	if err := r.cfg.Host.Install(ctx, all); err != nil { // also makes systemd read the drop-in
-		return "", err
-	}
 	if err := os.MkdirAll(l.Under("/etc/kubernetes/manifests"), 0o755); err != nil {
 		return "", err
 	}
-	if err := r.cfg.Host.Enable(ctx, kubeletUnit); err != nil {
+	if err := r.installEnabled(ctx, all, kubeletUnit); err != nil { // also makes systemd read the drop-in
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)

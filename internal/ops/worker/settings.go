@@ -111,15 +111,11 @@ func (r *run) chooseAddresses(own []ownAddress) error {
 // rejoiner is the unit that applies changed settings. The follower cannot, because it is confined.
 const rejoiner = "hactl-rejoin.service"
 
-func (r *run) installRejoiner(ctx context.Context) error {
-	text, err := systemd.RenderCommand(units.Unit{
+func (r *run) renderRejoiner() ([]byte, error) {
+	return systemd.RenderCommand(units.Unit{
 		Name: rejoiner, Description: "hactl: apply the nodes' settings of cluster " + r.cluster.Name,
 		Exec: []string{r.cfg.Hactl, "join", "--worker", "--no-wait", "--ignore-preflight", "all", "--timeout", "90s"},
 	})
-	if err != nil {
-		return err
-	}
-	return r.cfg.Host.Install(ctx, map[string][]byte{rejoiner: text})
 }
 
 // awaitRejoiner lets it finish, since it has the lock: hactl apply joins a worker again just after it has changed the

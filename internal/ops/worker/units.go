@@ -81,16 +81,29 @@ func (r *run) keepFiles(ctx context.Context, name string, files map[string][]byt
 	if err != nil {
 		return err
 	}
-	if err := host.Install(ctx, files); err != nil {
-		return err
-	}
-	if err := host.Enable(ctx, name); err != nil {
+	if err := r.installEnabled(ctx, files, name); err != nil {
 		return err
 	}
 	if len(outdated) > 0 {
 		return restart()
 	}
 	return host.Start(ctx, name)
+}
+
+// enablingHost is a units.Host that installs and enables units in one step. That saves systemd a reload.
+type enablingHost interface {
+	InstallEnabled(ctx context.Context, files map[string][]byte, enable ...string) error
+}
+
+// installEnabled installs the files, and enables the named units.
+func (r *run) installEnabled(ctx context.Context, files map[string][]byte, enable ...string) error {
+	if host, ok := r.cfg.Host.(enablingHost); ok {
+		return host.InstallEnabled(ctx, files, enable...)
+	}
+	if err := r.cfg.Host.Install(ctx, files); err != nil {
+		return err
+	}
+	return r.cfg.Host.Enable(ctx, enable...)
 }
 
 func (r *run) removeUnit(ctx context.Context, name string) error {

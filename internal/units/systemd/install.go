@@ -105,6 +105,11 @@ func (m *Manager) Rendered() ([]string, error) {
 
 // Install writes the files that differ, and reloads systemd. It neither enables nor starts units.
 func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
+	return m.InstallEnabled(ctx, want)
+}
+
+// InstallEnabled is Install and then Enable, with one reload for both.
+func (m *Manager) InstallEnabled(ctx context.Context, want map[string][]byte, enable ...string) error {
 	changed, err := m.Outdated(want)
 	if err != nil {
 		return err
@@ -116,6 +121,11 @@ func (m *Manager) Install(ctx context.Context, want map[string][]byte) error {
 		}
 		if err := write(filepath.Join(UnitDir, name), want[name]); err != nil {
 			return fmt.Errorf("install %s: %w", name, err)
+		}
+	}
+	if len(enable) > 0 {
+		if _, err := m.link(ctx, enable); err != nil {
+			return err
 		}
 	}
 	// Reload even if no file differs: an earlier run may have been interrupted before it did.
@@ -144,18 +154,24 @@ func WriteUnit(path string, text []byte) error {
 // Enable makes the units start at boot. The next boot would not need the reload, but without it
 // newer versions of systemd print a warning at each use of systemctl.
 func (m *Manager) Enable(ctx context.Context, names ...string) error {
+	changed, err := m.link(ctx, names)
+	if err != nil || !changed {
+		return err
+	}
+	return m.reload(ctx)
+}
+
+// link creates the links that enable units. systemd reads their files for that, so it need not have loaded them.
+func (m *Manager) link(ctx context.Context, names []string) (changed bool, err error) {
 	conn, err := m.bus(ctx)
 	if err != nil {
-		return err
+		return false, err
 	}
 	_, changes, err := conn.EnableUnitFilesContext(ctx, names, false, true)
 	if err != nil {
-		return fmt.Errorf("enable %s: %w", strings.Join(names, ", "), err)
+		return false, fmt.Errorf("enable %s: %w", strings.Join(names, ", "), err)
 	}
-	if len(changes) == 0 {
-		return nil
-	}
-	return m.reload(ctx)
+	return len(changes) > 0, nil
 }
 
 // Disable prevents the units from starting at boot. Units that are not installed are ignored.
