@@ -135,7 +135,8 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 }
 
 func boot(t *testing.T, cfg hosts.Config) site {
-	if t.Name() != "TestJourney" { // it keeps the real values
+	// These keep the real values. 0.3.0 ignores injected ones, so the comparison would be unequal.
+	if t.Name() != "TestJourney" && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
 		site{t: t}.ok(hostcluster.Inject(&cfg))
 	}
 	lab, err := hosts.Up(t.Context(), cfg)
