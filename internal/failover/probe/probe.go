@@ -1,6 +1,6 @@
 // Package probe tells a master which nodes it does not hear. It needs no program on them but the kubelet.
 //
-// It keeps a TLS connection to each kubelet, and sends an HTTP/2 ping in every round. While there is no answer, it also
+// It keeps a TLS connection to each kubelet, and sends a ping in every round. While there is no answer, it also
 // knocks: it opens a TCP connection, which the node's kernel accepts or refuses even if the kubelet is starved or
 // restarting. A node is silent after three rounds without either answer.
 //
@@ -12,12 +12,11 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
+	"io"
 	"net"
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/net/http2"
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/witness"
@@ -25,6 +24,10 @@ import (
 
 // Every is the least pause between two rounds.
 const Every = 400 * time.Millisecond
+
+// ping is a request that Go's HTTP server answers itself, so the kubelet neither authenticates nor logs it.
+// A kubelet may not speak HTTP/2, which has pings of its own.
+const ping = "OPTIONS * HTTP/1.1\r\nHost: kubelet\r\n\r\n"
 
 // These count rounds.
 const (
@@ -54,14 +57,13 @@ type Prober struct {
 type target struct {
 	Node
 	name      string
-	known     bool     // it has shown its certificate, or is marked
-	heard     bool     // it has answered this process
-	rounds    int      // begun since its last answer
-	conn      net.Conn // nil: there is none
-	frames    *http2.Framer
-	pings     int  // sent since the last answer on conn
-	greeting  bool // a handshake is under way
-	pause, in int  // rounds between two attempts, and until the next, while it is unknown
+	known     bool      // it has shown its certificate, or is marked
+	heard     bool      // it has answered this process
+	rounds    int       // begun since its last answer
+	conn      *tls.Conn // nil: there is none
+	pings     int       // sent since the last answer on conn
+	greeting  bool      // a handshake is under way
+	pause, in int       // rounds between two attempts, and until the next, while it is unknown
 }
 
 // Set adds or changes a node, or removes one without an address. If the node was never heard, the next round tries it.
@@ -119,11 +121,7 @@ func (p *Prober) Round(ctx context.Context) {
 			}
 			continue
 		}
-		// A ping never blocks, since so few fit into any socket's buffer.
-		t.pings++
-		if t.conn != nil && (t.pings > reconnectAfter || t.frames.WritePing(false, [8]byte{}) != nil) {
-			t.hangUp()
-		}
+		t.ping()
 		t.rounds++
 		if t.rounds > 1 || t.conn == nil {
 			p.tasks.Go(func() { p.knock(ctx, t) })
@@ -158,20 +156,17 @@ func (p *Prober) knock(ctx context.Context, t *target) {
 
 // listen greets the kubelet, and then takes whatever it sends for an answer.
 func (p *Prober) listen(t *target, raw net.Conn) {
-	conf := p.TLS(t.name)
-	conf.NextProtos = []string{http2.NextProtoTLS}
-	conn := tls.Client(raw, conf)
-	frames := http2.NewFramer(conn, nil)
+	conn := tls.Client(raw, p.TLS(t.name))
 	_ = raw.SetDeadline(time.Now().Add(reconnectAfter * Every))
-	_, err := conn.Write([]byte(http2.ClientPreface))
+	_, err := io.WriteString(conn, ping)
 	if err == nil {
-		err = errors.Join(frames.WriteSettings(), raw.SetDeadline(time.Time{}))
+		err = raw.SetDeadline(time.Time{})
 	}
 	p.mu.Lock()
 	t.greeting = false
 	ok := err == nil && p.targets[t.name] == t
 	if ok {
-		t.conn, t.frames, t.pings, t.known, t.pause, t.in = raw, frames, 0, true, 0, 0
+		t.conn, t.pings, t.known, t.pause, t.in = conn, 0, true, 0, 0
 		t.answered()
 	} else if errors.Is(err, witness.ErrStranger) && !t.Marked {
 		t.known = false
@@ -183,10 +178,21 @@ func (p *Prober) listen(t *target, raw net.Conn) {
 		if ok = err == nil; ok {
 			t.pings = 0
 			t.answered()
-		} else if t.conn == raw {
+		} else if t.conn == conn {
 			t.conn = nil
 		}
 		p.mu.Unlock()
+	}
+}
+
+// ping never blocks, since so few pings fit into any socket's buffer.
+func (t *target) ping() {
+	if t.conn == nil {
+		return
+	}
+	t.pings++
+	if _, err := io.WriteString(t.conn, ping); err != nil || t.pings > reconnectAfter {
+		t.hangUp()
 	}
 }
 
@@ -194,7 +200,7 @@ func (t *target) answered() { t.heard, t.rounds = true, 0 }
 
 func (t *target) hangUp() {
 	if t.conn != nil {
-		_ = t.conn.Close()
+		_ = t.conn.NetConn().Close() // TLS would first write an alert
 		t.conn = nil
 	}
 }

@@ -26,6 +26,7 @@ type machine struct {
 	address             string
 	off, closed, frozen atomic.Bool
 	stranger            atomic.Bool
+	handshakes          atomic.Int32
 	tb                  testing.TB
 }
 
@@ -42,12 +43,15 @@ func (c lossy) Write(p []byte) (int, error) {
 }
 
 func newMachine(tb testing.TB) *machine {
-	kubelet := httptest.NewUnstartedServer(http.NotFoundHandler())
-	kubelet.EnableHTTP2, kubelet.Config.ErrorLog = true, log.New(io.Discard, "", 0)
+	kubelet := httptest.NewUnstartedServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { // without HTTP/2, as that of 1.37
+		tb.Errorf("the kubelet has to authenticate %s %s", r.Method, r.URL)
+	}))
+	kubelet.Config.ErrorLog = log.New(io.Discard, "", 0)
 	kubelet.StartTLS()
 	m := &machine{ctx: tb.Context(), address: kubelet.Listener.Addr().String(), tb: tb}
 	m.Prober = &Prober{
 		TLS: func(string) *tls.Config {
+			m.handshakes.Add(1)
 			return &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { //nolint:gosec // package witness tests that
 				if m.stranger.Load() {
 					return witness.ErrStranger
@@ -107,6 +111,19 @@ func (m *machine) await(f func(*target) bool) {
 func (m *machine) silent() bool {
 	h, _ := m.Hearing()
 	return len(h.Silent) > 0
+}
+
+func TestAHealthyNodeCostsOneHandshake(t *testing.T) {
+	m := newMachine(t)
+	m.Set("n", Node{Address: m.address})
+	m.connect()
+	for range 2 * reconnectAfter {
+		m.Round(m.ctx)
+		m.await(func(t *target) bool { return t.rounds == 0 && t.pings == 0 })
+	}
+	if n := m.handshakes.Load(); n != 1 {
+		t.Errorf("%d handshakes", n)
+	}
 }
 
 func TestALostMachineIsSilentUntilItAnswers(t *testing.T) {
