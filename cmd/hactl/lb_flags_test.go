@@ -23,6 +23,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/server"
@@ -71,6 +72,20 @@ func configuredLB(t *testing.T, args ...string) (o server.Options, err error) {
 	app := &cli.App{Commands: []*cli.Command{cmd}, Writer: io.Discard, ErrWriter: io.Discard, ExitErrHandler: func(*cli.Context, error) {}}
 	err = app.RunContext(t.Context(), append([]string{"hactl", "run"}, args...))
 	return o, err
+}
+
+func TestACheckOfAMasterAsksEtcdOnce(t *testing.T) {
+	root := t.TempDir()
+	cluster := "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n"
+	if err := atomicfile.MkdirWrite(filepath.Join(root, "etc/hactl/cluster.yaml"), []byte(cluster), 0o644, 0o755); err != nil {
+		t.Fatal(err)
+	}
+	for flags, want := range map[string]string{"": "/readyz?exclude=etcd-readiness", "--check-path /readyz": "/readyz"} {
+		o, err := configuredLB(t, append([]string{"--root", root}, strings.Fields("--from-masters --listen 127.0.0.1:1 --check tcp "+flags)...)...)
+		if got := o.Balancer.Check.Path; err != nil || got != want {
+			t.Errorf("%q: the path is %q: %v", flags, got, err)
+		}
+	}
 }
 
 // Every flag of `lb run` ends up in the right field.

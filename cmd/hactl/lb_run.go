@@ -131,10 +131,12 @@ func refuseZero(c *cli.Context) error {
 	return nil
 }
 
-// clusterChecks takes the checks' times from cluster.yaml unless flags are given.
+// clusterChecks adapts the checks to the cluster unless flags are given.
 func clusterChecks(c *cli.Context, cluster *config.Cluster, check *lb.Check) {
 	from := cluster.LoadBalancer.Check
 	for name, set := range map[string]func(){
+		// A master's two checks of etcd are the same read with the same timeout, and each one costs all members something.
+		"check-path":     func() { check.Path += "?exclude=etcd-readiness" },
 		"check-interval": func() { check.Every = from.Every },
 		"check-timeout":  func() { check.Timeout = from.Timeout },
 		"rise":           func() { check.Rise = from.Rise },

@@ -25,6 +25,9 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 	if u.StartTimeout != 0 {
 		r.span("TimeoutStartSec", u.StartTimeout)
 	}
+	r.comment("A run that has nothing to say writes nothing to the journal.")
+	r.set("SyslogLevel", "notice")
+	r.set("LogLevelMax", "notice")
 	r.resources(box)
 	r.confine(u, box, ThisMachine(0))
 	t := &renderer{unit: u.Name}

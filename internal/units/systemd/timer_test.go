@@ -14,7 +14,7 @@ func TestRenderTimer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Rendered by hactl", "\nType=oneshot\n", "\nExecStart=/usr/bin/hactl config fetch\n", "\nTimeoutStartSec=60\n", "\nReadWritePaths=-/etc/hactl\n", "\nNoNewPrivileges=yes\n"} {
+	for _, want := range []string{"# Rendered by hactl", "\nType=oneshot\n", "\nExecStart=/usr/bin/hactl config fetch\n", "\nTimeoutStartSec=60\n", "\nReadWritePaths=-/etc/hactl\n", "\nNoNewPrivileges=yes\n", "\nSyslogLevel=notice\nLogLevelMax=notice\n"} {
 		if !strings.Contains(string(service), want) {
 			t.Errorf("the service has no %q:\n%s", want, service)
 		}
