@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
@@ -36,6 +37,7 @@ func roles() []string { return []string{"master", "worker"} }
 // rest lets the cluster settle, and returns a sample for each window. No client runs meanwhile.
 func (p *plane) rest(ctx context.Context) (got samples, err error) {
 	pause(ctx, p.settleFor)
+	syscall.Sync() // what the start has left in the page cache
 	began := time.Now()
 	before, err := p.usage(ctx)
 	if err != nil {
@@ -59,7 +61,7 @@ func (p *plane) rest(ctx context.Context) (got samples, err error) {
 	return got, context.Cause(ctx)
 }
 
-// usage returns each host's usage by unit.
+// usage returns each host's usage by unit. The masters share all writes to the disk that are not the worker's.
 func (p *plane) usage(ctx context.Context) (map[string]map[string]hosts.Usage, error) {
 	all := map[string]map[string]hosts.Usage{}
 	for _, h := range p.Hosts() {
@@ -69,7 +71,13 @@ func (p *plane) usage(ctx context.Context) (map[string]map[string]hosts.Usage, e
 		}
 		all[h.Name()] = units
 	}
-	return all, nil
+	written, err := p.DiskWritten()
+	for _, name := range p.Masters {
+		total := all[name][hosts.WholeHost]
+		total.Written = (written - min(written, all[worker][hosts.WholeHost].Written)) / uint64(len(p.Masters))
+		all[name][hosts.WholeHost] = total
+	}
+	return all, err
 }
 
 func costColumns() []string {

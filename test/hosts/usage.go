@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"github.com/prometheus/procfs/blockdevice"
+	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/test/hosts/internal/labdir"
 )
@@ -38,6 +40,26 @@ func (h *Host) Usage(ctx context.Context) (map[string]Usage, error) {
 	total.Sent, err = h.sent(ctx)
 	units[WholeHost] = total
 	return units, errors.Join(errGroup, err)
+}
+
+// DiskWritten returns how many bytes the block device below the lab has received, from anybody. Unlike Usage.Written,
+// it includes the file system's journal, and does not count a large folio whole for a small change.
+func (l *Lab) DiskWritten() (uint64, error) {
+	var dir unix.Stat_t
+	if err := unix.Stat(l.Dir(), &dir); err != nil {
+		return 0, err
+	}
+	proc, err := blockdevice.NewDefaultFS()
+	if err != nil {
+		return 0, err
+	}
+	disks, err := proc.ProcDiskstats()
+	for _, d := range disks {
+		if unix.Mkdev(d.MajorNumber, d.MinorNumber) == dir.Dev {
+			return 512 * d.WriteSectors, nil
+		}
+	}
+	return 0, cmp.Or(err, fmt.Errorf("%s is not directly on a block device", l.Dir()))
 }
 
 func (h *Host) sent(ctx context.Context) (uint64, error) {
