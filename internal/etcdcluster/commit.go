@@ -41,6 +41,11 @@ type committer struct {
 // run returns when the server stops.
 func (c *committer) run() {
 	for {
+		select { // without writes, no timer wakes the process
+		case <-c.server.StoppingNotify():
+			return
+		case <-c.server.ApplyWait(c.applied + 1):
+		}
 		select {
 		case <-c.server.StoppingNotify():
 			return
@@ -103,7 +108,7 @@ func (c *committer) onlyRenewals(tx backend.UnsafeReader, from, end int64) bool 
 // out, because a restore reads them from the database that it replaces.
 func (c *committer) isLease(key string) bool {
 	if rest, ok := strings.CutPrefix(key, c.registry+"/"); ok {
-		return strings.HasPrefix(rest, "leases/kube-") || strings.HasPrefix(rest, "masterleases/")
+		return strings.HasPrefix(rest, "leases/kube-") || strings.HasPrefix(rest, "masterleases/") || strings.HasPrefix(rest, "peerserverleases/")
 	}
 	return strings.HasPrefix(key, layout.KeyRoot) && strings.HasSuffix(key, "/beat")
 }

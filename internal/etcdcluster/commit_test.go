@@ -55,7 +55,7 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 		return nil
 	})
 	renew := func() {
-		for _, key := range []string{nodeLease, "/registry/masterleases/10.0.0.1", "/hactl/singletons/scheduler/beat"} {
+		for _, key := range []string{nodeLease, "/registry/masterleases/10.0.0.1", "/registry/peerserverleases/a", "/hactl/singletons/scheduler/beat"} {
 			put(key, "x")
 		}
 	}
