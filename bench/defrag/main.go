@@ -19,7 +19,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +26,8 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+
+	"github.com/hactl/hactl/bench/internal/members"
 )
 
 type options struct {
@@ -72,18 +73,18 @@ func run(ctx context.Context, o options) error {
 }
 
 func measure(ctx context.Context, o options, name, program string, rounds [][]string) (err error) {
-	c, err := start(ctx, program)
+	c, err := members.Start(ctx, program, 0)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, c.end()) }()
-	if err := c.fill(ctx, o.size); err != nil {
+	defer func() { err = errors.Join(err, c.Close()) }()
+	if err := fill(ctx, c, o.size); err != nil {
 		return err
 	}
 	for _, command := range rounds {
 		cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-		cmd.Env = append(os.Environ(), c.env()...)
-		waits, took, err := c.underLoad(ctx, func() error {
+		cmd.Env = append(os.Environ(), c.Env()...)
+		waits, took, err := underLoad(ctx, c, func() error {
 			out, err := cmd.CombinedOutput()
 			if err != nil {
 				return fmt.Errorf("%s: %w: %s", cmd, err, out)
@@ -104,10 +105,10 @@ func measure(ctx context.Context, o options, name, program string, rounds [][]st
 }
 
 // fill writes size bytes as objects of 16 KiB, similar to those of Kubernetes.
-func (c *cluster) fill(ctx context.Context, size int64) error {
+func fill(ctx context.Context, c *members.Cluster, size int64) error {
 	const object = 16 << 10
 	value := strings.Repeat("x", object)
-	cl, err := c.client(c.urls...)
+	cl, err := c.Client(c.URLs...)
 	if err != nil {
 		return err
 	}
@@ -144,7 +145,7 @@ func (w *waits) note(longest *time.Duration, took time.Duration, err error) {
 }
 
 // underLoad calls work while each member's clients write and read.
-func (c *cluster) underLoad(ctx context.Context, work func() error) (*waits, time.Duration, error) {
+func underLoad(ctx context.Context, c *members.Cluster, work func() error) (*waits, time.Duration, error) {
 	w := &waits{}
 	var clients sync.WaitGroup
 	stop := make(chan struct{})
@@ -164,8 +165,8 @@ func (c *cluster) underLoad(ctx context.Context, work func() error) (*waits, tim
 			}
 		})
 	}
-	for i, url := range c.urls {
-		cl, err := c.client(url)
+	for i, url := range c.URLs {
+		cl, err := c.Client(url)
 		if err != nil {
 			return nil, 0, err
 		}
@@ -202,22 +203,4 @@ func (c *cluster) underLoad(ctx context.Context, work func() error) (*waits, tim
 	close(stop)
 	clients.Wait()
 	return w, took, err
-}
-
-// healthy returns an error unless all members have the same leader.
-func (c *cluster) healthy(ctx context.Context, cl *clientv3.Client) error {
-	var leaders []uint64
-	for _, url := range c.urls {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		st, err := cl.Status(ctx, url)
-		cancel()
-		if err != nil {
-			return err
-		}
-		leaders = append(leaders, st.Leader)
-	}
-	if leaders[0] == 0 || len(slices.Compact(leaders)) != 1 {
-		return fmt.Errorf("leaders %x", leaders)
-	}
-	return nil
 }

@@ -1,11 +1,14 @@
-package main
+// Package members runs three etcd members for a benchmark, either hactl's or upstream's.
+package members
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -20,32 +23,34 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 )
 
-// cluster consists of three members with mutual TLS, which sync their files.
-type cluster struct {
+// Cluster consists of three members with mutual TLS, which sync their files.
+type Cluster struct {
+	URLs []string // for clients
+
 	dir     string
 	masters []layout.Layout
 	cas     pki.CASet // shared by all
-	urls    []string
 	members []*process.Process
 }
 
-// start starts three members with program, which is hactl or a stock etcd.
-func start(ctx context.Context, program string) (*cluster, error) {
-	c := &cluster{}
+// Start starts three members with program, which is hactl or a stock etcd, at addresses in
+// 127.211.subnet.0/24.
+func Start(ctx context.Context, program string, subnet int) (*Cluster, error) {
+	c := &Cluster{}
 	var err error
-	if c.dir, err = os.MkdirTemp("", "hactl-bench-defrag-"); err != nil {
+	if c.dir, err = os.MkdirTemp("", "hactl-bench-etcd-"); err != nil {
 		return nil, err
 	}
 	conf := config.Default()
 	conf.Name = "bench"
 	for i := range 3 {
-		conf.Masters = append(conf.Masters, config.Master{Name: fmt.Sprintf("m%d", i+1), Address: fmt.Sprintf("127.211.0.%d", i+1)})
+		conf.Masters = append(conf.Masters, config.Master{Name: fmt.Sprintf("m%d", i+1), Address: fmt.Sprintf("127.211.%d.%d", subnet, i+1)})
 	}
-	c.urls = conf.EtcdClientURLs()
+	c.URLs = conf.EtcdClientURLs()
 	for _, m := range conf.Masters {
 		l, err := c.prepare(conf, m)
 		if err != nil {
-			return nil, errors.Join(err, c.end())
+			return nil, errors.Join(err, c.Close())
 		}
 		args := []string{"etcd", "run", "--root", l.Root, "--name", m.Name}
 		if filepath.Base(program) == "etcd" {
@@ -53,18 +58,18 @@ func start(ctx context.Context, program string) (*cluster, error) {
 		}
 		log, err := os.Create(filepath.Join(c.dir, m.Name+".log"))
 		if err != nil {
-			return nil, errors.Join(err, c.end())
+			return nil, errors.Join(err, c.Close())
 		}
 		p, err := process.Start(process.Config{Path: program, Args: args, Stderr: log})
 		_ = log.Close()
 		if err != nil {
-			return nil, errors.Join(err, c.end())
+			return nil, errors.Join(err, c.Close())
 		}
 		c.members = append(c.members, p)
 	}
-	cl, err := c.client(c.urls...)
+	cl, err := c.Client(c.URLs...)
 	if err != nil {
-		return nil, errors.Join(err, c.end())
+		return nil, errors.Join(err, c.Close())
 	}
 	defer cl.Close()
 	for until := time.Now().Add(time.Minute); ; time.Sleep(100 * time.Millisecond) {
@@ -72,13 +77,13 @@ func start(ctx context.Context, program string) (*cluster, error) {
 			return c, nil
 		}
 		if time.Now().After(until) || ctx.Err() != nil {
-			return nil, errors.Join(fmt.Errorf("three members with one leader: %w", err), c.end())
+			return nil, errors.Join(fmt.Errorf("three members with one leader: %w", err), c.Close())
 		}
 	}
 }
 
 // prepare creates a master's files.
-func (c *cluster) prepare(conf *config.Cluster, m config.Master) (layout.Layout, error) {
+func (c *Cluster) prepare(conf *config.Cluster, m config.Master) (layout.Layout, error) {
 	l := layout.Layout{Root: filepath.Join(c.dir, m.Name)}
 	if err := l.MkdirAll(); err != nil {
 		return l, err
@@ -118,14 +123,15 @@ func stockArgs(conf *config.Cluster, m config.Master, l layout.Layout) []string 
 	return []string{
 		"--name", m.Name, "--data-dir", l.EtcdData(), "--log-level", "fatal", "--quota-backend-bytes", fmt.Sprint(int64(conf.Etcd.Quota)),
 		"--listen-client-urls", m.EtcdClientURL(), "--advertise-client-urls", m.EtcdClientURL(),
+		"--listen-client-http-urls", "https://" + net.JoinHostPort(m.Address, "2389"), // gRPC is faster on a port of its own
 		"--listen-peer-urls", m.EtcdPeerURL(), "--initial-advertise-peer-urls", m.EtcdPeerURL(), "--initial-cluster", strings.Join(cluster, ","),
 		"--client-cert-auth", "--trusted-ca-file", file("ca.crt"), "--cert-file", file("server.crt"), "--key-file", file("server.key"),
 		"--peer-client-cert-auth", "--peer-trusted-ca-file", file("ca.crt"), "--peer-cert-file", file("peer.crt"), "--peer-key-file", file("peer.key"),
 	}
 }
 
-// client returns a client that is configured like a kube-apiserver's.
-func (c *cluster) client(urls ...string) (*clientv3.Client, error) {
+// Client returns a client that is configured like a kube-apiserver's.
+func (c *Cluster) Client(urls ...string) (*clientv3.Client, error) {
 	file := filepath.Join(c.masters[0].PKI(), "apiserver-etcd-client")
 	conf, err := pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdconf.ClientFiles(c.masters[0]).CA})
 	if err != nil {
@@ -134,16 +140,17 @@ func (c *cluster) client(urls ...string) (*clientv3.Client, error) {
 	return clientv3.New(clientv3.Config{Endpoints: urls, TLS: conf, Logger: zap.NewNop(), DialTimeout: 5 * time.Second})
 }
 
-// env returns the environment with which hactl and etcdctl find the members.
-func (c *cluster) env() []string {
+// Env returns the environment with which hactl and etcdctl find the members.
+func (c *Cluster) Env() []string {
 	files := etcdconf.ClientFiles(c.masters[0])
 	return []string{
-		"HACTL_ROOT=" + c.masters[0].Root, "ETCDCTL_ENDPOINTS=" + strings.Join(c.urls, ","),
+		"HACTL_ROOT=" + c.masters[0].Root, "ETCDCTL_ENDPOINTS=" + strings.Join(c.URLs, ","),
 		"ETCDCTL_CACERT=" + files.CA, "ETCDCTL_CERT=" + files.Cert, "ETCDCTL_KEY=" + files.Key,
 	}
 }
 
-func (c *cluster) end() error {
+// Close kills the members, and removes their files.
+func (c *Cluster) Close() error {
 	var errs []error
 	for _, p := range c.members {
 		errs = append(errs, p.Kill())
@@ -152,4 +159,22 @@ func (c *cluster) end() error {
 		<-p.Done()
 	}
 	return errors.Join(append(errs, os.RemoveAll(c.dir))...)
+}
+
+// healthy returns an error unless all members have the same leader.
+func (c *Cluster) healthy(ctx context.Context, cl *clientv3.Client) error {
+	var leaders []uint64
+	for _, url := range c.URLs {
+		ctx, cancel := context.WithTimeout(ctx, time.Second)
+		st, err := cl.Status(ctx, url)
+		cancel()
+		if err != nil {
+			return err
+		}
+		leaders = append(leaders, st.Leader)
+	}
+	if leaders[0] == 0 || len(slices.Compact(leaders)) != 1 {
+		return fmt.Errorf("leaders %x", leaders)
+	}
+	return nil
 }
