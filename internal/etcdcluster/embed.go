@@ -47,9 +47,6 @@ const (
 	// watch again, here or at another member, it can continue from there, and not from an older
 	// revision that was compacted meanwhile.
 	progressEvery = 5 * time.Second
-	// callWorkers is how many goroutines each gRPC server keeps, because a new one has to grow its stack
-	// several times. Each open watch occupies one; when all are busy, a call gets a new goroutine.
-	callWorkers = 32
 )
 
 // embedConfig returns the configuration for etcd's package embed. When streams ends, so does
@@ -135,7 +132,6 @@ func embedConfig(streams context.Context, c etcdconf.Config, plan startPlan, lg 
 
 	e.GRPCAdditionalServerOptions = []grpc.ServerOption{
 		grpc.ChainStreamInterceptor(relay.EndWith(streams)), grpc.StaticConnWindowSize(etcdconf.Window), grpc.StaticStreamWindowSize(etcdconf.Window),
-		grpc.NumStreamWorkers(callWorkers),
 	}
 	e.ZapLoggerBuilder = embed.NewZapLoggerBuilder(lg)
 	return e, nil
