@@ -74,12 +74,16 @@ func (c *committer) due(db backend.Backend) bool {
 	if applied == c.applied {
 		return false
 	}
-	revision := c.server.KV().Rev()
+	revision := c.server.KV().Rev() // waits while a snapshot is loaded
+	if c.server.Backend() != db {
+		return false
+	}
 	tx := db.ReadTx()
 	tx.RLock()
 	defer tx.RUnlock()
 	committed, _ := schema.UnsafeReadConsistentIndex(tx)
 	if committed >= applied {
+		c.applied = applied
 		return false
 	}
 	settings := settingsSum(tx)

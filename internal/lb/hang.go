@@ -24,7 +24,7 @@ func (b *Balancer) stillServes(m *member, silent probe.Result, now time.Time) bo
 // noteHang records since when m has not answered its probes, or its etcd has not answered it.
 func (m *member) noteHang(r probe.Result, now time.Time) {
 	note(&m.silentSince, r.Answer == pool.Silent, now.Add(-r.Took))
-	// /readyz waits for etcd twice, so a probe that timed out does not say that etcd is back.
+	// /readyz may wait for etcd twice, so a probe that timed out does not say that etcd is back.
 	if r.Stuck || r.Verified || r.Answer == pool.OK || r.Answer == pool.Gone {
 		note(&m.stuckSince, r.Stuck, now.Add(-r.Took))
 	}

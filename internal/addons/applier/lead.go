@@ -241,6 +241,7 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 	}
 	await = func(deadline time.Time) {
 		defer api.Close()
+		defer func() { _ = recover() }() // the next pass reports it
 		p.awaitReady(ctx, items, deadline)
 	}
 	switch s = after(addon.Status, s, time.Now()); {
