@@ -224,10 +224,10 @@ func (p *Presence) refresh(ctx context.Context) error {
 }
 
 // listed reports whether the entry exists, is ours, and is up to date. The key can be deleted
-// while its lease is still alive. One member answers alone: an outdated answer only causes a write, or delays one.
+// while its lease is still alive.
 func (p *Presence) listed(ctx context.Context) (bool, error) {
 	resp, err := ask(ctx, p.l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
-		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: p.l.key(keyWaiting + p.c.Name), Serializable: true})
+		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: p.l.key(keyWaiting + p.c.Name)})
 	})
 	if err != nil {
 		return false, fmt.Errorf("etcd: look for %s: %w", p.c.Name, err)
