@@ -244,7 +244,7 @@ vagrant-validate: build # the Vagrantfile and its scripts; starts nothing
 test: build kube unit vagrant-validate waiting e2e-kube ## for each change: unit, fault and end-to-end tests; RACE=1 adds the race detector
 
 .PHONY: figures
-figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (over two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=
+figures: build kube ## the figures of docs/benchmarks.md in one run; goes on where it stopped (two hours; root, Debian packages); PARTS='build failover' FIGURES_DIR=
 	@bench/figures $(PARTS)
 
 .PHONY: bench

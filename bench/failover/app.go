@@ -91,6 +91,9 @@ func (p *appPlane) incident(ctx context.Context, f failure) (samples, error) {
 // visitDuring deploys the application, causes the failure once the cluster has rested, and returns what the application's client notices.
 func (p *appPlane) visitDuring(ctx context.Context, f failure, host string) (sample, error) {
 	err := p.deploy(ctx, host)
+	if err == nil {
+		err = waitFor(ctx, "etcd's leader", func() error { return p.makeLeader(ctx, host) })
+	}
 	if err != nil {
 		return sample{}, err
 	}
@@ -103,7 +106,7 @@ func (p *appPlane) visitDuring(ctx context.Context, f failure, host string) (sam
 	wg.Go(func() { byAddress.run(running, p.Rate, p.visitor(webAddress)) })
 	wg.Go(func() { byName.run(running, p.Rate, p.visitor("web.default.svc.cluster.local.")) })
 	served := func(since time.Time) bool { return byAddress.served(since) && byName.served(since) }
-	pause(ctx, time.Until(p.rested))
+	pause(ctx, max(recovery, time.Until(p.rested))) // the new leader, too
 	if err := waitFor(ctx, "the application to answer", func() (err error) {
 		if !served(time.Time{}) {
 			return errors.New("requests fail")

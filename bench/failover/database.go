@@ -41,9 +41,6 @@ func (p *appPlane) losePrimary(ctx context.Context, f failure) (samples, error) 
 	defer stop()
 	wg.Go(func() { p.database.Run(running) })
 	host, err := p.Kubectl(ctx, postgres.PrimaryNode...)
-	if err == nil {
-		err = p.makeLeader(ctx, host)
-	}
 	if err != nil {
 		return nil, err
 	}

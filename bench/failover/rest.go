@@ -61,7 +61,7 @@ func (p *plane) rest(ctx context.Context) (got samples, err error) {
 	return got, context.Cause(ctx)
 }
 
-// usage returns each host's usage by unit. The masters share all writes to the disk that are not the worker's.
+// usage returns each host's usage by unit. The masters are charged with all writes to the disk, which all hosts share.
 func (p *plane) usage(ctx context.Context) (map[string]map[string]hosts.Usage, error) {
 	all := map[string]map[string]hosts.Usage{}
 	for _, h := range p.Hosts() {
@@ -74,7 +74,7 @@ func (p *plane) usage(ctx context.Context) (map[string]map[string]hosts.Usage, e
 	written, err := p.DiskWritten()
 	for _, name := range p.Masters {
 		total := all[name][hosts.WholeHost]
-		total.Written = (written - min(written, all[worker][hosts.WholeHost].Written)) / uint64(len(p.Masters))
+		total.Written = written / uint64(len(p.Masters))
 		all[name][hosts.WholeHost] = total
 	}
 	return all, err
