@@ -24,6 +24,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/hactl/hactl/bench/internal/page"
 )
 
 const (
@@ -168,6 +170,7 @@ func report(w io.Writer, o options) error {
 	if err := errors.Join(
 		os.WriteFile(recordPage, []byte(record(all)), 0o644),
 		replaceTable("docs/benchmarks.md", summary(all)+caption),
+		page.ReplaceTable("docs/benchmarks.md", restBegins, restTable(all, false)),
 		os.WriteFile("docs/failover.svg", picture(all), 0o644),
 	); err != nil {
 		return err

@@ -167,7 +167,7 @@ func TestOnlyACleanRunIsWritten(t *testing.T) {
 			t.Chdir(t.TempDir())
 			var errs []error
 			for _, page := range []string{"docs/benchmarks.md", recordPage, recorded} {
-				errs = append(errs, os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(page, []byte(tableBegins+"old\n"+tableEnds), 0o644))
+				errs = append(errs, os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(page, []byte(tableBegins+"old\n"+tableEnds+restBegins+tableEnds), 0o644))
 			}
 			if err := errors.Join(append(errs, c.all.keep("results"))...); err != nil {
 				t.Fatal(err)

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// summary returns the section for docs/benchmarks.md.
+// summary returns the failures' section for docs/benchmarks.md.
 func summary(all samples) string {
-	t := restTable(all, false) + tableHead(append([]string{"failure", "median (goal)"}, stacks()...)...)
+	t := tableHead(append([]string{"failure", "median (goal)"}, stacks()...)...)
 	for _, failure := range append(appSamples(), all.measured()...) {
 		name, shown := strings.Replace(failure, lateLoss, "the same, after 5 s", 1), headlines(failure)
 		if !slices.ContainsFunc(shown, func(m metric) bool { return m.behind(all, failure) > 0 }) {

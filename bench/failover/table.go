@@ -199,9 +199,10 @@ func inWords(verdicts map[string]verdict) string {
 	return strings.Join(parts, "; ")
 }
 
-// The table in a page is between these lines.
+// A table in a page is between these lines.
 const (
 	tableBegins = "<!-- go run ./bench/failover -write -->\n"
+	restBegins  = "<!-- go run ./bench/failover -write: rest -->\n"
 	tableEnds   = page.TableEnds
 )
 
