@@ -25,7 +25,7 @@ func summary(all samples) string {
 			t, name = t+strings.ReplaceAll(tableLine(name, m.name, cells[0], cells[1], cells[2]), "at least ", "≥"), ""
 		}
 	}
-	return t + "\nBold marks a clear loss, and ≥ a measurement that ended first. " + tally(all) + mishaps(all)
+	return t + "\nBold marks a clear loss against either stack, and ≥ a measurement that ended first. " + tally(all) + mishaps(all)
 }
 
 // headlines returns a failure's figures that README.md quotes, or that have a goal.
