@@ -47,9 +47,10 @@ func Up(ctx context.Context, bin string, cfg hosts.Config) (*Cluster, error) {
 	}
 	cfg.Binds = append(slices.Clone(cfg.Binds), hosts.Bind{Source: bin, Target: binDir}, hosts.Bind{Source: kube, Target: kubeDir})
 	if testing.Testing() { // the commands in bench/ measure what users get
-		if err := Inject(&cfg); err != nil {
-			return nil, err
-		}
+		Inject(&cfg)
+	}
+	if err := endShared(); err != nil {
+		return nil, err
 	}
 	lab, err := hosts.Up(ctx, cfg)
 	if err != nil {

@@ -1,21 +1,17 @@
 package hostcluster
 
 import (
-	"path/filepath"
-	"slices"
-
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/programs"
 )
 
-// Inject gives all units of the hosts the values in inject.conf. See package inject.
-func Inject(cfg *hosts.Config) error {
-	root, err := programs.FindRoot(".")
-	if err != nil {
-		return err
-	}
-	cfg.Binds = append(slices.Clone(cfg.Binds), hosts.Bind{
-		Source: filepath.Join(root, "test", "hostcluster", "inject.conf"), Target: "/usr/lib/systemd/system.conf.d/inject.conf",
-	})
-	return nil
+// RealTimers, in a lab's Environment, injects nothing but the CPU pressure. The hosts share a kernel, so the
+// real pressure is that of the whole test.
+const RealTimers = inject.Variable + "=pressure=0"
+
+// Inject makes a lab quick: hactl's long timers run ten times as fast, Go programs collect garbage less
+// often, and nothing waits for the disk. What cfg.Environment has already takes precedence.
+func Inject(cfg *hosts.Config) {
+	cfg.Environment = append([]string{RealTimers + ",timers=10", "GOGC=300"}, cfg.Environment...)
+	cfg.NoSync = true
 }

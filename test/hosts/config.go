@@ -43,6 +43,12 @@ type Config struct {
 	// CgroupV1 gives each host a group in the machine's cgroup v1 hierarchies, if it has any. A host
 	// that mounts them can measure and limit CPU and memory.
 	CgroupV1 bool
+	// Environment has NAME=VALUE, without spaces, for all units and commands on the hosts.
+	Environment []string
+	// NoSync makes syncs return at once, except in Volumes. A power cut loses nothing either way.
+	NoSync bool
+	// Disks is a snapshot that Lab.Save has made. The hosts boot from copies of their disks in it.
+	Disks string
 	// Detach keeps the lab after the calling process has ended, until Down is called.
 	Detach bool
 	// Dir contains a folder for each lab, with the hosts' disks. Its file system must support being

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 	"time"
@@ -160,10 +161,10 @@ func (h *Host) Command(ctx context.Context, args ...string) (*exec.Cmd, error) {
 		return nil, fmt.Errorf("%s: %q: the host is %s", h.name, args, status.State)
 	}
 	procs := path.Join("/sys/fs/cgroup", h.lab.state.Cgroup, h.name, "payload/init.scope/cgroup.procs")
-	cmd := exec.CommandContext(ctx, "nsenter", append([]string{
+	cmd := exec.CommandContext(ctx, "nsenter", slices.Concat([]string{
 		"-t", strconv.Itoa(h.lab.state.KeeperPID), "-m", "-p", "-n", "--",
 		"bash", "-c", enter, "enter", procs, strconv.Itoa(status.Leader),
-	}, args...)...)
+	}, h.lab.state.Environment, args)...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error {
 		defer func() { go reapGroup(cmd.Process.Pid) }()

@@ -119,6 +119,7 @@ func makeDir(ctx context.Context, cfg Config, tree string) (dir string, lock *os
 	sum := sha256.Sum256([]byte(dir))
 	plan := wire.Plan{
 		Name: cfg.Name, Tree: tree, Binds: cfg.Binds, NspawnArgs: cfg.NspawnArgs, Volumes: cfg.Volumes, Routed: cfg.Routed,
+		NoSync: cfg.NoSync, Environment: cfg.Environment,
 		Cgroup: fmt.Sprintf("hactl-lab-%s-%s", cfg.Name, hex.EncodeToString(sum[:3])),
 	}
 	for i, name := range cfg.Names {
@@ -127,7 +128,7 @@ func makeDir(ctx context.Context, cfg Config, tree string) (dir string, lock *os
 	if cfg.CgroupV1 {
 		plan.V1, err = labdir.OwnV1()
 	}
-	if err := errors.Join(err, labdir.Write(dir, labdir.State{Plan: plan, Created: time.Now().UTC()})); err != nil {
+	if err := errors.Join(err, copyDisks(ctx, cfg.Disks, dir), labdir.Write(dir, labdir.State{Plan: plan, Created: time.Now().UTC()})); err != nil {
 		return "", nil, errors.Join(err, lock.Close(), os.RemoveAll(dir))
 	}
 	return dir, lock, nil

@@ -137,7 +137,7 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 func boot(t *testing.T, cfg hosts.Config) site {
 	// These keep the real values. 0.3.0 ignores injected ones, so the comparison would be unequal.
 	if t.Name() != "TestJourney" && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
-		site{t: t}.ok(hostcluster.Inject(&cfg))
+		cfg.Environment = append(cfg.Environment, hostcluster.RealTimers)
 	}
 	lab, err := hosts.Up(t.Context(), cfg)
 	if err != nil {

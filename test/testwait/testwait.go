@@ -11,17 +11,18 @@ import (
 // completes the sentence "waiting for …".
 func For(tb testing.TB, what string, timeout time.Duration, f func() error) {
 	tb.Helper()
-	deadline := time.Now().Add(timeout)
-	pause := 5 * time.Millisecond
+	began, pause := time.Now(), 5*time.Millisecond
 	for {
+		asked := time.Now()
 		err := f()
 		if err == nil {
 			return
 		}
-		if time.Now().After(deadline) {
+		if time.Since(began) > timeout {
 			tb.Fatalf("waiting for %s: still not after %v: %v", what, timeout, err)
 		}
-		time.Sleep(pause)
+		// A costly question is asked less often in a long wait, or it would slow down what is awaited.
+		time.Sleep(max(pause, min(4*time.Since(asked), time.Since(began)/5, 2*time.Second)))
 		pause = min(2*pause, 200*time.Millisecond)
 	}
 }

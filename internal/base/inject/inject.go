@@ -8,7 +8,9 @@ package inject
 
 import (
 	"os"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // Variable is the environment variable with the values.
@@ -22,4 +24,15 @@ func Value(name string) string {
 		}
 	}
 	return ""
+}
+
+// Timer returns d, divided by the value of "timers" if a test has injected one. It is for the period of a
+// chore, and for a long wait before hactl acts. It is not for a lease, a time limit, or anything else that a
+// slow machine could exceed.
+func Timer(d time.Duration) time.Duration {
+	factor, err := strconv.ParseUint(Value("timers"), 10, 8)
+	if err != nil || factor == 0 {
+		return d
+	}
+	return d / time.Duration(factor)
 }

@@ -47,6 +47,10 @@ func (m *machine) makeDisk() error {
 		etc[dropIns+"/routed.conf"] = fmt.Sprintf(routed, gateway, wire.IPv6(m.Address), wire.IPv6(gateway))
 		etc["resolv.conf"] = fmt.Sprintf("nameserver %s\n", gateway)
 	}
+	if len(m.plan.Environment) > 0 {
+		dirs = append(dirs, "upper/etc/systemd/system.conf.d")
+		etc["systemd/system.conf.d/lab.conf"] = "[Manager]\nDefaultEnvironment=" + strings.Join(m.plan.Environment, " ") + "\n"
+	}
 	for _, dir := range dirs {
 		if err := os.MkdirAll(filepath.Join(m.dir, dir), 0o755); err != nil {
 			return fmt.Errorf("disk of %s: %w", m.Name, err)
@@ -58,6 +62,9 @@ func (m *machine) makeDisk() error {
 		}
 	}
 	options := fmt.Sprintf("lowerdir=%s,upperdir=%[2]s/upper,workdir=%[2]s/work", treePath, m.dir)
+	if m.plan.NoSync {
+		options += ",volatile"
+	}
 	if err := unix.Mount("overlay", m.root(), "overlay", 0, options); err != nil {
 		return fmt.Errorf("disk of %s: mount overlay: %w", m.Name, err)
 	}
@@ -87,8 +94,9 @@ func (m *machine) erase(ctx context.Context) error {
 
 func (m *machine) root() string { return filepath.Join(m.dir, "root") }
 
+// machineID is the same in each lab, as a snapshot's disks expect.
 func (m *machine) machineID() string {
-	sum := sha256.Sum256([]byte(m.plan.Cgroup + "/" + m.Name))
+	sum := sha256.Sum256([]byte(m.Name))
 	return hex.EncodeToString(sum[:16])
 }
 

@@ -49,14 +49,16 @@ func MAC(a netip.Addr) net.HardwareAddr {
 
 // Plan describes a lab for the keeper.
 type Plan struct {
-	Name       string   `json:"name"`
-	Tree       string   `json:"tree"`   // the base tree, read-only
-	Cgroup     string   `json:"cgroup"` // name of the lab's group, below the root of the cgroup2 hierarchy
-	Hosts      []Host   `json:"hosts"`
-	Binds      []Bind   `json:"binds,omitempty"`
-	NspawnArgs []string `json:"nspawnArgs,omitempty"`
-	Volumes    []string `json:"volumes,omitempty"`
-	Routed     bool     `json:"routed,omitempty"`
+	Name        string   `json:"name"`
+	Tree        string   `json:"tree"`   // the base tree, read-only
+	Cgroup      string   `json:"cgroup"` // name of the lab's group, below the root of the cgroup2 hierarchy
+	Hosts       []Host   `json:"hosts"`
+	Binds       []Bind   `json:"binds,omitempty"`
+	NspawnArgs  []string `json:"nspawnArgs,omitempty"`
+	Volumes     []string `json:"volumes,omitempty"`
+	Routed      bool     `json:"routed,omitempty"`
+	NoSync      bool     `json:"noSync,omitempty"`
+	Environment []string `json:"environment,omitempty"`
 	// V1 are groups of cgroup v1 hierarchies, below each of which the lab has a group called Cgroup.
 	V1 []string `json:"v1,omitempty"`
 }
