@@ -64,7 +64,7 @@ func Up(ctx context.Context, o Options) (*Cluster, error) {
 }
 
 // Prepare boots the hosts, fills the registry, and gives the masters cluster.yaml and a token. It takes
-// hactl from bin/ of this clone. The caller must call Down.
+// hactl from bin/ of this clone. Hosts that boot from Lab.Disks stay as they are. The caller must call Down.
 func Prepare(ctx context.Context, o Options) (*Cluster, error) {
 	root, err := programs.FindRoot(".")
 	if err != nil {
@@ -128,8 +128,10 @@ func (c *Cluster) prepare(ctx context.Context, o Options) error {
 	if _, err := images.StartRegistry(ctx, c.Lab); err != nil {
 		return err
 	}
+	if err := c.Registry.Push(ctx, all...); err != nil || o.Lab.Disks != "" {
+		return err
+	}
 	return errors.Join(
-		c.Registry.Push(ctx, all...),
 		c.Each(c.Names(), func(h *hosts.Host) error { return node.Adapt(ctx, h) }),
 		c.Each(c.Masters, func(h *hosts.Host) error { return h.WriteFile(ctx, ConfigFile, []byte(text), 0o644) }),
 		c.GiveToken(ctx, 24*time.Hour, c.Masters...),
