@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
-	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/urfave/cli/v2"
@@ -26,15 +25,6 @@ func agentCommand(e *env) *cli.Command {
 		}, logFlags()...),
 		Action: func(c *cli.Context) error { return runAgent(c, e) },
 	}
-}
-
-// testDuration reads a shorter duration that a test sets in the environment; 0: none is set.
-func testDuration(e *env, name string) time.Duration {
-	d, err := time.ParseDuration(e.getenv(name))
-	if err != nil {
-		return 0
-	}
-	return d
 }
 
 func runAgent(c *cli.Context, e *env) error {
@@ -87,7 +77,6 @@ func runAgent(c *cli.Context, e *env) error {
 			}
 		},
 		WatchdogEvery: every / 3,
-		RebootAfter:   testDuration(e, "HACTL_TEST_REBOOT_AFTER"),
 		Logger:        log,
 	})
 	if err != nil {

@@ -45,10 +45,7 @@ type Config struct {
 	// WatchdogEvery is the pause between two WATCHDOG=1 notifications. They are only sent while
 	// the watchdog finishes its rounds in time. Zero: none are sent.
 	WatchdogEvery time.Duration
-	// RebootAfter is how long this host must be quarantined before it may reboot (watchdog.reboot in
-	// the configuration). Default 5 minutes.
-	RebootAfter time.Duration
-	Logger      *slog.Logger // nil: nothing is logged
+	Logger        *slog.Logger // nil: nothing is logged
 }
 
 // Agent is the agent of one master. No part has access to it.

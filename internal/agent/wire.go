@@ -236,7 +236,7 @@ func (s *shared) newQuarantine(watchdog *repair.Watchdog, rejoiner *member.Rejoi
 	q := &repair.Quarantine{
 		Client: s.etcd.Cluster, Marks: &etcdconn.Changes{Client: s.etcd.Cluster, Prefix: layout.KeyQuarantined},
 		Self: s.Name, Masters: func() int { return s.etcd.Present(c.Seats()) }, File: l.QuarantineFile(), StateDir: l.State(),
-		Units: watchdog.Units, Manager: s.Manager, Balancer: s.balancer, RebootAfter: s.RebootAfter, Record: s.events.Record,
+		Units: watchdog.Units, Manager: s.Manager, Balancer: s.balancer, Record: s.events.Record,
 		Outsider: &repair.Outsider{
 			Layout: l, Units: master.UnitNames(c), Client: s.etcd.Cluster, Manager: s.Manager, Follows: rejoiner.Follows, Record: s.events.Record,
 		},

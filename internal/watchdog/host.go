@@ -28,8 +28,8 @@ type MarkPolicy struct {
 
 // MarkPolicy's defaults.
 const (
-	markAfter = 2 * time.Minute
-	markUntil = time.Minute
+	MarkAfter = 2 * time.Minute
+	MarkUntil = time.Minute
 )
 
 // Next returns the mark after another check of the host's units. Only vital units count, which
@@ -37,10 +37,10 @@ const (
 // because a person wanted the pause, and the dependency is not the host's fault. Next is pure.
 func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, now time.Time) Mark {
 	if p.After <= 0 {
-		p.After = markAfter
+		p.After = MarkAfter
 	}
 	if p.Until <= 0 {
-		p.Until = markUntil
+		p.Until = MarkUntil
 	}
 	why, well := "", true
 	m.FailedAt = time.Time{}

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -80,7 +81,7 @@ func (b *Scheduler) Run(ctx context.Context) error {
 	defer b.background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // after a panic, too
-	return supervise.Every(ctx, checkEvery, b.check, func(why string) { b.Logger.Warn("cannot check whether backups are due", "err", why) })
+	return supervise.Every(ctx, inject.Timer(checkEvery), b.check, func(why string) { b.Logger.Warn("cannot check whether backups are due", "err", why) })
 }
 
 // check makes or test-restores a backup if that is due.
@@ -117,7 +118,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 	}
 	b.copyIfDue(ctx, s)
 	if saveDue(s, b.Plan, now) {
-		if etcdconn.Leads(short, b.Self) && !saveDue(s, b.Plan, now.Add(-headStart)) {
+		if etcdconn.Leads(short, b.Self) && !saveDue(s, b.Plan, now.Add(-inject.Timer(headStart))) {
 			return nil // a follower's agent tries first
 		}
 		b.save(ctx, s.Tried)
@@ -127,7 +128,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 	for _, p := range s.Destinations {
 		has = has || p.Master == b.Name && p.Made.Equal(s.Last())
 	}
-	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-headStart)))
+	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))))
 	if !b.Calm.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)
 		return nil
@@ -139,7 +140,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 		b.neededSince = now
 		fallthrough
 	default:
-		if has || now.Sub(b.neededSince) >= headStart {
+		if has || now.Sub(b.neededSince) >= inject.Timer(headStart) {
 			b.test(ctx)
 		}
 	}

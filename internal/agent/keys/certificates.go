@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
@@ -46,7 +47,7 @@ func NewCertificates(host *master.Host, record func(event.Event), log *slog.Logg
 			return host.EnsureCertificates(false)
 		},
 		show:   host.ShowNewCA,
-		every:  certificatesEvery,
+		every:  inject.Timer(certificatesEvery),
 		record: record, log: log,
 		issued: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "hactl_certificates_issued_total", Help: "Certificates, keys and kubeconfigs of this master that the agent wrote.",

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -56,7 +57,7 @@ func (p *Ports) Run(ctx context.Context) error {
 		now := tryAll(ctx, p.portsOfOthers())
 		p.set(closedTwice(before, now))
 		before = now
-		wait := portsEvery
+		wait := inject.Timer(portsEvery)
 		if len(now) > 0 {
 			wait = portsRetry
 		}

@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -16,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -73,11 +73,10 @@ type Quarantine struct {
 	Manager    units.Manager
 	Balancer   Drainer
 	Outsider   *Outsider // nil: there is none
-	// Reboot is called for a host that has been quarantined for RebootAfter; nil: never. It
+	// Reboot is called for a host that has been quarantined for rebootAfter; nil: never. It
 	// returns an error if the reboot is not permitted.
-	Reboot      func(ctx context.Context) error
-	RebootAfter time.Duration // default 5 minutes
-	Record      func(event.Event)
+	Reboot func(ctx context.Context) error
+	Record func(event.Event)
 
 	state       markState
 	marked      atomic.Pointer[watchdog.Mark] // for the status; nil while etcd does not have it
@@ -120,7 +119,8 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 		return // a machine that is not a master of the cluster must not take part
 	}
 	before := q.state.Mark
-	q.state.Mark = before.Next(watchdog.MarkPolicy{}, map[string]bool{master.Etcd: true, master.APIServer: true}, unlessRemoved(q.StateDir, q.Units()), now)
+	policy := watchdog.MarkPolicy{After: inject.Timer(watchdog.MarkAfter), Until: inject.Timer(watchdog.MarkUntil)}
+	q.state.Mark = before.Next(policy, map[string]bool{master.Etcd: true, master.APIServer: true}, unlessRemoved(q.StateDir, q.Units()), now)
 	mark := q.state.Mark
 	if mark.On != before.On {
 		q.record("mark", "unmark", q.state.Mark.On, q.state.Mark.Reason+before.Reason, nil)
@@ -144,7 +144,7 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 	case !mark.On:
 		q.startSingletons(ctx)
 	}
-	if q.published && q.Reboot != nil && q.state.mayReboot(cmp.Or(q.RebootAfter, rebootAfter), now) {
+	if q.published && q.Reboot != nil && q.state.mayReboot(inject.Timer(rebootAfter), now) {
 		q.tryReboot(ctx, now)
 	}
 }
@@ -374,7 +374,7 @@ func (q *Quarantine) tryReboot(ctx context.Context, now time.Time) {
 	err := q.Reboot(ctx)
 	if err != nil {
 		// Try again in a minute, not in a second.
-		q.state.Rebooted = now.Add(time.Minute - minRebootInterval)
+		q.state.Rebooted = now.Add(inject.Timer(time.Minute) - minRebootInterval)
 		_ = q.save()
 	}
 	q.record("reboot", "", true, q.state.Mark.Reason, err)

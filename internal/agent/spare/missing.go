@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
@@ -85,7 +86,7 @@ func isOn(ctx context.Context, at string) bool {
 
 // Run checks until ctx ends.
 func (m *Missing) Run(ctx context.Context) error {
-	for now := range sleep.Ticks(ctx, missingEvery) {
+	for now := range sleep.Ticks(ctx, inject.Timer(missingEvery)) {
 		m.check(ctx, now)
 	}
 	return nil
@@ -132,7 +133,7 @@ func (m *Missing) Answer(context.Context) (api.Missing, error) {
 // ToReplace returns the masters that have been lost for half of the time after which a spare
 // replaces them, except those that have been replaced.
 func (m *Missing) ToReplace(ctx context.Context) []string {
-	after := m.cfg.Cluster.Etcd.ReplaceAfter
+	after := inject.Timer(m.cfg.Cluster.Etcd.ReplaceAfter)
 	if after == 0 || !m.cfg.Cluster.HasSpares() {
 		return nil
 	}

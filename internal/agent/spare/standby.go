@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/health"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
@@ -75,8 +76,10 @@ func Command(underSystemd bool) command.Func {
 
 // Report returns the result of the last check.
 func (s *Standby) Report() *status.Spare {
-	return cmp.Or(s.reported.Load(), &status.Spare{After: status.In(s.Cluster.Etcd.ReplaceAfter)})
+	return cmp.Or(s.reported.Load(), &status.Spare{After: status.In(s.replaceAfter())})
 }
+
+func (s *Standby) replaceAfter() time.Duration { return inject.Timer(s.Cluster.Etcd.ReplaceAfter) }
 
 // Register registers the spare's metrics.
 func (s *Standby) Register(r prometheus.Registerer) {
@@ -111,7 +114,7 @@ func replacing(l layout.Layout) string {
 
 // Run checks until ctx ends. It returns supervise.ErrExit once this machine is a member.
 func (s *Standby) Run(ctx context.Context) error {
-	for range sleep.Rounds(ctx, standbyEvery) {
+	for range sleep.Rounds(ctx, inject.Timer(standbyEvery)) {
 		if s.check(ctx) {
 			s.Logger.Info("this machine is a member of the cluster now: restarting the agent as a master's")
 			return supervise.ErrExit
@@ -133,7 +136,7 @@ func (s *Standby) check(ctx context.Context) bool {
 	case time.Since(s.checked) >= fitEvery:
 		s.checkFit(ctx)
 	}
-	now := status.Spare{Why: s.unfit, After: status.In(s.Cluster.Etcd.ReplaceAfter)}
+	now := status.Spare{Why: s.unfit, After: status.In(s.replaceAfter())}
 	v, err := s.view(ctx)
 	if err != nil {
 		now.Why = err.Error()
@@ -168,7 +171,7 @@ func (s *Standby) view(ctx context.Context) (vacancy, error) {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
 	v := vacancy{
-		after: s.Cluster.Etcd.ReplaceAfter, every: s.Cluster.Etcd.Backup.Every, slots: s.Cluster.Seats(),
+		after: s.replaceAfter(), every: s.Cluster.Etcd.Backup.Every, slots: s.Cluster.Seats(),
 		self: etcddata.Peer{Name: s.Self.Name, URL: s.Self.EtcdPeerURL()}, config: s.ConfigHash(),
 		unfit: s.unfit,
 	}
@@ -212,7 +215,7 @@ func (s *Standby) replace(ctx context.Context, lost, why string) bool {
 	}
 	s.recordEvent("replace", lost, why, "begun", 0)
 	began := time.Now()
-	_, err := s.Hactl(ctx, "join", "--in-place-of", lost, "--lost-for", s.Cluster.Etcd.ReplaceAfter.String(), "--allow-even", "--name", s.Self.Name, "-o", "json")
+	_, err := s.Hactl(ctx, "join", "--in-place-of", lost, "--lost-for", s.replaceAfter().String(), "--allow-even", "--name", s.Self.Name, "-o", "json")
 	if ctx.Err() != nil {
 		return false // the next agent continues it
 	}
