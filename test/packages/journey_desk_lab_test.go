@@ -70,7 +70,7 @@ func (j *journey) mistakes(s site) {
 	s.says("m2", "flock -n /run/hactl-apply.lock true || echo held", "held")
 	refused(j.manual.apply, "m2: another hactl apply")
 	s.must("m2", "systemctl stop rival")
-	s.says("desk", atDesk("hactl apply --packages dist --dry-run -o json"), `"changed": true`)
+	s.prints("desk", atDesk("hactl apply --packages dist --dry-run -o json"), `"changed": true`)
 	s.on(j.masters, "! ls -d /usr/bin/hactl /etc/hactl/cluster.yaml /var/lib/hactl /var/cache/hactl /usr/lib/hactl-check.* 2>/dev/null | grep .")
 
 	// m2 has a firewall, and apt on m3 knows no containerd.
@@ -112,8 +112,8 @@ func (j *journey) applyWorker(s site) {
 
 func (j *journey) fromTheDesk(s site) {
 	s.says("desk", atDesk("hactl status"), "prod is healthy")
-	s.says("desk", atDesk("hactl events"), "bootstrap")
-	s.says("desk", atDesk("kubectl get nodes"), "w1")
+	s.prints("desk", atDesk("hactl events"), "bootstrap")
+	s.prints("desk", atDesk("kubectl get nodes"), "w1")
 }
 
 // trust makes the hosts' keys known at the desk.

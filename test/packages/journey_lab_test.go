@@ -56,7 +56,7 @@ func TestJourney(t *testing.T) {
 		{"a worker", j.applyWorker},
 		{"from the desk", j.fromTheDesk},
 		{"the kubeconfig", func(s site) {
-			s.says("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
+			s.prints("desk", atDesk("unset KUBECONFIG; "+j.manual.useKubeconfig+"; kubectl get pods"), "web-")
 		}},
 		{"a network policy", j.policy},
 		{"a policy for the API", j.policyForTheAPI},
@@ -263,8 +263,8 @@ func (j *journey) useWorker(s site) {
 func (j *journey) powerCut(s site) {
 	lost := j.announcer(s)
 	other := j.masters[(slices.Index(j.masters, lost)+1)%len(j.masters)]
-	const holds = "systemctl show -p StatusText podmaster@kube-scheduler | grep =holding"
-	s.says(lost.Name(), holds+" || { hactl singleton move --yes --to "+lost.Name()+" kube-scheduler; "+holds+"; }", "=holding")
+	s.healthy(lost.Name())
+	s.must(lost.Name(), "hactl singleton move --yes --timeout 5m --to "+lost.Name()+" kube-scheduler")
 	j.ledgerOn(s, lost)
 	j.visitDuring(s, lost, other)
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
@@ -342,7 +342,16 @@ func (s site) read(h *hosts.Host, name string) []byte {
 	return data
 }
 
+// prints runs a script once. It must succeed, and print the words.
+func (s site) prints(host, script, words string) {
+	s.t.Helper()
+	if !strings.Contains(s.must(host, script), words) {
+		s.t.Fatalf("%s: %s: want %q", host, script, words)
+	}
+}
+
 // says waits until a script succeeds and prints the words. It returns all that it printed.
+// Use it to observe something that takes time, and prints for a command that must work at once.
 func (s site) says(host, script, words string) (out string) {
 	s.t.Helper()
 	testwait.For(s.t, fmt.Sprintf("%q from %s on %s", words, script, host), patience, func() (err error) {

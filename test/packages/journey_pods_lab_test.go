@@ -71,13 +71,13 @@ func fetch(master, service string) string {
 // deploy creates an application, which takes the controller manager, the scheduler and a kubelet.
 func (s site) deploy(master, name string) {
 	s.t.Helper()
-	s.says(master, apply(fmt.Sprintf(application, name, images.PodworkName)), "service/"+name)
+	s.must(master, apply(fmt.Sprintf(application, name, images.PodworkName)))
 }
 
 // answers waits until an application answers a pod on a master, and that master can read its log.
 func (s site) answers(master, name string) {
 	s.t.Helper()
-	s.says(master, apply(fmt.Sprintf(client, master, images.BusyboxName)), "client")
+	s.must(master, apply(fmt.Sprintf(client, master, images.BusyboxName)))
 	s.says(master, fetch(master, name), "this is "+name)
 	s.says(master, kubectl+"logs deployment/"+name, " serves")
 }

@@ -56,8 +56,9 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 	restore := block(s.t, "docs/disaster.md", "--to latest")
 	c.manual.applyRestore = fmt.Sprintf("export '%s'\n", strings.Join(c.s3.Environment(s.t, s.Host(5)), "' '")) + strings.Replace(restore, "s3://bucket/prefix", "'"+bucket.Place+"'", 1)
 	c.applyRestore(s)
+	s.healthy("m1")
 
-	kept := strings.Fields(s.says("desk", atDesk("kubectl get configmaps -n writer -o jsonpath='{.items[*].metadata.name}'"), "w"))
+	kept := strings.Fields(s.must("desk", atDesk("kubectl get configmaps -n writer -o jsonpath='{.items[*].metadata.name}'")))
 	for _, stored := range regexp.MustCompile(`configmap/(w\d+)`).FindAllStringSubmatch(history, -1) {
 		if !slices.Contains(kept, stored[1]) {
 			s.t.Errorf("%s was in the bucket, but is not back", stored[1])
@@ -80,6 +81,5 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 		}
 	}
 	s.t.Logf("measure: the loss of all masters: %d of %d acknowledged writes are gone, those of the last %.1fs (goal: 5s)", gone, all, last.Sub(lastKept).Seconds())
-	s.says("desk", atDesk("kubectl get configmap after-the-backup"), "after-the-backup") // it is newer than the full backup
-	s.says("desk", atDesk("kubectl delete configmap after-the-backup --ignore-not-found"), "")
+	s.must("desk", atDesk("kubectl delete configmap after-the-backup")) // it is newer than the full backup
 }
