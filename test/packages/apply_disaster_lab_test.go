@@ -43,18 +43,18 @@ func TestDisastersFromTheDesk(t *testing.T) {
 			}
 			s.must("desk", atDesk(applyAll))
 			s.whole("m3", "m4", "m5")
-			s.says("desk", atDesk(kept), "kept")
+			s.prints("desk", atDesk(kept), "kept")
 		}},
 		{"only the desk has the bucket's keys", func(s site) {
-			s.says("desk", atDesk("hactl backup save"), ".age") // refused while the agents make their own
+			s.prints("desk", atDesk("hactl backup save"), ".age")
 			s.erase("m3", "m4", "m5")
 			s.must("desk", atDesk(fmt.Sprintf(`export '%s'; place='%s'
 				hactl backup ls "$place" | tee backups
 				%s --restore "$place/$(grep -m 1 -o '[^ /]*\.age' backups)" --identity recovery.key`,
 				strings.Join(s3.Environment(s.t, s.Host(5)), "' '"), bucket.Place, applyAll)))
 			s.whole("m3", "m4", "m5")
-			s.says("desk", atDesk(kept), "kept")
-			s.says("desk", atDesk("hactl backup save"), ".age") // with the keys that were restored
+			s.prints("desk", atDesk(kept), "kept")
+			s.prints("desk", atDesk("hactl backup save"), ".age") // with the keys that were restored
 		}},
 		{"the first worker taints the masters", func(s site) {
 			const taints = "keys=$(kubectl get nodes -o jsonpath='{.items[*].spec.taints[*].key}'); echo $keys | grep -o control-plane | wc -l"

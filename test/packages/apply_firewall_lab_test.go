@@ -61,7 +61,7 @@ func TestNoHarmBehindAFirewall(t *testing.T) {
 			s.whole("m3", "m4", "m5", "w1")
 		}},
 		{"the same again, and the old file", func(s site) {
-			s.says("desk", atDesk(applyAll+"--prune --yes"), "nothing to do")
+			s.prints("desk", atDesk(applyAll+"--prune --yes"), "nothing to do")
 			s.refuses(applyAll+"-f old.yaml --yes", "--prune")
 			s.refuses(applyAll+"-f old.yaml --prune", "--yes")
 			s.whole("m3", "m4", "m5", "w1")

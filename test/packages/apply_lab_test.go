@@ -153,7 +153,7 @@ func (j *journey) commands(s site) {
 
 func (j *journey) person(s site) {
 	s.must("desk", atDesk("hactl kubeconfig --user ada --group developers --ttl 8h >ada.conf"))
-	s.says("desk", atDesk("kubectl --kubeconfig ada.conf auth whoami"), "developers")
+	s.prints("desk", atDesk("kubectl --kubeconfig ada.conf auth whoami"), "developers")
 	s.refuses("kubectl --kubeconfig ada.conf get secrets", `User "ada" cannot list`)
 }
 
@@ -209,7 +209,7 @@ func (j *journey) restoreElsewhere(s site) {
 		edit += fmt.Sprintf("sed -i '/^masters:/a\\  - {name: %s, address: %s}' cluster.yaml\n", h.Name(), h.Address())
 	}
 	s.must("desk", atDesk(edit+strings.TrimSpace(j.manual.applyRestore)+" "+withImages))
-	s.says("desk", atDesk("kubectl get secret word -o jsonpath={.data.word} | base64 -d"), "kept")
+	s.prints("desk", atDesk("kubectl get secret word -o jsonpath={.data.word} | base64 -d"), "kept")
 	s.answers("n1", "first")
 	s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")
 	s.healthy("n2")

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/images"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // TestApplyWithObstacles makes a cluster of one master, which the desk only reaches through a jump host in
@@ -47,11 +46,7 @@ func TestApplyWithObstacles(t *testing.T) {
 			const state = "hactl addon ls network -o json"
 			s.says("m1", state, `"state": "ready"`)
 			s.must("m1", `systemd-run --unit no-rules sh -c 'while sleep 0.2; do nft delete table inet kube-network-policies; done 2>/dev/null'`)
-			// Two probes must fail.
-			testwait.For(s.t, "the add-on's new state", 3*patience, func() error {
-				_, err := s.sh("m1", "{ "+state+" || true; } | grep 'kube-network-policies: InProgress'")
-				return err
-			})
+			s.says("m1", state+" || true", "kube-network-policies: InProgress") // two probes must fail, a minute apart
 			s.says("m1", kubectl+"-n kube-system describe pods -l k8s-app=kube-network-policies", "failed: NetworkPolicies are not enforced")
 		}},
 	})

@@ -42,7 +42,7 @@ func TestBehindAProxy(t *testing.T) {
 	s.try([]step{
 		{"apt and downloads use the proxy", func(s site) {
 			s.must("w1", "test -e /run/apt-had-the-login")
-			s.says("m1", "hactl kube get --from https://"+images.Private+"/release --to /tmp/kube || true", "unknown authority")
+			s.prints("m1", "hactl kube get --from https://"+images.Private+"/release --to /tmp/kube || true", "unknown authority")
 		}},
 		{"the registry itself follows a dead mirror", func(s site) { s.pulls("first") }},
 		{"only a password changes", func(s site) {

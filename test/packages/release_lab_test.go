@@ -64,7 +64,8 @@ func TestAPatchRelease(t *testing.T) {
 		{"the kubelet cannot be had", func(s site) {
 			s.refuses("sed -i s/"+old+"/"+patched+"/ cluster.yaml; "+applyAll+flags, "404 Not Found", "--keep-kubelets")
 			s.must("m1", undrained)
-			s.says("desk", atDesk(applyAll+"--keep-kubelets"), "the kubelet of m1, w1 stays older than "+patched)
+			s.healthy("m1")
+			s.prints("desk", atDesk(applyAll+"--keep-kubelets"), "the kubelet of m1, w1 stays older than "+patched)
 		}},
 		{"the kubelets follow, also a new one", func(s site) {
 			s.publish(m, programs.NextPatch(programs.Node))

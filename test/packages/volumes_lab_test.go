@@ -89,7 +89,7 @@ func TestAVolumeSurvives(t *testing.T) {
 			s.says("m1", "cat /run/hactl/proof", "thawed")
 		}},
 		{"a restore to another name", func(s site) {
-			s.says("m1", typed(j.manual.save), "")
+			s.must("m1", typed(j.manual.save))
 			for _, name := range []string{"/root/prod.age", "/root/recovery.key"} {
 				s.write(s.named("desk"), name, s.read(s.Host(1), name), 0o600)
 			}
