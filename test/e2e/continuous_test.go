@@ -182,7 +182,7 @@ func TestContinuousBackup(t *testing.T) {
 	bases := old.must(t, "backup", "ls", inBucket).stdout
 	first := inBucket + "/" + strings.Fields(bases[strings.LastIndex(strings.TrimSpace(bases), "\n"):])[0]
 	k := kubectl{old.kubectl, old.Kubeconfig()}
-	k.eventually(t, "", "", "create", "secret", "generic", "kept", "--from-literal=word=before")
+	k.must(t, "", "create", "secret", "generic", "kept", "--from-literal=word=before")
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	written := make(chan []acknowledged, 1)
@@ -198,7 +198,7 @@ func TestContinuousBackup(t *testing.T) {
 	old.streams(t, "")
 	t.Log(old.must(t, "dev", "status").stdout)
 	moment := time.Now()
-	k.eventually(t, "", "", "delete", "secret", "kept")
+	k.must(t, "", "delete", "secret", "kept")
 	t.Log(old.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", filepath.Join(old.Dir, "m2")).stdout)
 
 	old.lose(t, old.Dir)
@@ -219,7 +219,7 @@ func TestContinuousBackup(t *testing.T) {
 	c.up(t, "--masters", "1", "--drop-in", dropIn, "--restore", first, "--identity", key, "--to", moment.Format(time.RFC3339Nano))
 	k = kubectl{c.kubectl, c.Kubeconfig()}
 	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
-	there := strings.Fields(k.eventually(t, "", "", "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
+	there := strings.Fields(k.must(t, "", "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
 	const slack = 3 * time.Second // a change's time is when the writer saw it
 	if len(all) == 0 || !all[0].at.Before(moment.Add(-slack)) {
 		t.Errorf("none of %d writes was before the moment", len(all))

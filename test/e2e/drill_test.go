@@ -21,7 +21,7 @@ func (c *cluster) drills(t *testing.T) {
 	k := kubectl{c.kubectl, c.Kubeconfig()}
 	// begun is what a drill leaves behind if its command is killed.
 	begun := func(name string, ends time.Time) {
-		k.eventually(t, "", fmt.Sprintf(`{"apiVersion":"v1","kind":"Namespace","metadata":{"name":%q,"labels":{"hactl.dev/drill":""},"annotations":{"hactl.dev/drill-until":%q}}}`,
+		k.must(t, fmt.Sprintf(`{"apiVersion":"v1","kind":"Namespace","metadata":{"name":%q,"labels":{"hactl.dev/drill":""},"annotations":{"hactl.dev/drill-until":%q}}}`,
 			name, ends.UTC().Format(time.RFC3339)), "create", "-f", "-")
 	}
 	begun("hactl-drill-killed", time.Now().Add(-time.Minute))
@@ -73,12 +73,12 @@ func (c *cluster) drills(t *testing.T) {
 	if r := c.must(t, "dev", "drill", "report"); !strings.Contains(r.stdout, "freeze-etcd-leader") {
 		t.Errorf("%v", r)
 	}
-	k.eventually(t, "", "", "wait", "--for=delete", "namespace/hactl-drill-killed", "--timeout=60s")
+	k.must(t, "", "wait", "--for=delete", "namespace/hactl-drill-killed", "--timeout=3m")
 	begun("hactl-drill-other", time.Now().Add(time.Minute))
 	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes"); r.code != 3 || !strings.Contains(r.stderr, "another drill is in progress") {
 		t.Errorf("beside another drill: %v", r)
 	}
-	k.eventually(t, "", "", "delete", "namespace", "hactl-drill-other", "--wait=false")
+	k.must(t, "", "delete", "namespace", "hactl-drill-other", "--wait=false")
 	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes", "--on", "m9"); r.code != 3 || !strings.Contains(r.stderr, "is not on m9") {
 		t.Errorf("a drill on a master that there is not: %v", r)
 	}

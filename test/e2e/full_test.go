@@ -29,7 +29,7 @@ func TestFullOfHistory(t *testing.T) {
 	c.up(t, "--drop-in", dropIn)
 	c.waitHealthy(t)
 	k := kubectl{c.kubectl, c.Kubeconfig()}
-	k.eventually(t, "", "", "create", "configmap", "large", "--from-file="+large)
+	k.must(t, "", "create", "configmap", "large", "--from-file="+large)
 	changes := 0
 	change := func() error {
 		changes++

@@ -61,7 +61,8 @@ func TestBadDays(t *testing.T) {
 	k := kubectl{old.kubectl, kubeconfig}
 	acceptance.StartKWOK(t, filepath.Join(programs, "kwok"), filepath.Join(programs, "kwok-stages"), kubeconfig)
 	watches := informer.Start(t, exec.Command(filepath.Join(programs, "informer"), kubeconfig))
-	k.eventually(t, "", workload, "apply", "-f", "-")
+	k.eventually(t, "", "", "get", "namespace/default")
+	k.must(t, workload, "apply", "-f", "-")
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
 	root := filepath.Join(old.Dir, "m1")
 	old.applySecret(t, "m1", "backed-up", "of-an-add-on")
@@ -69,8 +70,8 @@ func TestBadDays(t *testing.T) {
 	if err := os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	k.eventually(t, "", "", "create", "configmap", "lost")
-	revision := k.eventually(t, "", "", "get", "configmap", "lost", "-o", "jsonpath={.metadata.resourceVersion}")
+	k.must(t, "", "create", "configmap", "lost")
+	revision := k.must(t, "", "get", "configmap", "lost", "-o", "jsonpath={.metadata.resourceVersion}")
 	if known := k.isKnown(t, watches); !strings.Contains(known, "default/lost@") {
 		t.Errorf("the informer knows %s", known)
 	}
@@ -96,14 +97,10 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	if out, err := k.run(t.Context(), "", "get", "configmap", "lost"); err == nil || !strings.Contains(out, "NotFound") {
 		t.Errorf("what was written after the backup: %v, %s", err, out)
 	}
-	k.eventually(t, "", "", "delete", "secret", "of-an-add-on", "--ignore-not-found") // the restored add-on repairs that
+	k.must(t, "", "delete", "secret", "of-an-add-on", "--ignore-not-found") // the restored add-on repairs that
 	c.watchIsExpired(t, revision)
-	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "3")
+	k.must(t, "", "scale", "deployment", "web", "--replicas", "3")
 	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
-	testwait.For(t, "the add-on's Secret", 8*time.Minute, func() error {
-		_, err := k.run(t.Context(), "", "get", "secret", "of-an-add-on")
-		return err
-	})
 	k.eventually(t, "a2VwdA==", "", "get", "secret", "of-an-add-on", "-o", "jsonpath={.data.word}") // "kept"
 
 	// Running the same command again changes nothing, and says so.
@@ -151,6 +148,16 @@ func (k kubectl) run(ctx context.Context, stdin string, args ...string) (string,
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.CombinedOutput()
 	return string(out), err
+}
+
+// must runs kubectl once, and ends the test if it fails.
+func (k kubectl) must(t *testing.T, stdin string, args ...string) string {
+	t.Helper()
+	out, err := k.run(t.Context(), stdin, args...)
+	if err != nil {
+		t.Fatalf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return out
 }
 
 // eventually runs kubectl until it succeeds and prints want; an empty want matches everything.

@@ -60,7 +60,9 @@ func TestTestRestore(t *testing.T) {
 	write(files, "a")
 	c.up(t, "--masters", "1", "--drop-in", filepath.Join(files, "drop-in.yaml"))
 	webhook := c.first() + ":8443"
-	kubectl{c.kubectl, c.Kubeconfig()}.eventually(t, "", fmt.Sprintf(inTheBackup, webhook), "apply", "-f", "-")
+	k := kubectl{c.kubectl, c.Kubeconfig()}
+	k.eventually(t, "", "", "get", "namespace/default")
+	k.must(t, fmt.Sprintf(inTheBackup, webhook), "apply", "-f", "-")
 	root, file, lacking, snapshot := filepath.Join(c.Dir, "m1"), filepath.Join(work, "whole.age"), filepath.Join(work, "lacking.age"), filepath.Join(work, "snapshot.db")
 	c.must(t, "backup", "save", file, "--root", root)
 	c.must(t, "etcd", "snapshot", "save", snapshot, "--root", root)
