@@ -37,9 +37,13 @@ func (c *cluster) undeleteApplications(t *testing.T) {
 		t.Helper()
 		return k.eventually(t, want, "", append([]string{"-n", ns}, args...)...)
 	}
+	do := func(t *testing.T, args ...string) string {
+		t.Helper()
+		return k.must(t, "", append([]string{"-n", ns}, args...)...)
+	}
 	apply := func(t *testing.T, manifest string) {
 		t.Helper()
-		k.eventually(t, "", strings.ReplaceAll(manifest, "NS", ns), "-n", ns, "apply", "--server-side", "-f", "-")
+		k.must(t, strings.ReplaceAll(manifest, "NS", ns), "-n", ns, "apply", "--server-side", "-f", "-")
 	}
 	bound := func(t *testing.T) {
 		t.Helper()
@@ -56,21 +60,22 @@ func (c *cluster) undeleteApplications(t *testing.T) {
 		return revision
 	}
 	apply(t, strings.Replace(shopDefinition, "plural: widgets", "plural: widgets, shortNames: [wd]", 1))
+	k.awaitShopDefinition(t, ns)
 	apply(t, strings.Replace(shop, "whenDeleted", "whenScaled", 1))
-	apply(t, strings.ReplaceAll(operatorsObjects, "OWNER", in(t, "", "get", widget, "-o", "jsonpath={.metadata.uid}")))
-	in(t, "", "patch", widget, "--subresource=status", "--type=merge", "-p", `{"status": {"loaded": true}}`)
+	apply(t, strings.ReplaceAll(operatorsObjects, "OWNER", do(t, "get", widget, "-o", "jsonpath={.metadata.uid}")))
+	do(t, "patch", widget, "--subresource=status", "--type=merge", "-p", `{"status": {"loaded": true}}`)
 	pod := in(t, "", "get", "pods", "-l", "job-name=load", "-o", "jsonpath={.items[0].metadata.name}")
-	in(t, "", "patch", "pod", pod, "--subresource=status", "-p", `{"status": {"phase": "Succeeded"}}`)
-	in(t, "", "wait", "--for=condition=Complete", "job/load")
+	do(t, "patch", "pod", pod, "--subresource=status", "-p", `{"status": {"phase": "Succeeded"}}`)
+	do(t, "wait", "--timeout=3m", "--for=condition=Complete", "job/load")
 	bound(t)
 
 	t.Run("a custom resource", func(t *testing.T) {
 		state := func() string {
-			return in(t, "", "get", definition, "--show-managed-fields", "-o", `jsonpath={.spec} {.metadata.annotations} {.metadata.managedFields[?(@.manager!="kube-apiserver")]}`) +
-				in(t, "", "get", widget, "job/load", "-o", "jsonpath={.items[*].status.loaded} {.items[*].status.conditions} {.items[*].status.completionTime}")
+			return do(t, "get", definition, "--show-managed-fields", "-o", `jsonpath={.spec} {.metadata.annotations} {.metadata.managedFields[?(@.manager!="kube-apiserver")]}`) +
+				do(t, "get", widget, "job/load", "-o", "jsonpath={.items[*].status.loaded} {.items[*].status.conditions} {.items[*].status.completionTime}")
 		}
 		before := state()
-		in(t, "", "delete", widget, "job/load", "pvc/w-1", "--ignore-not-found") // the garbage collector may not know the type yet
+		do(t, "delete", widget, "job/load", "pvc/w-1", "--ignore-not-found") // the garbage collector may not know the type yet
 		t.Log(c.must(t, "undelete", "-n", ns, "wd/w", "--yes"))
 		if after := state(); after != before {
 			t.Errorf("before\n%s\nafter\n%s", before, after)
@@ -91,19 +96,19 @@ func (c *cluster) undeleteApplications(t *testing.T) {
 				t.Errorf("an operator could see %v (%v)", o, err)
 			}
 		}
-		uid := in(t, "", "get", widget, "-o", "jsonpath={.metadata.uid}")
+		uid := do(t, "get", widget, "-o", "jsonpath={.metadata.uid}")
 		in(t, uid+" "+uid, "get", "pvc/w-1", "job/load", "-o", "jsonpath={.items[*].metadata.ownerReferences[*].uid}")
 		in(t, "[]", "get", "pods", "-l", "job-name=load", "-o", "jsonpath={.items}")
 		apply(t, "---\n{apiVersion: NS.example.com/v1, kind: Widget, metadata: {name: w}, spec: {size: 2}}")
 	})
 	t.Run("a StatefulSet", func(t *testing.T) {
-		in(t, "", "delete", "sts/db", "pvc/data-db-0", "--cascade=foreground")
+		do(t, "delete", "sts/db", "pvc/data-db-0", "--cascade=foreground")
 		c.must(t, "undelete", "-n", ns, "statefulsets.v1.apps/db", "--yes")
 		bound(t)
 	})
 	t.Run("a scale-down", func(t *testing.T) {
 		in(t, "", "get", "pod/db-0")
-		in(t, "", "scale", "sts/db", "--replicas=0")
+		do(t, "scale", "sts/db", "--replicas=0")
 		in(t, "Released", "get", "pv/apps", "-o", "jsonpath={.status.phase}")
 		c.must(t, "undelete", "namespace/apps", "--yes", "--at", beforeLast(t, "deleting", "pod/db-0"))
 		bound(t)
@@ -112,23 +117,23 @@ func (c *cluster) undeleteApplications(t *testing.T) {
 		for _, status := range []string{"deployed", "uninstalling"} {
 			apply(t, "---\n{apiVersion: v1, kind: Secret, type: helm.sh/release.v1, metadata: {name: release, labels: {owner: helm, status: "+status+"}}}")
 		}
-		in(t, "", "delete", "cm/settings", "secret/release")
+		do(t, "delete", "cm/settings", "secret/release")
 		c.must(t, "undelete", "namespace/apps", "--yes", "--at", beforeLast(t, "deleted", "cm/settings"))
 		in(t, "red deployed", "get", "cm/settings", "secret/release", "-o", "jsonpath={.items[0].data.colour} {.items[1].metadata.labels.status}")
 	})
 	t.Run("a kind that is stored as beta", func(t *testing.T) {
-		ca, err := base64.StdEncoding.DecodeString(in(t, "", "config", "view", "--flatten", "-o", "jsonpath={.clusters[0].cluster.certificate-authority-data}"))
+		ca, err := base64.StdEncoding.DecodeString(do(t, "config", "view", "--flatten", "-o", "jsonpath={.clusters[0].cluster.certificate-authority-data}"))
 		if err != nil {
 			t.Fatal(err)
 		}
-		k.eventually(t, "", fmt.Sprintf("---\n{apiVersion: certificates.k8s.io/v1, kind: ClusterTrustBundle, metadata: {name: ca}, spec: {trustBundle: %q}}", ca), "apply", "--server-side", "-f", "-")
-		in(t, "", "delete", "clustertrustbundle/ca")
+		k.must(t, fmt.Sprintf("---\n{apiVersion: certificates.k8s.io/v1, kind: ClusterTrustBundle, metadata: {name: ca}, spec: {trustBundle: %q}}", ca), "apply", "--server-side", "-f", "-")
+		do(t, "delete", "clustertrustbundle/ca")
 		c.must(t, "undelete", "clustertrustbundle/ca", "--yes")
-		in(t, "", "get", "clustertrustbundle/ca")
+		do(t, "get", "clustertrustbundle/ca")
 	})
 	t.Run("kubectl's short names", func(t *testing.T) {
 		checked := 0
-		for line := range strings.Lines(in(t, "", "api-resources", "--no-headers")) {
+		for line := range strings.Lines(do(t, "api-resources", "--no-headers")) {
 			f := strings.Fields(line) // name, short names, version, namespaced, kind
 			if len(f) != 5 || strings.Contains(f[2], ".") && !strings.Contains(f[2], ".k8s.io/") {
 				continue

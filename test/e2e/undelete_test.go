@@ -19,7 +19,7 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// shopDefinition is a kind of custom resource that is only used in the namespace NS.
+// shopDefinition is the namespace NS, its quota, and a kind of custom resource that is only used there.
 const shopDefinition = `---
 {apiVersion: v1, kind: Namespace, metadata: {name: NS}}
 ---
@@ -33,13 +33,13 @@ spec:
   versions:
   - {name: v1, served: true, storage: true, subresources: {status: {}}, additionalPrinterColumns: [{name: Size, type: integer, jsonPath: .spec.size}],
      schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}
+---
+{apiVersion: v1, kind: ResourceQuota, metadata: {name: all}, spec: {hard: {secrets: "5", services: "5"}}}
 `
 
 // shop is the application in it.
 const shop = `---
 {apiVersion: NS.example.com/v1, kind: Widget, metadata: {name: w}, spec: {size: 9007199254740993}}
----
-{apiVersion: v1, kind: ResourceQuota, metadata: {name: all}, spec: {hard: {secrets: "5", services: "5"}}}
 ---
 {apiVersion: v1, kind: ServiceAccount, metadata: {name: default}, imagePullSecrets: [{name: registry}]}
 ---
@@ -75,6 +75,14 @@ spec:
 {apiVersion: batch/v1, kind: Job, metadata: {name: migrate}, spec: {completions: 0, template: {spec: {restartPolicy: Never, containers: [{name: c, image: none}]}}}}
 `
 
+// awaitShopDefinition waits until the API server serves the new kind, and knows the quota's usage.
+func (k kubectl) awaitShopDefinition(t *testing.T, ns string) {
+	t.Helper()
+	k.eventually(t, "", "", "-n", ns, "get", "widgets."+ns+".example.com")
+	k.eventually(t, "0", "", "-n", ns, "get", "quota/all", "-o", "jsonpath={.status.used.secrets}")
+	k.eventually(t, "", "", "-n", ns, "create", "secret", "generic", "probe", "--dry-run=server") // admission has a cache
+}
+
 // undelete deletes three equal namespaces with their CRDs, and brings each back from another source: the
 // running etcd, a full backup alone, and the continuous backup.
 func (c *cluster) undelete(t *testing.T) {
@@ -84,9 +92,13 @@ func (c *cluster) undelete(t *testing.T) {
 		t.Helper()
 		return k.eventually(t, want, "", append([]string{"-n", ns}, args...)...)
 	}
+	do := func(ns string, args ...string) string {
+		t.Helper()
+		return k.must(t, "", append([]string{"-n", ns}, args...)...)
+	}
 	apply := func(ns, manifest string) {
 		t.Helper()
-		k.eventually(t, "", strings.ReplaceAll(manifest, "NS", ns), "-n", ns, "apply", "--server-side", "-f", "-")
+		k.must(t, strings.ReplaceAll(manifest, "NS", ns), "-n", ns, "apply", "--server-side", "-f", "-")
 	}
 	// contents returns what must be the same afterwards.
 	contents := func(ns string) string {
@@ -112,30 +124,28 @@ func (c *cluster) undelete(t *testing.T) {
 		})
 		return revision
 	}
-	testwait.For(t, "a full backup, so that none is due", 3*time.Minute, func() error {
-		_, err := c.Hactl(t.Context(), "backup", "save") // the agent may be making one
-		return err
-	})
-	inChain(t, "changed", "default", func() { in("default", "", "annotate", "--overwrite", "namespace/default", "probe="+rand.Text()) })
+	c.must(t, "backup", "save") // so that none is due
+	inChain(t, "changed", "default", func() { do("default", "annotate", "--overwrite", "namespace/default", "probe="+rand.Text()) })
 	before := map[string]string{}
 	for _, ns := range namespaces {
 		apply(ns, shopDefinition)
+		k.awaitShopDefinition(t, ns)
 		apply(ns, shop)
-		owner := in(ns, "", "get", "widgets."+ns+".example.com/w", "-o", "jsonpath={.metadata.uid}")
-		in(ns, "", "patch", "secret/db", "-p", fmt.Sprintf(`{"metadata": {"ownerReferences": [{"apiVersion": "%s.example.com/v1", "kind": "Widget", "name": "w", "uid": %q}]}}`, ns, owner))
-		in(ns, "", "wait", "--for=condition=Complete", "job/migrate")
+		owner := do(ns, "get", "widgets."+ns+".example.com/w", "-o", "jsonpath={.metadata.uid}")
+		do(ns, "patch", "secret/db", "-p", fmt.Sprintf(`{"metadata": {"ownerReferences": [{"apiVersion": "%s.example.com/v1", "kind": "Widget", "name": "w", "uid": %q}]}}`, ns, owner))
+		do(ns, "wait", "--timeout=3m", "--for=condition=Complete", "job/migrate")
 		before[ns] = contents(ns)
 	}
 	c.must(t, "backup", "save", file)
-	port := in("full", "", "get", "svc/web", "-o", "jsonpath={.spec.ports[0].nodePort}")
-	address := in("full", "", "get", "svc/web", "-o", "jsonpath={.spec.clusterIP}")
+	port := do("full", "get", "svc/web", "-o", "jsonpath={.spec.ports[0].nodePort}")
+	address := do("full", "get", "svc/web", "-o", "jsonpath={.spec.clusterIP}")
 	for _, ns := range namespaces {
 		apply(ns, strings.Replace(shop, "colour: red", "colour: green", 1))
 	}
 	remove := func(ns string) {
 		t.Helper()
-		in("default", "", "delete", "--wait=false", "namespace", ns)
-		in("default", "", "delete", "crd", "widgets."+ns+".example.com")
+		do("default", "delete", "--wait=false", "namespace", ns)
+		do("default", "delete", "crd", "widgets."+ns+".example.com")
 	}
 	remove("recent")
 	remove("full")
@@ -149,7 +159,7 @@ func (c *cluster) undelete(t *testing.T) {
 		in(ns, colour, "get", "cm/settings", "-o", "jsonpath={.data.colour}")
 		in(ns, "import true ", "get", "jobs", "-o", "jsonpath={range .items[*]}{.metadata.name} {.spec.suspend} {end}")
 		in(ns, "db web ", "get", "pods", "-o", "jsonpath={range .items[*]}{.metadata.labels.app} {end}")
-		in(ns, in(ns, "", "get", "widgets."+ns+".example.com/w", "-o", "jsonpath={.metadata.uid}"), "get", "secret/db", "-o", "jsonpath={.metadata.ownerReferences[*].uid}")
+		in(ns, do(ns, "get", "widgets."+ns+".example.com/w", "-o", "jsonpath={.metadata.uid}"), "get", "secret/db", "-o", "jsonpath={.metadata.ownerReferences[*].uid}")
 		in(ns, "", "get", "cm/kube-root-ca.crt")
 		if out, err := k.run(t.Context(), "{apiVersion: v1, kind: ConfigMap, metadata: {name: settings}, data: {colour: blue}}", "-n", ns, "apply", "--server-side", "-f", "-"); err != nil {
 			t.Errorf("the old field manager cannot change its field: %s", out)
@@ -171,25 +181,25 @@ func (c *cluster) undelete(t *testing.T) {
 		if r := c.must(t, "undelete", "namespace/recent", "--yes", "-o", "json"); json.Unmarshal([]byte(r.stdout), &again) != nil || again.Changed || len(again.Steps) < 10 {
 			t.Errorf("a second run: %v", r)
 		}
-		in("recent", "", "run", "bare", "--image=none")
-		in("recent", "", "delete", "deployment/web", "pod/bare", "--cascade=foreground")
+		do("recent", "run", "bare", "--image=none")
+		do("recent", "delete", "deployment/web", "pod/bare", "--cascade=foreground")
 		for _, object := range []string{"deployment/web", "pod/bare", "job/migrate"} {
 			c.must(t, "undelete", "-n", "recent", object, "--yes")
-			in("recent", "", "get", object)
+			do("recent", "get", object)
 		}
 	})
 	remove("chain") // after the last full backup
 	t.Run("from a full backup alone", func(t *testing.T) {
-		in("default", "", "wait", "--for=delete", "namespace/full")
+		do("default", "wait", "--timeout=3m", "--for=delete", "namespace/full")
 		apply("default", fmt.Sprintf("{apiVersion: v1, kind: Service, metadata: {name: rival}, spec: {type: NodePort, clusterIP: %s, ports: [{port: 80, nodePort: %s}]}}", address, port))
 		r := c.must(t, "undelete", "namespace/full", "--yes", "--from", file)
 		if !strings.Contains(r.stderr, "cluster IP "+address+" is taken") || !strings.Contains(r.stderr, "node port "+port+" is taken") || !strings.Contains(r.stderr, "no backup has the changes") {
 			t.Errorf("it does not say what differs: %v", r)
 		}
-		now := strings.Fields(in("full", "", "get", "svc/web", "-o", "jsonpath={.spec.clusterIP} {.spec.ports[0].nodePort}"))
+		now := strings.Fields(do("full", "get", "svc/web", "-o", "jsonpath={.spec.clusterIP} {.spec.ports[0].nodePort}"))
 		before["full"] = strings.NewReplacer(address, now[0], port, now[1]).Replace(before["full"])
 		isBack(t, "full", "red", r)
-		in("default", "", "delete", "svc/rival")
+		do("default", "delete", "svc/rival")
 	})
 	t.Run("from the continuous backup", func(t *testing.T) {
 		_, err := c.etcd(t).Compact(t.Context(), inChain(t, "deleted", "chain", func() {})) // etcd forgets the deletion
