@@ -110,8 +110,6 @@ func TestThreeMasters(t *testing.T) {
 
 	t.Run("drill", func(t *testing.T) { c.drills(t) })
 
-	t.Run("the dashboard elsewhere", func(t *testing.T) { c.showsElsewhere(t) })
-
 	t.Run("support", func(t *testing.T) { c.supports(t) })
 
 	t.Run("status tells", func(t *testing.T) { c.statusTells(t) })
@@ -119,6 +117,9 @@ func TestThreeMasters(t *testing.T) {
 	t.Run("rights", func(t *testing.T) { c.rights(t) })
 
 	t.Run("the applier of add-ons is killed", c.appliers)
+
+	// This comes late, because an agent records its first figures after a minute.
+	t.Run("the dashboard elsewhere", func(t *testing.T) { c.showsElsewhere(t) })
 
 	t.Run("acceptance", func(t *testing.T) { acceptance.Run(t, c.acceptance(t)) })
 
