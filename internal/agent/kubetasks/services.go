@@ -16,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -86,7 +87,7 @@ func (s *ServiceCheck) Register(r prometheus.Registerer) {
 
 // Run checks until ctx ends.
 func (s *ServiceCheck) Run(ctx context.Context) error {
-	return supervise.Every(ctx, servicesEvery, func(ctx context.Context) error {
+	return supervise.Every(ctx, inject.Timer(servicesEvery), func(ctx context.Context) error {
 		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))
 		if err != nil {
 			return err

@@ -16,6 +16,7 @@ import (
 	"k8s.io/client-go/util/cert"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -60,7 +61,7 @@ func periodic(l layout.Layout, retry time.Duration, check func(context.Context, 
 				return
 			}
 			report(apiclient.Ignore(err, http.StatusNotFound)) // in an upgrade the object may come later
-			pause = keepEvery
+			pause = inject.Timer(keepEvery)
 			if err != nil {
 				pause = retry
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/agent/logship"
+	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -72,7 +73,7 @@ func (t *Telemetry) Run(ctx context.Context) error {
 // guard returns the task that keeps a store from filling its node's disk.
 func (t *Telemetry) guard(s builtin.Store, place config.Storage) func(context.Context, func(error)) {
 	onNode := place.Class == "" || place.Class == "local-path"
-	return periodic(t.Layout, keepEvery, func(ctx context.Context, api *apiclient.Client) error { return checkRoom(ctx, api, s, onNode) })
+	return periodic(t.Layout, inject.Timer(keepEvery), func(ctx context.Context, api *apiclient.Client) error { return checkRoom(ctx, api, s, onNode) })
 }
 
 // follow runs each task while its add-on is enabled. While etcd is down nothing changes: the logs
