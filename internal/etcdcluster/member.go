@@ -203,7 +203,7 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 	go func() {
 		e, err := embed.StartEtcd(cfg)
 		if err == nil {
-			commits := committer{server: e.Server, registry: m.cfg.Kubernetes.Dir()}
+			commits := committer{server: e.Server, database: e.Server.Backend, registry: m.cfg.Kubernetes.Dir()}
 			e.Server.GoAttach(commits.run)
 			m.server.Store(e.Server)
 			close(started)
@@ -369,6 +369,9 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 		case <-e.Server.StopNotify():
 			return m.stopped(e)
 		case err := <-e.Err():
+			if m.removed.Load() { // listeners that wait for it to get ready fail before the server has stopped
+				return m.stopped(e)
+			}
 			return fmt.Errorf("etcd member %s: %w: %w", m.cfg.Name, ErrStopped, wire.ListenerError(err))
 		}
 	}
