@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync"
 
 	"github.com/hactl/hactl/test/programs"
 )
@@ -68,7 +69,7 @@ func (i Image) build(ctx context.Context, cache string) (Built, error) {
 	var layers []descriptor
 	var digests []string
 	for _, l := range content {
-		d, err := store(cache, "application/vnd.oci.image.layer.v1.tar", l.write)
+		d, err := l.store(cache)
 		if err != nil {
 			return Built{}, err
 		}
@@ -88,6 +89,28 @@ func (i Image) build(ctx context.Context, cache string) (Built, error) {
 	const manifestType = "application/vnd.oci.image.manifest.v1+json"
 	manifest, err := store(cache, manifestType, asJSON(object{"schemaVersion": 2, "mediaType": manifestType, "config": config, "layers": layers}))
 	return Built{Name: i.Name, manifest: manifest, blobs: append([]descriptor{config}, layers...)}, err
+}
+
+// stored has the descriptors of the layers that this process has hashed.
+var stored sync.Map
+
+// store puts the layer into the cache. It reads the files again only if their sizes or times have changed.
+func (l layer) store(cache string) (descriptor, error) {
+	versions := map[string]string{}
+	for name, e := range l {
+		if info, err := os.Stat(e.source); err == nil {
+			versions[name] = fmt.Sprint(info.Size(), info.ModTime())
+		}
+	}
+	key := fmt.Sprint(cache, l, versions)
+	if d, ok := stored.Load(key); ok {
+		return d.(descriptor), nil
+	}
+	d, err := store(cache, "application/vnd.oci.image.layer.v1.tar", l.write)
+	if err == nil {
+		stored.Store(key, d)
+	}
+	return d, err
 }
 
 func asJSON(v any) func(io.Writer) error {

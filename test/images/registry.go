@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"time"
@@ -20,11 +19,11 @@ const registryAddress = "10.245.1.1:5000"
 
 // Registry is Debian's docker-registry at the lab's own end of its network. It has each image under
 // its repository, whichever registry its name begins with.
-type Registry struct{ client *http.Client }
+type Registry struct{ dir string }
 
 // OpenRegistry returns the registry that StartRegistry has started in a lab.
 func OpenRegistry(lab *hosts.Lab) *Registry {
-	return &Registry{&http.Client{Transport: &http.Transport{DialContext: lab.DialContext, DisableKeepAlives: true}}}
+	return &Registry{filepath.Join(lab.Dir(), "registry")}
 }
 
 // StartRegistry starts an empty registry, which ends with the lab.
@@ -33,9 +32,9 @@ func StartRegistry(ctx context.Context, lab *hosts.Lab) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	config := filepath.Join(lab.Dir(), "registry.yaml")
+	r, config := OpenRegistry(lab), filepath.Join(lab.Dir(), "registry.yaml")
 	text := fmt.Sprintf("{version: 0.1, http: {addr: %q}, storage: {filesystem: {rootdirectory: %q}}, log: {level: warn}}",
-		registryAddress, filepath.Join(lab.Dir(), "registry"))
+		registryAddress, r.dir)
 	if err := os.WriteFile(config, []byte(text), 0o600); err != nil {
 		return nil, err
 	}
@@ -43,12 +42,12 @@ func StartRegistry(ctx context.Context, lab *hosts.Lab) (*Registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := OpenRegistry(lab)
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		if _, err = r.do(ctx, http.MethodGet, Mirror+"/v2/", nil); err == nil {
-			return r, nil
+		conn, err := lab.DialContext(ctx, "tcp", registryAddress)
+		if err == nil {
+			return r, conn.Close()
 		}
 		select {
 		case err := <-ended:
@@ -60,63 +59,48 @@ func StartRegistry(ctx context.Context, lab *hosts.Lab) (*Registry, error) {
 	}
 }
 
-// Push builds images and uploads them.
+// Push builds images and adds them to the registry.
 func (r *Registry) Push(ctx context.Context, images ...Image) error {
 	built, err := Build(ctx, images...)
 	if err != nil {
 		return err
 	}
 	for _, i := range built {
-		if err := r.push(ctx, i); err != nil {
+		if err := r.push(i); err != nil {
 			return fmt.Errorf("push %s: %w", i.Name, err)
 		}
 	}
 	return nil
 }
 
-func (r *Registry) push(ctx context.Context, i Built) error {
+// push writes an image in the layout of docker-registry's storage. The blobs are links to the cache, because
+// an upload would copy and hash them for each lab.
+func (r *Registry) push(i Built) error {
 	repository, tag, err := split(i.Name)
 	if err != nil {
 		return err
 	}
-	base := Mirror + "/v2/" + repository
+	dir := func(path ...string) string {
+		name := filepath.Join(r.dir, "docker/registry/v2", filepath.Join(path...))
+		err = errors.Join(err, os.MkdirAll(name, 0o755))
+		return name
+	}
+	refer := func(d descriptor, from string) {
+		file := filepath.Join(dir("repositories", repository, from), "link")
+		err = errors.Join(err, os.WriteFile(file, []byte(d.Digest), 0o644))
+	}
+	add := func(d descriptor, kind string) {
+		sum := filepath.Base(d.file)
+		linkErr := os.Symlink(d.file, filepath.Join(dir("blobs/sha256", sum[:2], sum), "data"))
+		if !errors.Is(linkErr, fs.ErrExist) {
+			err = errors.Join(err, linkErr)
+		}
+		refer(d, kind+"/sha256/"+sum)
+	}
 	for _, d := range i.blobs {
-		if _, err := r.do(ctx, http.MethodHead, base+"/blobs/"+d.Digest, nil); err == nil {
-			continue
-		}
-		upload, err := r.do(ctx, http.MethodPost, base+"/blobs/uploads/", nil)
-		if err != nil {
-			return err
-		}
-		if _, err := r.do(ctx, http.MethodPut, upload+"&digest="+d.Digest, &d); err != nil {
-			return err
-		}
+		add(d, "_layers")
 	}
-	_, err = r.do(ctx, http.MethodPut, base+"/manifests/"+tag, &i.manifest)
+	add(i.manifest, "_manifests/revisions")
+	refer(i.manifest, "_manifests/tags/"+tag+"/current")
 	return err
-}
-
-// do sends a request, with a blob unless that is nil, and returns the Location of the response.
-func (r *Registry) do(ctx context.Context, method, url string, blob *descriptor) (string, error) {
-	req, err := http.NewRequestWithContext(ctx, method, url, nil)
-	if err != nil {
-		return "", err
-	}
-	if blob != nil {
-		if req.Body, err = os.Open(blob.file); err != nil {
-			return "", err
-		}
-		req.ContentLength = blob.Size
-		req.Header.Set("Content-Type", blob.MediaType)
-	}
-	resp, err := r.client.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode >= http.StatusMultipleChoices {
-		text, _ := io.ReadAll(resp.Body)
-		return "", fmt.Errorf("%s %s: %s: %s", method, url, resp.Status, text)
-	}
-	return resp.Header.Get("Location"), nil
 }

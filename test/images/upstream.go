@@ -104,13 +104,13 @@ func pause(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	source, err := store.Source(ctx, kube, "k8s.io/kubernetes")
-	if err != nil {
-		return "", err
-	}
 	program := filepath.Join(store.Cache(), "pause-"+kube.Version)
 	if _, err := os.Stat(program); err == nil {
 		return program, nil
+	}
+	source, err := store.Source(ctx, kube, "k8s.io/kubernetes")
+	if err != nil {
+		return "", err
 	}
 	fresh := fmt.Sprintf("%s.new-%d", program, os.Getpid())
 	if _, err := run(ctx, source, "gcc", "-Os", "-static", "-s", "-o", fresh, "build/pause/linux/pause.c"); err != nil {

@@ -45,10 +45,7 @@ func Adapt(ctx context.Context, h *hosts.Host) error {
 	if err != nil {
 		return err
 	}
-	files := []file{
-		text("/etc/systemd/system/kubelet.service.d/lab.conf", labDropIn, 0o644),
-		text("/usr/local/sbin/lab-node", labScript, 0o755),
-	}
+	files := labFiles()
 	runtime, kubelet := noCgroups, noLimits
 	if strings.Contains(string(groups), ":memory:") {
 		runtime, kubelet = "", ""

@@ -110,21 +110,29 @@ func write(ctx context.Context, h *hosts.Host, files []file) error {
 	return nil
 }
 
+// labFiles returns the files that every node of the lab has.
+func labFiles() []file {
+	return []file{
+		text("/etc/systemd/system/kubelet.service.d/lab.conf", labDropIn, 0o644),
+		text("/usr/local/sbin/lab-node", labScript, 0o755),
+		text("/etc/systemd/system/lab-end-pods.service", endPodsUnit, 0o644),
+		text("/etc/systemd/system/final.target.d/lab.conf", "[Unit]\nWants=lab-end-pods.service\n", 0o644),
+	}
+}
+
 // nodeFiles returns the files of a node.
 func nodeFiles(o Options) ([]file, error) {
 	config, place := fmt.Sprintf(kubeletConfig, o.StaticPods)+noLimits+labConfig+o.Config, "/var/lib/kubelet/config.yaml"
 	if o.Worker {
 		config, place = noLimits+labConfig+o.Config, ownConfig
 	}
-	files := []file{
+	files := append(labFiles(),
 		text("/etc/containerd/config.toml", fmt.Sprintf(containerdConfig, fmt.Sprintf("  sandbox_image = %q\n", ImageName)+noCgroups), 0o644),
 		text("/etc/cni/net.d/10-lab.conflist", cniConfig, 0o644),
 		text("/usr/lib/systemd/system/kubelet.service", kubeletUnit, 0o644),
 		text("/usr/lib/systemd/system/kubelet.service.d/10-kubeadm.conf", kubeadmDropIn, 0o644),
-		text("/etc/systemd/system/kubelet.service.d/lab.conf", labDropIn, 0o644),
-		text("/usr/local/sbin/lab-node", labScript, 0o755),
 		text("/etc/tmpfiles.d/static-pods.conf", "d "+o.StaticPods+" 0700\n", 0o644), // the folder may be below /run
-	}
+	)
 	if o.Standalone {
 		cert, key, err := Pair()
 		if err != nil {
@@ -210,6 +218,18 @@ want kernel/keys/root_maxbytes 25000000
 test -e /dev/kmsg || ln -s null /dev/kmsg
 `
 )
+
+// endPodsUnit kills what containerd's unit has left, after a shutdown has stopped all units. systemd would first
+// wait 90 s for the processes that ignore SIGTERM.
+const endPodsUnit = `[Unit]
+DefaultDependencies=no
+After=shutdown.target
+Before=final.target
+
+[Service]
+Type=oneshot
+ExecStart=-/bin/sh -c 'echo 1 >/sys/fs/cgroup/system.slice/containerd.service/cgroup.kill'
+`
 
 const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1
 kind: KubeletConfiguration
