@@ -3,55 +3,49 @@
 package kubeadm
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"net"
-	"os"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
-	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
-
-	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/informer"
-	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
 
-// story is a cluster in use.
-type story struct {
-	*clients
-	informer *informer.Informer
-	pods     string // the application's containers at the beginning
-	files    string // of kubeadm, at the beginning
-	scaled   int
-	visits   string // the visitor's log so far
-	addons   string // the containers of kube-proxy and CoreDNS at the beginning
-}
-
+// TestApplyUndoApplyCommit adopts three masters, while commands are killed and masters fail.
 func TestApplyUndoApplyCommit(t *testing.T) {
-	s := begin(t, Options{Release: Newest(programs.OldEtcd), Audit: true}, []string{"m1", "m2", "m3"})
-	s.tell(t, s.parts())
+	s := begin(t, Options{Release: Newest(programs.OldEtcd), Audit: true}, []string{"m1", "m2", "m3"}, "m4")
+	s.tell(t, []part{
+		{"plan", func(t *testing.T) { s.watchLocalhost(t); s.plan(t) }},
+		{"apply, killed at each step", func(t *testing.T) {
+			s.adopt(t, "apply", "check", "backup", "install", "bridge", "turn", "controllers", "port", "etcd", "start")
+			s.adopted(t)
+		}},
+		{"undo, killed at each step, with power cuts", func(t *testing.T) {
+			s.adopt(t, "undo", "turn", "downgrade", powerCut, "stop", "etcd", powerCut, "port", "controllers", recovered, "others")
+			s.returned(t)
+			s.localhostStayed(t)
+		}},
+		{"apply, with power cuts", func(t *testing.T) { s.adopt(t, "apply", "port", powerCut, "etcd", powerCut); s.adopted(t) }},
+		{"a master is lost, and replaced", func(t *testing.T) { s.lose(t); s.replace(t) }},
+		{"commit", s.commit},
+		{"kubeadm reset", s.reset},
+	})
 }
 
+// TestOneMasterGrowsToThree adopts a single master with add-ons, a proxy, and a disk for etcd.
 func TestOneMasterGrowsToThree(t *testing.T) {
-	s := begin(t, Options{Release: Newest(programs.OldEtcd)}, []string{"m1"}, "m2", "m3")
-	s.tell(t, s.alone())
-}
-
-func (s *story) alone() []part {
-	return []part{
-		{"plan", func(t *testing.T) { s.sh(t, "m1", hostcluster.Hactl+" adopt plan >"+planned) }},
+	s := begin(t, Options{Release: Newest(programs.OldEtcd), Complete: true}, []string{"m1"}, "m2", "m3")
+	s.tell(t, []part{
+		{"plan, and obstacles", func(t *testing.T) {
+			s.startVisitor(t)
+			s.sh(t, "m1", hostcluster.Hactl+" adopt plan >"+planned)
+			s.obstacles(t)
+		}},
 		{"apply, and undo while the member is down", func(t *testing.T) {
 			s.adopt(t, "apply")
 			s.sh(t, "m1", "systemctl stop hactl-agent hactl-etcd")
@@ -59,9 +53,69 @@ func (s *story) alone() []part {
 			s.returned(t)
 		}},
 		{"apply", func(t *testing.T) { s.adopt(t, "apply"); s.adopted(t) }},
-		{"commit", func(t *testing.T) { s.adopt(t, "commit"); s.secretsAre(t, encrypted) }},
+		{"commit", func(t *testing.T) { s.adopt(t, "commit"); s.isCommitted(t) }},
 		{"kubeadm reset", s.reset},
 		{"grow", s.grow},
+		{"a power cut", s.diskReturns},
+	})
+}
+
+// lose takes the master that has the virtual IP, when m2's commit has just begun.
+func (s *story) lose(t *testing.T) {
+	must(t, s.interrupt(t.Context(), t, s.Host(2), []string{hostcluster.Hactl, "adopt", "commit"}, "decide"))
+	s.refused(t, "m3", "committed", "adopt", "undo")
+	s.powerCuts.Store(true)
+	s.sh(t, "m3", "ip address | grep -F "+VIP)
+	must(t, s.PowerOff(t.Context(), "m3"))
+	s.Masters = s.Masters[:2]
+	testwait.For(t, "the endpoint", whole.Patience, func() error {
+		_, err := s.tryKubectl(t, "--request-timeout=2s", "get", "secret", "old")
+		return err
+	})
+}
+
+// replace follows docs/reference/adopt.md for the loss of m3, up to the last commit.
+func (s *story) replace(t *testing.T) {
+	commit := []string{hostcluster.Hactl, "adopt", "commit", "--timeout=10m"}
+	must(t, s.interrupt(t.Context(), t, s.Host(2), commit, "elections"))
+	s.refused(t, "m1", "every master must be available", commit[1:]...)
+	s.intact(t)
+	s.sh(t, "m1", fmt.Sprintf("sed -i 's/m3/m4/; s/%s/%s/' %s", s.Host(3).Address(), s.Host(5).Address(), planned))
+	s.sh(t, "m4", "mkdir -p "+auditDir)
+	must(t, s.Write(t.Context(), "m4", auditPolicy, auditRules, 0o600))
+	s.join(t, s.sh(t, "m1", "cat "+planned), "m4")
+}
+
+// commit first kills m1's command in the middle of the encryption.
+func (s *story) commit(t *testing.T) {
+	t.Log(s.sh(t, "m1", `: >/root/out; `+hostcluster.Hactl+` adopt commit --timeout=10m >/root/out 2>&1 &
+until grep -q ' trust: ' /root/out; do kill -0 $! || { cat /root/out; exit 1; }; sleep 0.2; done; kill -9 $!; wait; cat /root/out`))
+	s.adopt(t, "commit", "encrypt")
+	s.Masters = append(s.Masters, "m4")
+	s.isCommitted(t)
+}
+
+// reset does what docs/adopt.md forbids, and then what it says about that.
+func (s *story) reset(t *testing.T) {
+	members := func() (ids []string) {
+		r, _ := s.Report(t.Context(), "m1")
+		for _, m := range r.Etcd.Members {
+			ids = append(ids, m.ID)
+		}
+		return ids
+	}
+	before := members()
+	s.addons = "" // kubeadm removes those on m1
+	t.Log(s.sh(t, "m1", `printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ResetConfiguration\nforce: true\ntimeouts: {etcdAPICall: 2s, kubernetesAPICall: 2s}\n' >/root/reset.yaml
+kubeadm reset --config /root/reset.yaml 2>&1; test ! -e /etc/kubernetes/pki/ca.key`))
+	if len(s.Masters) > 1 {
+		s.awaitWrite(t)
+	}
+	t.Log(s.sh(t, "m1", "cp -r /var/lib/hactl-adopt.committed/pki /etc/kubernetes/; "+hostcluster.Hactl+" bootstrap --timeout=10m 2>&1"))
+	s.healthy(t)
+	s.awaitWrite(t)
+	if after := members(); len(after) != len(s.Masters) || !slices.Equal(after, before) {
+		t.Errorf("etcd's members are %v, and were %v", after, before)
 	}
 }
 
@@ -89,435 +143,4 @@ func (s *story) join(t *testing.T, text string, machines ...string) {
 	if r, _ := s.Report(t.Context(), machines[0]); len(r.Etcd.Members) != 3 {
 		t.Errorf("etcd's members: %+v", r.Etcd.Members)
 	}
-}
-
-// tell goes on after a failed check, but not after a part that could not be finished.
-func (s *story) tell(t *testing.T, parts []part) {
-	for _, part := range parts {
-		finished := false
-		ok := t.Run(part.name, func(t *testing.T) {
-			t.Log("from", time.Now().Format(clock))
-			part.do(t)
-			finished = true
-			s.intact(t)
-		})
-		if !ok {
-			t.Log(s.diagnosis())
-		}
-		if !finished {
-			return
-		}
-	}
-}
-
-type part struct {
-	name string
-	do   func(*testing.T)
-}
-
-func (s *story) parts() []part {
-	return []part{
-		{"plan", s.plan},
-		{"apply, killed at each step", func(t *testing.T) {
-			s.adopt(t, "apply", "check:done", "backup:done", "install:done", "bridge:done", "turn:done", "controllers:done", "port:done", "etcd:done", "start:done")
-			s.adopted(t)
-		}},
-		{"undo, killed at each step", func(t *testing.T) {
-			s.adopt(t, "undo", "turn:done", "downgrade:done", "stop:done", "etcd:done", "port:done", "controllers:done", "others:done")
-			s.returned(t)
-		}},
-		{"apply", func(t *testing.T) { s.adopt(t, "apply"); s.adopted(t) }},
-		{"commit", s.commit},
-		{"kubeadm reset", s.reset},
-		{"a master is lost", s.lose},
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-const (
-	oldConf = "/root/admin.conf" // on the worker
-	planned = "/root/cluster.yaml"
-)
-
-// keepVariable keeps the lab of a failed test, if it is set.
-const keepVariable = "HACTL_LAB_KEEP"
-
-func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
-	ctx, program := t.Context(), informer.Program(t)
-	o.Detach = os.Getenv(keepVariable) != ""
-	dir, err := os.MkdirTemp("", "hactl-kubeadm-")
-	must(t, err)
-	c, err := Boot(ctx, dir, o, masters, []string{"w1"}, spares)
-	if err != nil {
-		t.Fatal(err, os.RemoveAll(dir))
-	}
-	t.Cleanup(func() {
-		if o.Detach && t.Failed() {
-			t.Logf("the lab stays: go run ./test/hosts/cmd/lab --lab %s exec m1 -- sh; end it with down, and remove %s", c.Name(), dir)
-			return
-		}
-		must(t, errors.Join(c.Down(context.WithoutCancel(ctx)), os.RemoveAll(dir)))
-	})
-	s := &story{clients: &clients{Cluster: c}}
-	if err := c.Start(ctx, dir); err != nil {
-		t.Fatal(err, s.diagnosis())
-	}
-	conf, err := c.Host(1).ReadFile(ctx, "/etc/kubernetes/admin.conf")
-	must(t, err)
-	must(t, errors.Join(c.Write(ctx, "w1", oldConf, string(conf), 0o600), c.Host(len(masters)+1).CopyTo(ctx, program, "/root/informer")))
-	s.tls, err = c.TLS(ctx, "admin.conf")
-	must(t, err)
-	s.kubectl(t, "create", "deployment", "app", "--image="+node.ImageName, "--replicas=2", "--", "/podwork", "serve", ":8080")
-	s.kubectl(t, "create", "deployment", "later", "--image="+node.ImageName, "--replicas=0")
-	s.kubectl(t, "create", "secret", "generic", "old", "--from-literal=a=b")
-	s.kubectl(t, "rollout", "status", "deployment/app")
-	s.staticPods(t, 4*len(s.Masters))
-	s.pods, s.files = s.containers(t), s.kubeadmsFiles(t)
-	cmd, err := c.Command(context.WithoutCancel(ctx), "w1", "/root/informer", oldConf) // it ends in a cleanup
-	must(t, err)
-	s.informer = informer.Start(t, cmd)
-	var running sync.WaitGroup
-	running.Go(func() { s.run(ctx) })
-	t.Cleanup(running.Wait)
-	return s
-}
-
-// sh runs a script on a host.
-func (s *story) sh(t *testing.T, host, script string) string {
-	t.Helper()
-	out, err := s.Exec(t.Context(), host, "sh", "-ec", script)
-	if err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
-	return out
-}
-
-// kubectl runs on the worker, with the kubeconfig from before.
-func (s *story) kubectl(t *testing.T, args ...string) string {
-	t.Helper()
-	out, err := s.tryKubectl(t, args...)
-	must(t, err)
-	return out
-}
-
-func (s *story) tryKubectl(t *testing.T, args ...string) (string, error) {
-	return s.Exec(t.Context(), "w1", append([]string{hostcluster.Kubectl, "--kubeconfig", oldConf}, args...)...)
-}
-
-func (s *story) containers(t *testing.T) string {
-	return s.kubectl(t, "get", "pods", "-l", "app=app", "-o", "jsonpath={.items[*].status.containerStatuses[*]['containerID','restartCount']}")
-}
-
-// kubeadmsFiles returns the checksums of everything in the masters' /etc/kubernetes, and kubeadm's ConfigMap.
-func (s *story) kubeadmsFiles(t *testing.T) (all string) {
-	for _, m := range s.Masters {
-		all += s.sh(t, m, "find /etc/kubernetes -type f -size +0 | sort | xargs sha256sum")
-	}
-	return all + s.kubectl(t, "get", "-n", "kube-system", "configmap/kubeadm-config", "-o", "jsonpath={.data}")
-}
-
-func (s *story) staticPods(t *testing.T, want int) {
-	t.Helper()
-	testwait.For(t, "the static pods", 2*time.Minute, func() error {
-		out, err := s.tryKubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app", "--no-headers")
-		if err == nil && (strings.Count(out, "\n") != want || strings.Count(out, " 1/1 ") != want) {
-			return errors.New(out)
-		}
-		return err
-	})
-}
-
-// refused expects hactl to end with that code, and to say why.
-func (s *story) refused(t *testing.T, host, why string, args ...string) {
-	t.Helper()
-	_, err := s.Hactl(t.Context(), host, args...)
-	if failed := (*hosts.ExecError)(nil); !errors.As(err, &failed) || failed.Code != exitcode.Refused || !strings.Contains(failed.Stderr, why) {
-		t.Errorf("hactl %s: want a refusal because of %q, got %v", args, why, err)
-	}
-}
-
-func (s *story) plan(t *testing.T) {
-	s.sh(t, "m2", "sed 's/name: kube-scheduler/name: copy/; s/image: .*/image: none/' /etc/kubernetes/manifests/kube-scheduler.yaml | grep -v tier: >/etc/kubernetes/manifests/z.bak")
-	s.refused(t, "m2", "z.bak is a second manifest", "adopt", "plan")
-	s.sh(t, "m2", "rm /etc/kubernetes/manifests/z.bak")
-	t.Log(s.sh(t, "m1", hostcluster.Hactl+" adopt plan 2>&1 >"+planned+"; cat "+planned))
-	text := s.sh(t, "m1", "cat "+planned)
-	for _, m := range s.Masters {
-		if got := s.sh(t, m, hostcluster.Hactl+" adopt plan"); got != text {
-			t.Errorf("%s plans something else:\n%s", m, got)
-		}
-		must(t, s.Write(t.Context(), m, planned, text, 0o644))
-	}
-	s.sh(t, "m1", "sed '/kubelet-certificate-authority/d' "+planned+" >/root/edited.yaml")
-	s.refused(t, "m1", "kubelet-certificate-authority", "adopt", "apply", "-f", "/root/edited.yaml")
-	s.sh(t, "m1", hostcluster.Hactl+" adopt apply --dry-run -f "+planned+"; test ! -e /var/lib/hactl-adopt")
-	s.refused(t, "m1", "has not taken", "adopt", "commit")
-	if got := s.kubeadmsFiles(t); got != s.files {
-		t.Errorf("something has changed:\n%s\nwas:\n%s", got, s.files)
-	}
-}
-
-// adopt runs a command on all masters. On the victim it is first killed at each of the steps.
-func (s *story) adopt(t *testing.T, command string, kills ...string) {
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	argv := []string{hostcluster.Hactl, "adopt", command, "--timeout=20m"}
-	victim := "m2"
-	if command == "apply" {
-		argv = append(argv, "-f", planned)
-	} else if s.powerCuts.Load() && len(kills) > 0 {
-		victim = s.firstToReturn(t)
-	}
-	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
-		run := func(kill string) (string, error) {
-			began := time.Now()
-			out, err := h.Exec(ctx, append([]string{"sh", "-c", `HACTL_TEST_KILL_AT=$0 "$@" 2>&1`, kill}, argv...)...)
-			t.Logf("%s, from %s:\n%s", h.Name(), began.Format(clock), out)
-			return out, err
-		}
-		for _, kill := range kills {
-			if h.Name() != victim {
-				break
-			}
-			if out, err := run(kill); !strings.Contains(out, "killed at "+kill) {
-				cancel()
-				return fmt.Errorf("it was not killed at %s: %w", kill, err)
-			}
-			if err := s.reboot(t, h); err != nil {
-				cancel()
-				return err
-			}
-		}
-		_, err := run("")
-		if err != nil {
-			cancel()
-		}
-		return err
-	}))
-	s.awaitWrite(t) // HAProxy has to notice that a single master is back
-}
-
-func (s *story) healthy(t *testing.T) {
-	t.Helper()
-	t.Run("hactl status", func(t *testing.T) {
-		testwait.For(t, "health", time.Minute, func() error { _, err := s.Report(t.Context(), "m1"); return err })
-	})
-}
-
-// controllers returns the command lines of all controller managers.
-func (s *story) controllers(t *testing.T) (all string) {
-	for _, m := range s.Masters {
-		all += s.sh(t, m, "ps -eo args | grep '^[^ ]*kube-controller-manager ' || true")
-	}
-	return all
-}
-
-func (s *story) adopted(t *testing.T) {
-	defer s.healthy(t)
-	s.staticPods(t, 0)
-	if all := s.controllers(t); strings.Count(all, "\n") != 1 || !strings.Contains(all, "--leader-elect=true") {
-		t.Errorf("want one controller manager, in kubeadm's election:\n%s", all)
-	}
-	s.refused(t, "m1", "hactl adopt commit", "secrets", "rotate", "--yes")
-	secret := fmt.Sprint("new", s.scaled)
-	s.kubectl(t, "create", "secret", "generic", secret, "--from-literal=a=b")
-	s.audited(t, secret)
-	s.secretsAre(t, plain)
-	s.serviceLeadsTo(t, 6444)
-	// As kubeadm join does.
-	s.sh(t, "w1", "curl -fsk https://"+Endpoint+"/api/v1/namespaces/kube-public/configmaps/cluster-info")
-}
-
-func (s *story) auditDir() string {
-	if s.Audit {
-		return auditDir
-	}
-	return "/var/log/hactl"
-}
-
-// audited expects a new Secret in an audit log. It leaves a rotated log that belongs to one of systemd's users.
-func (s *story) audited(t *testing.T, secret string) {
-	t.Helper()
-	testwait.For(t, "the audit log", time.Minute, func() error {
-		if !slices.ContainsFunc(s.Masters, func(m string) bool {
-			_, err := s.Exec(t.Context(), m, "grep", "-qF", `"name":"`+secret+`"`, s.auditDir()+"/audit.log")
-			return err == nil
-		}) {
-			return errors.New("none has " + secret)
-		}
-		return nil
-	})
-	s.sh(t, "m1", "install -m 600 -o 61184 -g 61184 /dev/null "+s.auditDir()+"/audit-$(date +%FT%H-%M-%S).000.log")
-}
-
-func (s *story) returned(t *testing.T) {
-	s.refused(t, "m1", "kubeadm runs this master", "reset", "--yes")
-	s.staticPods(t, 4*len(s.Masters))
-	if got := s.kubeadmsFiles(t); got != s.files {
-		t.Errorf("kubeadm has:\n%s\nit had:\n%s", got, s.files)
-	}
-	for _, m := range s.Masters {
-		if left := s.sh(t, m, "find /etc/systemd/system /var/lib "+disk+" -maxdepth 2 -name '*hactl*' ! -name '*.undone'; pgrep -a 'hactl|podmaster' || true"); left != "" {
-			t.Errorf("left on %s:\n%s", m, left)
-		}
-		if theirs := s.sh(t, m, "find /var/lib/etcd/ /etc/kubernetes "+s.auditDir()+" -ignore_readdir_race ! '(' -uid 0 -gid 0 ')' -ls"); theirs != "" {
-			t.Errorf("not root's on %s:\n%s", m, theirs)
-		}
-	}
-	s.serviceLeadsTo(t, 6443)
-	argv := []string{"kubeadm", "upgrade", "plan", s.Version}
-	if !s.Complete {
-		argv = append(argv, "--ignore-preflight-errors=CoreDNSUnsupportedPlugins,CoreDNSMigration")
-	}
-	if out, err := s.Exec(t.Context(), "m1", argv...); err != nil || !strings.Contains(out, "Cluster version: ") {
-		t.Errorf("%v\n%s", err, out)
-	}
-}
-
-func (s *story) serviceLeadsTo(t *testing.T, port int) {
-	t.Helper()
-	if got := s.kubectl(t, "get", "endpointslice/kubernetes", "-o", "jsonpath={.ports[*].port}"); got != fmt.Sprint(port) {
-		t.Errorf("the kubernetes Service leads to port %s, want %d", got, port)
-	}
-}
-
-func (s *story) commit(t *testing.T) {
-	s.sh(t, "m1", "! HACTL_TEST_KILL_AT=decide:done "+hostcluster.Hactl+" adopt commit")
-	s.refused(t, "m3", "committed", "adopt", "undo")
-	// m1 is killed in the middle of the encryption.
-	t.Log(s.sh(t, "m1", `: >/root/out; `+hostcluster.Hactl+` adopt commit --timeout=10m >/root/out 2>&1 &
-until grep -q ' trust: ' /root/out; do kill -0 $! || { cat /root/out; exit 1; }; sleep 0.2; done; kill -9 $!; wait; cat /root/out`))
-	s.adopt(t, "commit", "decide:done", "elections:done", "encrypt:done")
-	s.isCommitted(t)
-}
-
-func (s *story) isCommitted(t *testing.T) {
-	defer s.healthy(t)
-	if all := s.controllers(t); strings.Count(all, "\n") != 1 || !strings.Contains(all, "--leader-elect=false") {
-		t.Errorf("want one controller manager, elected by podmaster:\n%s", all)
-	}
-	s.secretsAre(t, encrypted)
-	s.sh(t, "m2", "cmp "+planned+" "+whole.ConfigFile+`; test -z "$(ls /etc/hactl/cluster.yaml.d)"`)
-	// It is a cluster like any other.
-	for _, args := range [][]string{{"bootstrap"}, {"backup", "save"}} {
-		if _, err := s.Hactl(t.Context(), "m2", args...); err != nil {
-			t.Error(err)
-		}
-	}
-}
-
-// How a Secret begins in etcd.
-const (
-	plain     = "k8s\x00"
-	encrypted = "k8s:enc:secretbox:"
-)
-
-func (s *story) secretsAre(t *testing.T, prefix string) {
-	t.Helper()
-	read := func(name string) []byte { return []byte(s.sh(t, "m1", "cat /etc/kubernetes/pki/etcd/"+name)) }
-	conf, err := pki.Kubeconfig{CA: read("ca.crt"), Cert: read("healthcheck-client.crt"), Key: read("healthcheck-client.key")}.TLS()
-	must(t, err)
-	dial := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return s.DialContext(ctx, "tcp", address) })
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.Host(1).Address().String() + ":2379"}, TLS: conf, DialOptions: []grpc.DialOption{dial}})
-	must(t, err)
-	defer etcd.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	all, err := etcd.Get(ctx, "/registry/secrets/", clientv3.WithPrefix())
-	if err != nil || len(all.Kvs) < 2 {
-		t.Errorf("the Secrets in etcd: %v, %v", all, err)
-		return
-	}
-	for _, kv := range all.Kvs {
-		if !strings.HasPrefix(string(kv.Value), prefix) {
-			t.Errorf("%s begins with %.20q, want %q", kv.Key, kv.Value, prefix)
-		}
-	}
-}
-
-// reset does what docs/adopt.md forbids, and then what it says about that.
-func (s *story) reset(t *testing.T) {
-	members := func() (ids []string) {
-		r, _ := s.Report(t.Context(), "m1")
-		for _, m := range r.Etcd.Members {
-			ids = append(ids, m.ID)
-		}
-		return ids
-	}
-	before := members()
-	t.Log(s.sh(t, "m1", `printf 'apiVersion: kubeadm.k8s.io/v1beta4\nkind: ResetConfiguration\nforce: true\ntimeouts: {etcdAPICall: 2s, kubernetesAPICall: 2s}\n' >/root/reset.yaml
-kubeadm reset --config /root/reset.yaml 2>&1; test ! -e /etc/kubernetes/pki/ca.key`))
-	if len(s.Masters) > 1 {
-		s.awaitWrite(t)
-	}
-	t.Log(s.sh(t, "m1", "cp -r /var/lib/hactl-adopt.committed/pki /etc/kubernetes/; "+hostcluster.Hactl+" bootstrap --timeout=10m 2>&1"))
-	s.healthy(t)
-	s.awaitWrite(t)
-	if after := members(); len(after) != len(s.Masters) || !slices.Equal(after, before) {
-		t.Errorf("etcd's members are %v, and were %v", after, before)
-	}
-}
-
-// lose takes the master that has the virtual IP.
-func (s *story) lose(t *testing.T) {
-	s.powerCuts.Store(true)
-	s.sh(t, "m1", "ip address | grep -F "+VIP)
-	must(t, s.PowerOff(t.Context(), "m1"))
-	testwait.For(t, "the endpoint", whole.Patience, func() error {
-		_, err := s.Exec(t.Context(), "w1", hostcluster.Kubectl, "--kubeconfig", oldConf, "--request-timeout=2s", "get", "secret", "old")
-		return err
-	})
-}
-
-// intact checks what must hold after every part.
-func (s *story) intact(t *testing.T) {
-	s.scaled++ // it takes a controller manager and a scheduler
-	s.kubectl(t, "scale", "deployment/later", fmt.Sprint("--replicas=", s.scaled))
-	s.kubectl(t, "rollout", "status", "deployment/later", "--timeout=2m")
-	s.awaitWrite(t)
-	written := s.report(t)
-	have := strings.Fields(s.kubectl(t, "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
-	if lost := slices.DeleteFunc(slices.Clone(written), func(name string) bool { return slices.Contains(have, name) }); len(lost) > 0 || len(written) == 0 {
-		t.Errorf("of %d acknowledged writes, these are lost: %v", len(written), lost)
-	}
-	s.informer.Knows(t, written)
-	if got := s.containers(t); got != s.pods || !strings.Contains(got, "containerd://") {
-		t.Errorf("the application's containers are %s, and were %s", got, s.pods)
-	}
-	s.kubectl(t, "get", "secrets", "-o", "yaml")
-	s.logs(t, "deployment/app")
-	if s.Complete {
-		s.visited(t)
-	}
-}
-
-// logs asks a kubelet with a self-signed certificate. When an API server first notices that its client
-// certificate was renewed, it closes its connections to kubelets, including the new one. So each may fail once.
-func (s *story) logs(t *testing.T, pod string) string {
-	out, err := s.tryKubectl(t, "logs", pod)
-	for range s.Masters {
-		if err != nil && strings.Contains(err.Error(), "use of closed network connection") {
-			out, err = s.tryKubectl(t, "logs", pod)
-		}
-	}
-	must(t, err)
-	return out
-}
-
-func (s *story) diagnosis() string {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-	defer cancel()
-	all := s.Diagnosis(ctx)
-	for _, m := range s.Masters {
-		out, _ := s.Exec(ctx, m, "sh", "-c", "tail -n 8 /var/log/pods/*/*/*.log | cut -c-300; ss -ltnp; ls /etc/kubernetes/manifests; head -c 50 /var/lib/hactl-adopt/before.json\n"+
-			"for unit in hactl-etcd hactl-agent hactl-lb haproxy; do journalctl -o short-precise -n 25 -u $unit | cut -c-300; done; "+hostcluster.Hactl+" status 2>&1")
-		all += "=== " + m + "\n" + out
-	}
-	return all
 }

@@ -54,6 +54,10 @@ func (c *clients) run(ctx context.Context) {
 	defer all.Wait()
 	all.Go(func() { c.write(ctx, note) })
 	all.Go(func() { c.watchManagers(ctx) })
+	if !several {
+		return
+	}
+	all.Go(func() { c.followService(ctx) })
 	for name, address := range map[string]string{"new connections": Endpoint, "new connections without HAProxy": VIP + ":6443"} {
 		all.Go(func() {
 			load.Run(ctx, load.Config{
@@ -63,9 +67,6 @@ func (c *clients) run(ctx context.Context) {
 				},
 			})
 		})
-	}
-	if several {
-		all.Go(func() { c.followService(ctx) })
 	}
 }
 
@@ -84,7 +85,8 @@ func (c *clients) write(ctx context.Context, note func(load.Result)) {
 		resp, err := client.Do(req)
 		if err == nil {
 			body, _ := io.ReadAll(resp.Body)
-			if _ = resp.Body.Close(); resp.StatusCode != http.StatusCreated {
+			_ = resp.Body.Close()
+			if resp.StatusCode != http.StatusCreated {
 				err = fmt.Errorf("%s: %.200s", resp.Status, body)
 			}
 		}
@@ -116,7 +118,8 @@ func (c *clients) followService(ctx context.Context) {
 			continue
 		}
 		err = json.NewDecoder(resp.Body).Decode(&slice)
-		if _ = resp.Body.Close(); err != nil || slice.Kind != "EndpointSlice" {
+		_ = resp.Body.Close()
+		if err != nil || slice.Kind != "EndpointSlice" {
 			continue
 		}
 		if len(slice.Endpoints) == 0 {
@@ -127,10 +130,12 @@ func (c *clients) followService(ctx context.Context) {
 			address := fmt.Sprintf("%s:%d", e.Addresses[0], slice.Ports[0].Port)
 			short, cancel := context.WithTimeout(ctx, time.Second)
 			conn, err := c.DialContext(short, "tcp", address)
-			if cancel(); err == nil {
+			cancel()
+			if err == nil {
 				_ = conn.Close()
 			} else if strings.Contains(err.Error(), "refused") {
-				if now[address] = refused[address] + 1; now[address] == patience {
+				now[address] = refused[address] + 1
+				if now[address] == patience {
 					c.disruption("the kubernetes Service leads to " + address + ", where nothing listens")
 				}
 			}

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/test/hostcluster"
@@ -201,10 +202,16 @@ func (c *Cluster) Start(ctx context.Context, dir string) error {
 	if err := kubeadm(c.Masters[0], "init", "--upload-certs", "--skip-phases=preflight"); err != nil {
 		return err
 	}
-	for _, name := range nodes[1:] { // etcd takes one learner at a time
-		if err := kubeadm(name, "join", "--skip-phases=preflight"); err != nil {
-			return err
+	var learner sync.Mutex // etcd takes one at a time
+	err = c.Each(nodes[1:], func(h *hosts.Host) error {
+		if slices.Contains(c.Masters, h.Name()) {
+			learner.Lock()
+			defer learner.Unlock()
 		}
+		return kubeadm(h.Name(), "join", "--skip-phases=preflight")
+	})
+	if err != nil {
+		return err
 	}
 	if c.Complete {
 		return c.connectPods(ctx, nodes)
@@ -230,7 +237,7 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 	}
 	if c.Complete {
 		script += "mkdir " + disk + "/lost+found\n"
-		if at == 2 {
+		if at == len(c.Masters)-1 {
 			script += "mkdir -m 700 " + disk + "/etcd; ln -s " + disk + "/etcd /var/lib/etcd\n"
 		} else {
 			script += "mkdir /var/lib/etcd; echo " + disk + " /var/lib/etcd none bind >>/etc/fstab; mount /var/lib/etcd\n"
@@ -243,7 +250,7 @@ func (c *Cluster) files(h *hosts.Host, token, key string) (files map[string]stri
 	files = map[string]string{
 		configFile:                        join + fmt.Sprintf("controlPlane: {certificateKey: %q, localAPIEndpoint: {advertiseAddress: %s}}\n", key, h.Address()),
 		"/etc/haproxy/haproxy.cfg":        haproxy,
-		"/etc/keepalived/keepalived.conf": fmt.Sprintf(keepalivedConfig, 110-at, VIP),
+		"/etc/keepalived/keepalived.conf": fmt.Sprintf(keepalivedConfig, 100+at, VIP), // the last master has it, and the first leads etcd
 	}
 	audit := ""
 	if c.Audit {
@@ -269,7 +276,7 @@ controlPlaneEndpoint: %s
 networking: {podSubnet: 10.244.0.0/16}
 apiServer:
   extraArgs:
-    - {name: etcd-compaction-interval, value: 20s} # the encryption waits for two
+    - {name: etcd-compaction-interval, value: 10s} # the encryption waits for two
 %[8]sdns: {disabled: %[7]t}
 proxy: {disabled: %[7]t}
 ---

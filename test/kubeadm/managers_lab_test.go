@@ -10,7 +10,6 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -20,14 +19,14 @@ import (
 // watchManagers finds a fault if a controller manager that ignores kubeadm's Lease runs beside any other.
 func (c *clients) watchManagers(ctx context.Context) {
 	for sleep.For(ctx, 500*time.Millisecond) {
-		all := managers()
+		all := c.managers()
 		c.mu.Lock()
 		c.managed = c.managed || len(all) > 0
 		c.mu.Unlock()
 		if len(all) < 2 || !slices.Contains(slices.Collect(maps.Values(all)), false) {
 			continue
 		}
-		if maps.Equal(all, managers()) { // else one may have ended before the other began
+		if maps.Equal(all, c.managers()) { // else one may have ended before the other began
 			c.fault(fmt.Sprint("two controller managers are active; which take part in the election: ", all))
 		}
 	}
@@ -35,7 +34,7 @@ func (c *clients) watchManagers(ctx context.Context) {
 
 // managers says for each controller manager in the lab, by its process, whether it takes part in kubeadm's
 // election. One that podmaster has suspended does not count.
-func managers() map[string]bool {
+func (c *clients) managers() map[string]bool {
 	found := map[string]bool{}
 	files, _ := filepath.Glob("/proc/[0-9]*/cmdline")
 	for _, file := range files {
@@ -44,7 +43,9 @@ func managers() map[string]bool {
 		if path.Base(argv[0]) != "kube-controller-manager" || !connects(argv) {
 			continue
 		}
-		if state, _ := stat(pid); state != "T" && ours(pid) {
+		stat, _ := os.ReadFile("/proc/" + pid + "/stat")
+		group, _ := os.ReadFile("/proc/" + pid + "/cgroup")
+		if !strings.Contains(string(stat), ") T ") && strings.Contains(string(group), c.Name()) {
 			found[pid] = !slices.Contains(argv, "--leader-elect=false")
 		}
 	}
@@ -54,19 +55,4 @@ func managers() map[string]bool {
 // connects reports whether a command line has a real kubeconfig. Preflight's checks of version and flags have none.
 func connects(argv []string) bool {
 	return slices.ContainsFunc(argv, func(arg string) bool { return strings.HasPrefix(arg, "--kubeconfig=/etc/") })
-}
-
-// ours reports whether the process descends from this one.
-func ours(pid string) bool {
-	for pid != "" && pid != strconv.Itoa(os.Getpid()) {
-		_, pid = stat(pid)
-	}
-	return pid != ""
-}
-
-// stat returns empty strings if there is no such process.
-func stat(pid string) (state, parent string) {
-	text, _ := os.ReadFile("/proc/" + pid + "/stat")
-	_, _ = fmt.Sscan(string(text)[strings.LastIndexByte(string(text), ')')+1:], &state, &parent)
-	return state, parent
 }

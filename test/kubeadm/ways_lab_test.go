@@ -9,7 +9,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 )
 
-// obstacles puts a network policy and two firewalls in the way, one after the other. It needs the plan on all
+// obstacles puts a network policy and a node's firewall in the way, one after the other. It needs the plan on all
 // masters, and leaves them prepared, with kubeadm's pods running.
 func (s *story) obstacles(t *testing.T) {
 	const policy = "/root/policy.yaml"
@@ -19,16 +19,7 @@ func (s *story) obstacles(t *testing.T) {
 	s.refused(t, "m1", "NetworkPolicy default/chart", "adopt", "plan")
 	s.kubectl(t, "delete", "-f", policy)
 
-	drop := func(host, hook, port string) (lift func()) {
-		s.sh(t, host, "nft 'add table inet firewall; add chain inet firewall c { type filter hook "+hook+" priority 0; }; add rule inet firewall c tcp dport "+port+" drop'")
-		return func() { s.sh(t, host, "nft delete table inet firewall") }
-	}
-	if len(s.Masters) > 1 {
-		lift := drop("m2", "input", "9443")
-		s.refused(t, "m1", s.Host(2).Address().String()+":9443: no answer", "adopt", "plan")
-		lift()
-	}
-	defer drop("w1", "output", "6444")()
+	defer s.drop(t, "w1", "output", "6444")()
 	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
 		s.refused(t, h.Name(), "would use the API: w1", "adopt", "apply", "--timeout=10m", "-f", planned)
 		return nil
@@ -36,21 +27,26 @@ func (s *story) obstacles(t *testing.T) {
 	s.staticPods(t, 4*len(s.Masters))
 }
 
+func (s *story) drop(t *testing.T, host, hook, port string) (lift func()) {
+	s.sh(t, host, "nft 'add table inet firewall; add chain inet firewall c { type filter hook "+hook+" priority 0; }; add rule inet firewall c tcp dport "+port+" drop'")
+	return func() { s.sh(t, host, "nft delete table inet firewall") }
+}
+
 // passThrough is a cloud balancer's address, which a master only has as a route.
 const passThrough = "10.245.1.249"
 
-// watchLocalhost asks m1's 127.0.0.1:6443 every second, as kube-vip does. It is for several masters, and ends
+// watchLocalhost asks m3's 127.0.0.1:6443 every second, as kube-vip does. It is for several masters, and ends
 // with a power cut.
 func (s *story) watchLocalhost(t *testing.T) {
-	must(t, s.Write(t.Context(), "m1", "/root/watch.sh",
+	must(t, s.Write(t.Context(), "m3", "/root/watch.sh",
 		"while sleep 1; do curl -sk --noproxy 127.0.0.1 --max-time 10 -o /dev/null https://127.0.0.1:6443/healthz && printf . || printf x; done >/root/localhost\n", 0o644))
-	s.sh(t, "m1", "systemd-run -q sh /root/watch.sh")
+	s.sh(t, "m3", "systemd-run -q sh /root/watch.sh")
 }
 
 // localhostStayed fails if kube-vip would have lost its lease, which it tries to renew three times.
 func (s *story) localhostStayed(t *testing.T) {
-	if got := s.sh(t, "m1", "cat /root/localhost"); strings.Contains(got, "xxx") || !strings.Contains(got, ".") {
-		t.Errorf("the answers (.) and failures (x) at m1's 127.0.0.1:6443: %s", got)
+	if got := s.sh(t, "m3", "cat /root/localhost"); strings.Contains(got, "xxx") || !strings.Contains(got, ".") {
+		t.Errorf("the answers (.) and failures (x) at m3's 127.0.0.1:6443: %s", got)
 	}
 }
 
