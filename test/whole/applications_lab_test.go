@@ -13,12 +13,9 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hostcluster"
-	"github.com/hactl/hactl/test/hosts"
-	"github.com/hactl/hactl/test/images"
 )
 
 // shop has a pod with a volume on each worker, and two names that lead to them.
@@ -79,45 +76,23 @@ const storageAndIngress = "storage: {enabled: true, path: /srv/volumes}, ingress
 // applications is a master, two workers, and s1, which is a router and the client outside the cluster.
 type applications struct{ site }
 
-// TestApplications reaches an application with volumes in every way that the add-ons offer. It has one
-// master, which is no node, so that a power cut takes the whole control plane and no pod.
-func TestApplications(t *testing.T) {
-	lab, err := Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], addons: {loadBalancer: {addresses: [10.0.0.50]}}}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	s := own(t, Options{
-		Masters: 1, Workers: 2, MastersAsNodes: "none", Spares: 1, DualStack: true, Lab: hosts.Config{Packages: []string{"bird2"}},
-		Config: "addons: {metrics: {enabled: false}, " + storageAndIngress + "}\n",
-		Images: slices.DeleteFunc(lab, func(i images.Image) bool { return !strings.Contains(i.Name, "metallb") }),
-	})
-	s.until("the Gateway API", func() error { return s.Apply(t.Context(), shop) })
-	for _, step := range []struct {
-		name string
-		do   func(applications)
-	}{
-		{"volumes", applications.volumes},
-		{"the nodes' ports", applications.nodePorts},
-		{"BGP", applications.bgp},
-		{"ARP and neighbour discovery", applications.layer2},
-		{"disabling deletes no data", applications.disabling},
-		{"without a control plane", applications.outage},
-	} {
-		t.Run(step.name, func(t *testing.T) {
-			defer func() {
-				if t.Failed() {
-					t.Log(s.Logs(context.WithoutCancel(t.Context()), "local-path-storage", "metallb-system", "traefik"))
-				}
-			}()
-			step.do(applications{site{s.Cluster, t}})
-		})
-	}
-}
-
-func (a applications) host(name string) *hosts.Host {
-	h, err := a.Named(name)
-	a.ok(err)
-	return h
+// reachApplications reaches an application with volumes in every way that the add-ons offer.
+func reachApplications(s site) {
+	defer func() {
+		if s.t.Failed() {
+			s.t.Log(s.Logs(s.t.Context(), "local-path-storage", "metallb-system", "traefik"))
+		}
+	}()
+	s.offer(storageAndIngress + ", loadBalancer: {addresses: [10.0.0.50]}")
+	s.edit(`$a\  storage: {enabled: true, path: /srv/volumes}\n  ingress: {enabled: true}\n  loadBalancer: {}`)
+	s.until("the Gateway API", func() error { return s.Apply(s.t.Context(), shop) })
+	step := func(name string, do func(applications)) { s.step(name, func(s site) { do(applications{s}) }) }
+	step("volumes", applications.volumes)
+	step("the nodes' ports", applications.nodePorts)
+	step("BGP", applications.bgp)
+	step("ARP and neighbour discovery", applications.layer2)
+	step("disabling deletes no data", applications.disabling)
+	step("without a control plane", applications.outage)
 }
 
 // get asks for a URL from s1, whose host name leads to the address.
@@ -155,10 +130,7 @@ func (a applications) opens(addresses ...string) {
 // balance gives the add-on loadBalancer these settings, and waits until the ingress has the addresses.
 func (a applications) balance(settings, addresses string) {
 	a.t.Helper()
-	text := regexp.MustCompile(`(?m)^addons: .*$`).ReplaceAllString(a.sh("m1", "cat "+ConfigFile),
-		"addons: {metrics: {enabled: false}, "+storageAndIngress+", loadBalancer: {"+settings+"}}")
-	a.ok(a.host("m1").WriteFile(a.t.Context(), ConfigFile, []byte(text+"\n"), 0o644))
-	a.hactl("m1", "bootstrap")
+	a.edit("s/loadBalancer: .*/loadBalancer: {" + settings + "}/")
 	a.says(addresses, "get", "ingress", "shop", "-o", "jsonpath={.status.loadBalancer.ingress[*].ip}")
 	a.ready("loadBalancer")
 	a.ready("ingress")
@@ -238,9 +210,9 @@ func (a applications) outage() {
 		}
 		return nil
 	})
+	a.sh("m1", "systemctl kill -s KILL kube-apiserver") // so the programs notice at once that their watches are dead
 	a.ok(a.PowerOff(a.t.Context(), "m1"))
-	// That is longer than it takes the programs to notice that their watches are dead.
-	a.sh("s1", `for i in $(seq 60); do ip neigh flush all; curl -fsS -m 5 -H 'Host: ingress.example.com' http://`+address4+`; sleep 1; done`)
+	a.sh("s1", `for i in $(seq 10); do ip neigh flush all; curl -fsS -m 5 -H 'Host: ingress.example.com' http://`+address4+`; sleep 1; done`)
 	a.opens(address6)
 	a.ok(a.PowerOff(a.t.Context(), announcer))
 	began := time.Now()

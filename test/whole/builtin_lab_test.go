@@ -7,14 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"testing"
 
-	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/images"
 )
 
-const patchedAddons = `nodeFailover: traffic
-addons:
+const patchedAddons = `addons:
+  monitoring: {withoutGrafana: true}
   dns:
     servers: "corp.test:53 {\n  hosts {\n    192.0.2.1 intranet.corp.test\n  }\n}"
   metrics:
@@ -23,26 +21,12 @@ addons:
         patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
 `
 
-// One cluster with dual stack and its own domain, whose nodes come one by one. It begins without any, so its master is
-// no node. With a second master, another agent would act while the test has stopped this one.
-func TestBuiltinAddons(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none", DualStack: true, Kubernetes: []string{"clusterDomain: example.test"}, Config: patchedAddons})
-	s.ok(s.Bootstrap(t.Context(), "m1"))
-	for _, step := range []struct {
-		name string
-		do   func(site)
-	}{
-		{"joins prove the network", joinsProveTheNetwork},
-		{"late nodes get their share", func(s site) { s.spread("w1", "w2") }},
-		{"both families, and a policy", bothFamilies},
-		{"memory", printMemory},
-		{"changes survive", changesSurvive},
-		{"a node is lost", aNodeIsLost},
-	} {
-		if !t.Run(step.name, func(t *testing.T) { step.do(site{s.Cluster, t}) }) {
-			return
-		}
-	}
+func useBuiltinAddons(s site) {
+	s.step("late nodes get their share", func(s site) { s.spread("w1", "w2") })
+	s.step("both families, and a policy", bothFamilies)
+	s.step("memory", printMemory)
+	s.step("limits", limitsHold)
+	s.step("changes survive", changesSurvive)
 }
 
 // spread waits until every given node, and no other, has a ready metrics-server and two CoreDNS: the Deployment's and its own.
@@ -60,16 +44,11 @@ func (s site) spread(nodes ...string) {
 	}
 }
 
+// joinsProveTheNetwork creates a cluster whose nodes come one by one.
 func joinsProveTheNetwork(s site) {
-	token := s.hactl("m1", "token", "create", "--worker")
-	join := func(node, want string) {
-		s.t.Helper()
-		out, _ := s.Exec(s.t.Context(), node, "sh", "-c", `"$0" join --worker "$1" 2>&1; echo "exit $?"`, hostcluster.Hactl, token)
-		if !strings.Contains(out, want) || strings.Contains(out, "exit 0") == strings.Contains(want, "8472") {
-			s.t.Fatalf("join on %s does not say %q:\n%s", node, want, out)
-		}
-	}
-	join("w1", "traffic between nodes was not checked")
+	s.hactl("m1", "bootstrap")
+	join := "join --worker " + s.hactl("m1", "token", "create", "--worker")
+	s.helped("w1", join, "traffic between nodes was not checked", "true")
 	s.spread("w1")
 	s.until("four ready add-ons, although the second pods wait for a second node", func() error {
 		out, err := s.Hactl(s.t.Context(), "m1", "addon", "ls")
@@ -80,9 +59,10 @@ func joinsProveTheNetwork(s site) {
 	})
 
 	s.sh("w2", `nft 'add table inet firewall; add chain inet firewall in { type filter hook input priority 0; }; add rule inet firewall in udp dport 8472 drop'`)
-	join("w2", "UDP port 8472 (VXLAN) is blocked")
-	s.sh("w2", "nft delete table inet firewall")
-	join("w2", "a pod reaches a pod on w1")
+	said := s.helped("w2", join, "UDP port 8472 (VXLAN) is blocked", "nft delete table inet firewall")
+	if !strings.Contains(said, "a pod reaches a pod on w1") {
+		s.t.Fatalf("the join has not proved the network:\n%s", said)
+	}
 	s.until("no test pod", func() error {
 		out, err := s.Kubectl(s.t.Context(), "get", "-n", "kube-system", "pods", "-l", "k8s-app=hactl-netcheck", "-o", "name")
 		if err == nil && out != "" {
@@ -111,6 +91,22 @@ spec:
   nodeName: w1
   containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "3600"]}]
 `
+
+// connect starts the client and the server on these nodes.
+func (s site) connect(client, server string) {
+	s.t.Helper()
+	s.apply(strings.NewReplacer("w1", client, "w2", server, "RequireDualStack", "SingleStack").Replace(clientAndServer))
+	s.connected()
+}
+
+func (s site) connected() {
+	s.t.Helper()
+	s.says("hello", "exec", "client", "--", "timeout", "3", "wget", "-qO-", "http://server/")
+}
+
+func (s site) disconnect() {
+	s.kubectl("delete", "--now", "pod/client", "pod/server", "service/server")
+}
 
 func bothFamilies(s site) {
 	s.apply(clientAndServer)
@@ -150,21 +146,31 @@ func changesSurvive(s site) {
 	}
 	s.sh("m1", "sed s/192.0.2.1/192.0.2.2/ /tmp/good >"+ConfigFile)
 	s.hactl("m1", "bootstrap")
-	s.says("192.0.2.2", lookup...) // CoreDNS does not reload its file, so this is a new pod
 
 	s.sh("m1", "systemctl stop hactl-agent")
 	s.kubectl("delete", "-n", "kube-system", "deployment", "metrics-server")
 	s.sh("m1", "systemctl start hactl-agent")
 	s.says("platform", "get", "-n", "kube-system", "deployment", "metrics-server", "-o", "jsonpath={.spec.template.metadata.labels.team}")
+	s.says("192.0.2.2", lookup...) // CoreDNS does not reload its file, so this is a new pod
 	s.spread("w1", "w2")
 }
 
-func aNodeIsLost(s site) {
-	s.ok(s.PowerOff(s.t.Context(), "w2"))
-	s.spread("w1")
-	s.says("example.test", "exec", "client", "--", "nslookup", "-type=a", "kubernetes.default.svc.example.test")
-	s.says("w1", "top", "node", "w1")
-	s.kubectl("delete", "namespace", s.kubectl("create", "namespace", "brief", "-o", "jsonpath={.metadata.name}"), "--timeout=5m")
-	s.ok(s.PowerOn(s.t.Context(), "w2"))
-	s.spread("w1", "w2")
+// limitsHold shows that the lab's nodes are real enough: a container's image comes from the registry, its root is an
+// overlay, and its memory is limited.
+func limitsHold(s site) {
+	ns := s.namespace()
+	s.apply(`apiVersion: v1
+kind: Pod
+metadata: {name: greedy}
+spec:
+  restartPolicy: Never
+  containers:
+  - name: busybox
+    image: `+images.BusyboxName+`
+    imagePullPolicy: Always
+    command: [sh, -c, "grep ' / ' /proc/mounts; exec dd if=/dev/zero of=/dev/null bs=200M count=1"]
+    resources: {limits: {memory: 50Mi}}
+`, "-n", ns)
+	s.says("137", "get", "-n", ns, "pod", "greedy", "-o", "jsonpath={.status.containerStatuses[0].state.terminated.exitCode}")
+	s.says("overlay / overlay", "logs", "-n", ns, "greedy")
 }

@@ -133,8 +133,10 @@ func (c *Cluster) Ready(ctx context.Context) error {
 // Await waits until the cluster is Ready.
 func (c *Cluster) Await(ctx context.Context) error {
 	for end := time.Now().Add(Patience); ; {
+		asked := time.Now()
 		err := c.Ready(ctx)
-		if err == nil || time.Now().After(end) || !sleep.For(ctx, time.Second) {
+		pause := min(4*time.Since(asked), 3*time.Second) // the question competes with the cluster for the processors
+		if err == nil || time.Now().After(end) || !sleep.For(ctx, pause) {
 			return err
 		}
 	}

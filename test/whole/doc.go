@@ -7,7 +7,6 @@
 //
 // Up is Prepare and then Start, for tests that do nothing in between.
 //
-// A test has the default cluster, whose three masters are nodes, unless its comment says why not. Some
-// share one whose masters are not: see shared in lab_test.go. With HACTL_LAB=NAME, these use the cluster
-// in that lab instead, and leave it running.
+// Most tests share one of the clusters that fixtures_lab_test.go declares. The others are about creation, or need
+// hosts of another kind.
 package whole

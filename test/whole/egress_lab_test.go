@@ -5,9 +5,9 @@ package whole
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
@@ -20,30 +20,31 @@ type extensions struct {
 	namespace string
 }
 
-// call returns an error unless master's own API server gets an answer from both.
+// call returns an error unless master's own API server gets three answers in a row from both.
 func (e extensions) call(master string) error {
-	host, err := e.Named(master)
-	if err != nil {
-		return err
+	cfg, err := e.REST(e.t.Context(), master)
+	e.ok(err)
+	cfg.Host = strings.Replace(cfg.Host, ":6443", ":6444", 1)
+	api := e.client(cfg)
+	for range 3 {
+		refused := map[string]any{"metadata": map[string]string{"name": "refused"}}
+		err := api.Do(e.t.Context(), http.MethodPost, "/api/v1/namespaces/"+e.namespace+"/configmaps?dryRun=All", refused, nil)
+		if !strings.Contains(fmt.Sprint(err), "podwork refuses it") {
+			return fmt.Errorf("the webhook was not heard on %s: %w", master, err)
+		}
+		if err := api.Do(e.t.Context(), http.MethodGet, "/apis/metrics.k8s.io/v1beta1/nodes/w1", nil, nil); err != nil {
+			return fmt.Errorf("metrics on %s: %w", master, err)
+		}
 	}
-	kubectl := func(args ...string) (string, error) {
-		return e.Exec(e.t.Context(), master, append([]string{
-			hostcluster.Kubectl, "--kubeconfig", adminConf, "--server", fmt.Sprintf("https://%s:6444", host.Address()),
-		}, args...)...)
-	}
-	if _, err := kubectl("create", "configmap", "-n", e.namespace, "refused", "--dry-run=server"); !strings.Contains(fmt.Sprint(err), "podwork refuses it") {
-		return fmt.Errorf("the webhook was not heard on %s: %w", master, err)
-	}
-	_, err = kubectl("top", "nodes")
-	return err
+	return nil
 }
 
-// work waits until several calls in a row succeed on each master.
+// work waits until the calls succeed on each master.
 func (e extensions) work(after string, masters ...string) {
 	e.t.Helper()
 	began := time.Now()
-	e.until("the webhook and kubectl top "+after, func() error {
-		for _, master := range slices.Repeat(masters, 3) {
+	e.until("the webhook and the metrics "+after, func() error {
+		for _, master := range masters {
 			if err := e.call(master); err != nil {
 				return err
 			}
@@ -79,9 +80,8 @@ func (e extensions) warns(code string, want bool) {
 	})
 }
 
-// Only masters that are not nodes need tunnels.
-func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
-	s := shared(t)
+func loseTunnels(s site) {
+	t := s.t
 	ctx, e := t.Context(), extensions{s, s.namespace()}
 	s.apply(s.must(Webhook(e.namespace)))
 	t.Cleanup(func() {
@@ -89,18 +89,26 @@ func TestWebhooksAndAggregatedAPIsOutliveMachines(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	s.says("successfully rolled out", "rollout", "status", "-n", e.namespace, "deployment/webhook", "--timeout=10s")
+	s.apply(apiClientPod, "-n", e.namespace)
+	s.kubectl("rollout", "status", "-n", e.namespace, "deployment/webhook", "--timeout", Patience.String())
+	s.spread("w1", "w2")
+	s.prints("m1", "nodes: 2; failover: traffic", hostcluster.Hactl+" status")
 	e.keep(2, "m1", "m2", "m3")
 	e.work("at first", "m1", "m2", "m3")
 
-	const lost, left = "w1", "w2" // each has a pod of the webhook
+	const lost, left = "w2", "w1" // each has a pod of the webhook
 	s.ok(s.PowerOff(ctx, lost))
 	s.sh("m1", "systemctl kill --signal KILL hactl-egress.service") // before it has noticed
 	e.work("without a worker", "m1", "m2", "m3")
+	s.prints("m1", "node w2 is silent, and out of Services", hostcluster.Hactl+" status")
+	s.spread(left)
+	s.says("10.96.0.1", "exec", "-n", e.namespace, "client", "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
+	s.kubectl("delete", s.kubectl("create", "namespace", "brief", "-o", "name"), "--timeout=5m") // it needs all aggregated APIs
 	s.ok(s.PowerOff(ctx, "m2"))
 	e.work("without a worker and a master", "m1", "m3")
 	s.ok(s.PowerOn(ctx, lost, "m2"))
-	s.ok(s.Await(ctx))
+	s.await()
+	s.spread("w1", "w2")
 
 	// The returned worker must find all masters by itself.
 	s.sh(left, "systemctl stop hactl-tunnel")

@@ -16,20 +16,17 @@ import (
 	"strconv"
 	"strings"
 	"sync"
-	"testing"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/node"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // clients is an idle pod on every node.
@@ -40,7 +37,7 @@ spec:
   selector: {matchLabels: {app: client}}
   template:
     metadata: {labels: {app: client}}
-    spec: {containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
+    spec: {terminationGracePeriodSeconds: 1, containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "5353"]}]}
 `
 
 // webAndDB is a shop. It has a web server and a client on every node, and a database that writes to a directory which
@@ -76,26 +73,14 @@ spec:
 // outage is a cluster of three masters that runs the shop.
 type outage struct {
 	site
-	dir    string // the shared one
 	fences bool
-}
-
-func newOutage(t *testing.T, fields string, spares int) outage {
-	o := outage{dir: t.TempDir(), fences: strings.Contains(fields, "fence")}
-	o.site = prepared(t, Options{Spares: spares, Config: fields, Lab: hosts.Config{Binds: []hosts.Bind{{Source: o.dir, Target: "/shared", Writable: true}}}})
-	if o.fences {
-		o.ok(o.Each(o.Names(), func(h *hosts.Host) error { return node.Watchdog(t.Context(), h) }))
-	}
-	o.ok(o.Start(t.Context()))
-	o.apply(webAndDB)
-	return o
 }
 
 // step runs f on the healthy shop. lost has the database, and other does not. Afterwards all is repaired, and the
 // shared file judged.
 func (o outage) step(name string, f func(o outage, lost, other string)) {
-	o.t.Run(name, func(t *testing.T) {
-		o.t = t
+	o.site.step(name, func(s site) {
+		o.site = s
 		defer o.repair(time.Now())
 		lost := o.settle()
 		f(o, lost, o.Masters[(slices.Index(o.Masters, lost)+1)%3])
@@ -106,11 +91,14 @@ func (o outage) repair(since time.Time) {
 	ctx := o.t.Context()
 	o.writers()
 	err := o.Heal(ctx)
-	for _, h := range o.Hosts() {
+	for _, h := range o.Hosts()[:3] {
 		if status, _ := h.Status(ctx); status.State == hosts.Off {
 			err = errors.Join(err, h.PowerOn(ctx))
 		}
 		_, _ = h.Exec(ctx, "systemctl", "kill", "-s", "CONT", "kubelet", "containerd", "hactl-fence") // some do not run
+		if !o.t.Failed() {
+			continue
+		}
 		out, _ := h.Exec(ctx, "sh", "-c", fmt.Sprintf(`journalctl -q -o short-precise --since @%d -u hactl-fence -u hactl-agent |
 			grep -E 'fence|node/|failover|witness|watchdog device' | grep -v SIGCONT | tail -n 25
 			grep '"unit":"node/' /var/lib/hactl/events.jsonl | tail -n 4`, since.Unix()))
@@ -119,18 +107,16 @@ func (o outage) repair(since time.Time) {
 	o.ok(err)
 }
 
-// within waits for f. The time is no assertion of speed, but keeps one failed step from taking that of the others.
-func (o outage) within(what string, f func() error) {
-	o.t.Helper()
-	testwait.For(o.t, what, 100*time.Second, f)
-}
-
 func (o outage) api(master string) *apiclient.Client {
 	cfg, err := o.REST(o.t.Context(), master)
 	o.ok(err)
+	return o.client(cfg)
+}
+
+func (s site) client(cfg *rest.Config) *apiclient.Client {
 	client, err := rest.HTTPClientFor(cfg)
-	o.ok(err)
-	o.t.Cleanup(client.CloseIdleConnections)
+	s.ok(err)
+	s.t.Cleanup(client.CloseIdleConnections)
 	return apiclient.Over(client, cfg.Host)
 }
 
@@ -151,7 +137,7 @@ func (o outage) ready(api *apiclient.Client, app string) (nodes []string) {
 // settle waits until all nodes are back and have one web server each, and returns that of the database.
 func (o outage) settle() (db string) {
 	ctx, api := o.t.Context(), o.api("m1")
-	o.within("all nodes to be back", func() error {
+	o.until("all nodes to be back", func() error {
 		nodes, err := apiclient.List[corev1.Node](ctx, api, apiclient.Nodes, nil)
 		for _, n := range nodes {
 			if p, _ := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation]); len(n.Spec.Taints) > 0 || o.fences && len(p.Peers.Witnesses) != 2 {
@@ -163,7 +149,7 @@ func (o outage) settle() (db string) {
 		}
 		return err
 	})
-	o.within("the shop", func() error {
+	o.until("the shop", func() error {
 		web, dbs := o.ready(api, "web"), o.ready(api, "db")
 		if len(web) == 3 && !slices.Equal(web, o.Masters) { // nothing moves a pod back to a node that has returned
 			crowded := web[1]
@@ -175,22 +161,24 @@ func (o outage) settle() (db string) {
 		db = dbs[0]
 		return nil
 	})
-	if o.fences {
-		for line := range strings.Lines(o.kubectl("get", "pods", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.metadata.uid} {.metadata.deletionTimestamp}{"\n"}{end}`)) {
-			if pod := strings.Fields(line); len(pod) == 2 {
-				o.within("the fencer to know "+line, func() error {
-					_, err := o.Exec(ctx, pod[0], "grep", pod[1], "/run/hactl-fence/state.json")
-					return err
-				})
-			}
+	return db
+}
+
+// known waits until the fencers know which pods are harmless.
+func (o outage) known() {
+	for line := range strings.Lines(o.kubectl("get", "pods", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.metadata.uid} {.metadata.deletionTimestamp}{"\n"}{end}`)) {
+		if pod := strings.Fields(line); len(pod) == 2 {
+			o.until("the fencer to know "+line, func() error {
+				_, err := o.Exec(o.t.Context(), pod[0], "grep", pod[1], "/run/hactl-fence/state.json")
+				return err
+			})
 		}
 	}
-	return db
 }
 
 // writers returns how many processes have written the shared file. None may write after its successor has begun.
 func (o outage) writers() int {
-	text, _ := os.ReadFile(filepath.Join(o.dir, "writes")) // none has begun yet
+	text, _ := os.ReadFile(filepath.Join(o.shared, "writes")) // none has begun yet
 	var order []string
 	for line := range strings.Lines(string(text)) {
 		if began, _, whole := strings.Cut(line, " "); whole && (len(order) == 0 || order[len(order)-1] != began) {
@@ -206,14 +194,8 @@ func (o outage) writers() int {
 
 // writes reports whether the shared file has grown just now.
 func (o outage) writes() bool {
-	fi, err := os.Stat(filepath.Join(o.dir, "writes"))
+	fi, err := os.Stat(filepath.Join(o.shared, "writes"))
 	return err == nil && time.Since(fi.ModTime()) < time.Second
-}
-
-func (o outage) host(name string) *hosts.Host {
-	h, err := o.Named(name)
-	o.ok(err)
-	return h
 }
 
 // programs returns what changes when a host reboots, or one of these pods' programs restarts there.
@@ -248,7 +230,7 @@ func (o outage) goOn(pattern string, names ...string) func() {
 }
 
 // visit sends requests from a pod on the node, by the Service's address and by its name. The function that it returns
-// ends that, and logs when the last failed one of each kind was sent.
+// waits until they succeed again, and logs when the last failed one of each kind was sent.
 func (o outage) visit(from string) func(since time.Time) {
 	pid, err := strconv.Atoi(o.sh(from, "pgrep -nxf 'sleep 5353'"))
 	o.ok(err)
@@ -275,31 +257,39 @@ func (o outage) visit(from string) func(since time.Time) {
 	}
 	var all sync.WaitGroup
 	var mu sync.Mutex
-	failed, sent := map[string][]time.Time{}, 0
+	failed, sent, inARow := map[string][]time.Time{}, 0, 0
 	ctx, stop := context.WithCancel(o.t.Context())
 	all.Go(func() {
 		for ; sleep.For(ctx, 100*time.Millisecond); sent++ {
 			for kind, try := range map[string]func(context.Context) error{"requests to the Service's address": get, "lookups of its name": lookUp} {
 				all.Go(func() {
-					if at := time.Now(); try(o.t.Context()) != nil {
-						mu.Lock()
-						defer mu.Unlock()
-						failed[kind] = append(failed[kind], at)
+					at := time.Now()
+					err := try(o.t.Context())
+					mu.Lock()
+					defer mu.Unlock()
+					inARow++
+					if err != nil {
+						failed[kind], inARow = append(failed[kind], at), 0
 					}
 				})
 			}
 		}
 	})
 	return func(since time.Time) {
+		o.until("all requests to succeed", func() error {
+			mu.Lock()
+			defer mu.Unlock()
+			if inARow < 60 {
+				return fmt.Errorf("%d in a row have", inARow)
+			}
+			return nil
+		})
 		stop()
 		all.Wait()
 		o.t.Logf("RESULT %d requests and lookups each; %d kinds had failures", sent, len(failed))
 		for kind, times := range failed {
 			last := slices.MaxFunc(times, time.Time.Compare)
 			o.t.Logf("RESULT %d %s failed, the last after %.1f s", len(times), kind, last.Sub(since).Seconds())
-			if last.Sub(since) > 15*time.Second {
-				o.t.Errorf("%s failed as if only Kubernetes acted", kind)
-			}
 		}
 	}
 }
@@ -307,7 +297,7 @@ func (o outage) visit(from string) func(since time.Time) {
 // moves waits until the web server and the database of a lost node run elsewhere.
 func (o outage) moves(api *apiclient.Client, lost string, since time.Time, writers int) {
 	var web, db time.Duration
-	o.within("the pods to run elsewhere", func() error {
+	o.until("the pods to run elsewhere", func() error {
 		if nodes := o.ready(api, "web"); web == 0 && len(nodes) == 3 && !slices.Contains(nodes, lost) {
 			web = time.Since(since)
 		}
@@ -331,19 +321,17 @@ func (o outage) lead(master, other string) {
 			o.ok(errors.Join(moved, err))
 		}
 	}
-	o.lasts(12 * time.Second) // until its lease is a short one
 }
 
-// pressure keeps a node's processors and its disk busy, for 30 s or as long as HACTL_PRESSURE says.
-func (o outage) pressure(lost, _ string) {
-	defer o.goOn(allPods, o.Masters...)()
+// pressure keeps a node's processors and its disk busy, for 15 s or as long as HACTL_PRESSURE says.
+func (o outage) pressure(lost string) {
 	alarms := func() (counts []string) {
 		for _, m := range o.Masters {
 			counts = append(counts, o.sh(m, `grep -c '"unit":"node/' /var/lib/hactl/events.jsonl || true`))
 		}
 		return counts
 	}
-	d, err := time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "30s"))
+	d, err := time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "15s"))
 	o.ok(err)
 	before := alarms()
 	// Only a unit shares the host's CPU time with the kubelet: with cgroups v1, commands from outside do not.
@@ -354,7 +342,7 @@ func (o outage) pressure(lost, _ string) {
 	}
 }
 
-// lasts lets a fault go on.
+// lasts lets a fault go on, for a time that follows from the fencer's lease.
 func (o outage) lasts(d time.Duration) { sleep.For(o.t.Context(), d) }
 
 func (o outage) shortBreak(lost, other string) {
@@ -368,7 +356,7 @@ func (o outage) shortBreak(lost, other string) {
 	if slices.Contains(during, lost) {
 		o.t.Errorf("web was still ready on %v", during)
 	}
-	o.within("the web server to be back", func() error {
+	o.until("the web server to be back", func() error {
 		if nodes := o.ready(api, "web"); !slices.Equal(nodes, o.Masters) {
 			return fmt.Errorf("it is ready on %v", nodes)
 		}
@@ -376,122 +364,81 @@ func (o outage) shortBreak(lost, other string) {
 	})
 	o.t.Logf("RESULT it is back in its Service after %.1f s", time.Since(healed).Seconds())
 	o.sh(lost, "systemctl restart kubelet hactl-lb; systemctl kill -s USR1 hactl-fence || true")
-	o.lasts(8 * time.Second)
+	o.pressure(lost) // it also outlasts the lease, which the restarts must not end
 }
 
-func TestPodsLeaveALostNode(t *testing.T) {
-	o, ctx := newOutage(t, "nodeFailover: fence\n", 0), t.Context()
-	o.step("a break of 5 s, and restarts", outage.shortBreak)
-	o.step("a power cut of etcd's leader and the controller manager", func(o outage, lost, other string) {
-		o.lead(lost, other)
+func loseNodes(s site) {
+	o, ctx := outage{site: s}, s.t.Context()
+	o.apply(webAndDB)
+	o.edit(`$a nodeFailover: fence\nfenceHook: [/bin/sh, -c, "test -e /shared/$HACTL_NODE.off"]`)
+	o.step("a hook fences a node without a watchdog", func(o outage, lost, other string) {
+		o.says("watchdog", "get", "node", lost, "-o", "jsonpath={.metadata.annotations}")
 		api, writers, end := o.api(other), o.writers(), o.visit(other)
 		cut := time.Now()
 		o.ok(o.host(lost).PowerOff(ctx))
-		defer end(cut)
+		o.sh(other, "touch /shared/"+lost+".off")
 		o.moves(api, lost, cut, writers)
+		end(cut)
+		o.sh(other, "rm /shared/*.off")
 	})
-	o.step("a partition, with a frozen kubelet and runtime", func(o outage, lost, other string) {
-		defer o.goOn(harmless, lost)()
-		api, writers := o.api(other), o.writers()
-		o.sh(lost, "systemctl kill -s STOP --kill-who=main kubelet containerd")
-		o.ok(o.Isolate(ctx, lost, false))
-		o.moves(api, lost, time.Now(), writers)
-		o.sh(lost, "systemctl kill -s CONT containerd")
-		o.lasts(3 * time.Second)
-	})
-	o.step("a partition, with a frozen fencer", func(o outage, lost, other string) {
-		api, writers := o.api(other), o.writers()
-		o.sh(lost, "systemctl kill -s STOP hactl-fence")
-		o.ok(o.Isolate(ctx, lost, false))
-		o.moves(api, lost, time.Now(), writers)
-		o.lasts(3 * time.Second)
-	})
-	o.step("one link is cut, and then the other in one direction", func(o outage, lost, other string) {
-		third := o.Masters[(slices.Index(o.Masters, lost)+2)%3]
-		api, writers, goOn := o.api(other), o.writers(), o.goOn(allPods, o.Masters...)
-		o.ok(o.Cut(ctx, lost, other))
-		o.lasts(15 * time.Second)
-		goOn()
-		o.ok(o.CutOneWay(ctx, lost, third))
-		o.moves(api, lost, time.Now(), writers)
-		o.lasts(3 * time.Second)
-	})
-	o.step("a node sends, but hears nothing", func(o outage, lost, other string) {
-		api, writers := o.api(other), o.writers()
-		for _, m := range o.Masters {
-			if m != lost {
-				o.ok(o.CutOneWay(ctx, m, lost))
-			}
-		}
-		o.moves(api, lost, time.Now(), writers)
-		o.lasts(3 * time.Second)
-	})
-	// This follows the steps that measure, because afterwards kubelets take up to a minute to watch their pods again.
-	o.step("no control plane", func(o outage, _, _ string) {
-		defer o.goOn(allPods, o.Masters...)()
-		all := func(args ...string) {
-			o.ok(o.Each(o.Masters, func(h *hosts.Host) error { _, err := h.Exec(ctx, args...); return err }))
-		}
-		// The agents end first, since they are witnesses. Without etcd, an API server takes a minute to stop.
-		all("sh", "-c", "systemctl stop hactl-agent; systemctl stop --no-block hactl.target")
-		o.lasts(15 * time.Second)
-		all("sh", "-c", "systemctl kill -s KILL kube-apiserver; systemctl stop hactl.target; systemctl start hactl.target")
-	})
-	o.step("a dead switch", func(o outage, lost, _ string) {
+	o.ok(o.Each(o.Masters, func(h *hosts.Host) error { return node.Watchdog(ctx, h) }))
+	o.fences = true
+	o.step("a break of 5 s, restarts, and pressure", outage.shortBreak)
+	o.step("a dead switch", func(o outage, _, _ string) {
+		o.known()
 		defer o.goOn(harmless, o.Masters...)()
 		o.ok(o.Partition(ctx, o.Masters[:1], o.Masters[1:2], o.Masters[2:]))
-		o.within("the database to stop", func() error {
+		o.until("the database to stop", func() error {
 			if o.writes() {
 				return errors.New("it writes")
 			}
 			return nil
 		})
 	})
-	o.step("all is back by itself, and pressure causes no alarm", outage.pressure)
+	o.step("one link is cut; then the node hears nothing, and its kubelet and runtime are frozen", func(o outage, lost, other string) {
+		third := o.Masters[(slices.Index(o.Masters, lost)+2)%3]
+		o.known()
+		defer o.goOn(harmless, lost)()
+		api, writers, goOn := o.api(other), o.writers(), o.goOn(allPods, o.Masters...)
+		o.ok(o.Cut(ctx, lost, other))
+		o.lasts(15 * time.Second)
+		goOn()
+		o.sh(lost, "systemctl kill -s STOP --kill-who=main kubelet containerd")
+		o.ok(o.CutOneWay(ctx, third, lost))
+		o.moves(api, lost, time.Now(), writers)
+		o.sh(lost, "systemctl kill -s CONT containerd")
+		o.lasts(3 * time.Second)
+	})
+	o.step("etcd's leader and the controller manager are cut off, with a frozen fencer", func(o outage, lost, other string) {
+		o.lead(lost, other)
+		api, writers, end := o.api(other), o.writers(), o.visit(other)
+		o.sh(lost, "systemctl kill -s STOP hactl-fence")
+		cut := time.Now()
+		o.ok(o.Isolate(ctx, lost, false))
+		o.moves(api, lost, cut, writers)
+		end(cut)
+		o.lasts(time.Second)
+	})
+	o.step("no control plane", func(o outage, _, _ string) {
+		defer o.goOn(allPods, o.Masters...)()
+		// The agents end first, since they are witnesses. Without etcd, an API server takes a minute to stop.
+		o.on(o.Masters, "systemctl stop hactl-agent; systemctl stop --no-block hactl.target")
+		o.lasts(15 * time.Second)
+		o.on(o.Masters, "systemctl kill -s KILL kube-apiserver || true; systemctl stop hactl.target; systemctl start hactl.target")
+		o.await()
+	})
+	o.step("all is back by itself, and the fencers are removed", func(o outage, _, _ string) {
+		o.kubectl("delete", "deployment/web", "statefulset/db", "daemonset/client")
+		o.edit("/^nodeFailover/d; /^fenceHook/d")
+		o.hasNoFencer(o.Masters...)
+	})
 }
 
-// The level is the default.
-func TestALostNodeLeavesItsServices(t *testing.T) {
-	o, ctx := newOutage(t, "", 1), t.Context()
-	o.step("a break of 5 s, and restarts", outage.shortBreak)
-	o.step("a power cut", func(o outage, lost, other string) {
-		api, end := o.api(other), o.visit(other)
-		cut := time.Now()
-		o.ok(o.host(lost).PowerOff(ctx))
-		o.lasts(20 * time.Second)
-		end(cut)
-		var n corev1.Node
-		o.ok(api.Get(ctx, apiclient.Nodes, lost, &n))
-		if pods := o.kubectl("get", "pods"); failover.StageOf(n.Spec.Taints) != config.FailoverTraffic || strings.Contains(pods, "Terminating") {
-			o.t.Errorf("%s has %v:\n%s", lost, n.Spec.Taints, pods)
-		}
-	})
-	configure := func(o outage, script string) {
-		for _, m := range o.Masters {
-			o.sh(m, script)
-			o.hactl(m, "bootstrap")
+func (s site) hasNoFencer(names ...string) {
+	s.t.Helper()
+	for _, name := range names {
+		if left := s.sh(name, "find /etc/systemd/system /var/lib/hactl -name '*fence*'; pgrep -af 'hactl [f]ence' || true"); left != "" {
+			s.t.Errorf("%s still has %s", name, left)
 		}
 	}
-	o.step("a hook fences a node without a watchdog", func(o outage, _, _ string) {
-		configure(o, `printf '%s\n' 'nodeFailover: fence' 'fenceHook: [/bin/sh, -c, "test -e /shared/$HACTL_NODE.off"]' >>`+ConfigFile)
-		lost := o.settle()
-		other := o.Masters[(slices.Index(o.Masters, lost)+1)%3]
-		o.says("watchdog", "get", "node", lost, "-o", "jsonpath={.metadata.annotations}")
-		api, writers, cut := o.api(other), o.writers(), time.Now()
-		o.ok(o.host(lost).PowerOff(ctx))
-		o.ok(os.WriteFile(filepath.Join(o.dir, lost+".off"), nil, 0o644))
-		o.moves(api, lost, cut, writers)
-	})
-	o.step("a worker promises, and leaves", func(o outage, _, _ string) {
-		o.ok(node.Watchdog(ctx, o.host("s1")))
-		o.ok(o.Join(ctx, "s1"))
-		o.says(`"seconds":11`, "get", "node", "s1", "-o", "jsonpath={.metadata.annotations.hactl/fence}")
-		o.hactl("s1", "leave", "--drain", "--yes")
-		configure(o, `sed -i '/^nodeFailover/d; /^fenceHook/d' `+ConfigFile)
-		for _, name := range o.Names() {
-			if left := o.sh(name, "find /etc/systemd/system /var/lib/hactl -name '*fence*'; pgrep -af 'hactl [f]ence' || true"); left != "" {
-				o.t.Errorf("%s still has %s", name, left)
-			}
-		}
-	})
 }

@@ -56,18 +56,18 @@ func TestFencingHarmsNoData(t *testing.T) {
 		t.Cleanup(func() { run("losetup", "--detach", device) })
 		lab.Binds = append(lab.Binds, hosts.Bind{Source: device, Target: "/dev/disk-" + w, Writable: true})
 	}
-	s := prepared(t, Options{Masters: 1, Workers: 2, Lab: lab, Config: "nodeFailover: fence\naddons: {metrics: {enabled: false}}\n"})
+	s := prepared(t, Options{Masters: 1, Workers: 2, Lab: lab, Config: onlyAPI + "nodeFailover: fence\naddons: {metrics: {enabled: false}}\n"})
 	for _, w := range s.Workers {
 		s.sh(w, "ln -s /dev/disk-"+w+" /srv/disk")
-		s.ok(node.Watchdog(ctx, outage{site: s}.host(w)))
+		s.ok(node.Watchdog(ctx, s.host(w)))
 	}
-	s.ok(s.Start(ctx))
+	s.start()
 	s.apply(ledger + Workloads("w1"))
-	step := func(name string, do func(o outage)) {
-		t.Run(name, func(t *testing.T) { do(outage{site: site{s.Cluster, t}}) })
-		s.ok(s.Heal(ctx))
-	}
-	step("a break between the master and all workers", outage.loseAllWorkers)
+	// The CronJob is overdue, and so does not wait for the next minute.
+	s.kubectl("-n", "work", "patch", "cronjob/report", "--subresource=status",
+		"-p", fmt.Sprintf(`{"status": {"lastScheduleTime": %q}}`, time.Now().Add(-2*time.Minute).Format(time.RFC3339)))
+	step := func(name string, do func(outage)) { s.step(name, func(s site) { do(outage{site: s}) }) }
+	step("a break between the master and all workers, and a restore", outage.loseAllWorkers)
 	step("a block volume", func(o outage) {
 		o.moveBlockVolume()
 		run("e2fsck", "-fn", disk)
@@ -82,8 +82,13 @@ func TestFencingHarmsNoData(t *testing.T) {
 		o.says("fence", "get", "node", "w2", "-o", "jsonpath={.spec.taints[*].value}")
 		o.ok(o.host("w2").PowerOn(ctx))
 		o.hactl("w2", "join", "--worker", o.hactl("m1", "token", "create", "--worker", "--node", "w2"))
-		o.ok(o.Await(ctx))
+		o.await()
 		o.sh("w2", "systemctl is-active kubelet")
+	})
+	step("a worker that has promised leaves", func(o outage) {
+		o.promises("w2", `"seconds":11`)
+		o.hactl("w2", "leave", "--drain", "--yes")
+		o.hasNoFencer("w2")
 	})
 }
 
@@ -106,6 +111,10 @@ func (o outage) loseAllWorkers() {
 	o.ok(o.Partition(o.t.Context(), o.Masters, o.Workers))
 	o.lasts(20 * time.Second)
 	o.ok(o.Heal(o.t.Context()))
+	o.says(before, list...)
+	goOn()
+	o.hactl("m1", "backup", "save", "/root/prod.age")
+	o.hactl("m1", "restore", "--yes", "--skip-test-restore", "/root/prod.age")
 	o.says(before, list...)
 	goOn()
 	o.kubectl("delete", "namespace", "work")

@@ -12,8 +12,8 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"testing"
 
+	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/images"
 )
 
@@ -25,16 +25,18 @@ type guestbook struct {
 	readme string
 }
 
-// TestGuestbook changes an application under load in the usual ways, while a master loses power.
-func TestGuestbook(t *testing.T) {
-	s := own(t, Options{Config: "addons: {logging: {enabled: true}, monitoring: {enabled: true, withoutGrafana: true}}\n"})
-	g := newGuestbook(s, s.Masters...)
+// followGuestbook changes an application under load in the usual ways, while a master loses power.
+func followGuestbook(s site) {
+	end, g := s.observed(), newGuestbook(s)
 	flows := g.watchFlows("m1")
+	s.told("m1", "addon enable logging --yes") // it waits
 	g.changeUnderLoad()
 	g.observe()
 	s.mastersAreObserved()
+	end()
 	g.cutPower("m3", flows)
 	g.do("Remove")
+	s.ok(s.PowerOn(s.t.Context(), "m3"))
 }
 
 // observe asks the README's queries.
@@ -58,12 +60,22 @@ func (g guestbook) cutPower(node string, flows func() map[string]netip.Addr) {
 		t.Fatalf("requests failed while all machines were on: %v", failures)
 	}
 
+	stay := []string{
+		"get", "pods", "-n", "guestbook", "--field-selector=spec.nodeName=" + node, "-l", "slot=blue,pod-template-hash",
+		"-o", `go-template={{range .items}}{{if not .metadata.deletionTimestamp}}{{.metadata.name}} {{end}}{{end}}`,
+	}
+	before := g.kubectl(stay...)
 	lost := netip.MustParsePrefix(g.kubectl("get", "node", node, "-o", "jsonpath={.spec.podCIDR}"))
 	g.ok(g.PowerOff(t.Context(), node))
-	g.finds("Blue/green", "selector updated") // begins while Kubernetes still counts on the node
-	g.answers(`v2=\d+`)
-	g.says("Unknown", "get", "node", node, "-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status}`)
+	g.says("traffic", "get", "node", node, "-o", "jsonpath={.spec.taints[*].value}")
+	g.do("Blue/green")
 	g.answers(strings.Repeat(`v2=\d+\nanswered `, 11) + `v2=\d+`) // longer than a request may take: all earlier ones have ended
+
+	// The default level of node failover neither replaces nor deletes a pod.
+	taints := g.kubectl("get", "node", node, "-o", "jsonpath={.spec.taints[*].value}")
+	if now := g.kubectl(stay...); taints != "traffic" || now != before {
+		t.Errorf("the lost node has the taints %s. Its pods were %s, and are %s", taints, before, now)
+	}
 
 	failures, pods := g.failures(), flows()
 	for port, line := range failures {
@@ -78,19 +90,9 @@ func (g guestbook) cutPower(node string, flows func() map[string]netip.Addr) {
 }
 
 // newGuestbook imports the application's images on the nodes, and gives the first master its manifests.
-func newGuestbook(s site, nodes ...string) guestbook {
-	ctx, archive := s.t.Context(), filepath.Join(s.t.TempDir(), "guestbook.tar")
-	built, err := images.Build(ctx, images.Guestbook("1"), images.Guestbook("2"))
-	s.ok(err)
-	s.ok(images.WriteArchive(archive, built...))
-	for _, name := range nodes {
-		h, err := s.Named(name)
-		s.ok(err)
-		s.ok(h.CopyTo(ctx, archive, "/root/guestbook.tar"))
-		s.hactl(name, "image", "import", "/root/guestbook.tar")
-	}
-	first, err := s.Named(s.Masters[0])
-	s.ok(err)
+func newGuestbook(s site) guestbook {
+	ctx, first := s.t.Context(), s.Host(1)
+	s.on(s.Masters, hostcluster.Hactl+" image import "+s.archive(images.Guestbook("1"), images.Guestbook("2")))
 	manifests, err := filepath.Glob(guestbookDir + "/*.yaml")
 	s.ok(err)
 	for _, file := range manifests {
@@ -133,18 +135,6 @@ func (g guestbook) run(heading string) (string, error) {
 func (g guestbook) do(heading string) {
 	g.t.Helper()
 	g.must(g.run(heading))
-}
-
-// finds runs a section until its output matches.
-func (g guestbook) finds(heading, pattern string) {
-	g.t.Helper()
-	g.until(heading, func() error {
-		out, err := g.run(heading)
-		if err == nil && !regexp.MustCompile(pattern).MatchString(out) {
-			err = errors.New(out)
-		}
-		return err
-	})
 }
 
 // answers waits until the load's latest lines match.

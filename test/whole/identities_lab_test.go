@@ -5,28 +5,12 @@ package whole
 import (
 	"fmt"
 	"strings"
-	"testing"
-
-	"github.com/hactl/hactl/test/identities"
 )
 
-// TestIdentities has the rows of package identities that need real nodes, and then tries the others. Only a
-// master that is no node has tunnels, and it is the only one, because another agent would undo the mutants.
-func TestIdentities(t *testing.T) {
-	s := own(t, Options{Masters: 1, Workers: 2, MastersAsNodes: "none"})
-	t.Run("metrics-server is verified", func(t *testing.T) { metricsServerIsVerified(site{s.Cluster, t}) })
-	t.Run("a deleted or revoked node has no tunnel", func(t *testing.T) { onlyMembersHaveTunnels(site{s.Cluster, t}) })
-	t.Run("the API", func(t *testing.T) {
-		cfg, err := s.REST(t.Context(), "m1")
-		site{s.Cluster, t}.ok(err)
-		identities.Run(t, cfg, identities.Master{
-			Read: func(path string) ([]byte, error) {
-				text, err := s.Exec(t.Context(), "m1", "cat", path)
-				return []byte(text), err
-			},
-			Hactl: func(args ...string) (string, error) { return s.Hactl(t.Context(), "m1", args...) },
-		})
-	})
+// tryIdentities has the rows of package identities that need real nodes. It stops the agents, which would undo its mutants.
+func tryIdentities(s site) {
+	s.step("metrics-server is verified", metricsServerIsVerified)
+	s.step("a deleted or revoked node has no tunnel", onlyMembersHaveTunnels)
 }
 
 // metricsServerIsVerified lets the API server expect another CA. To it, metrics-server is then what a node that answers
@@ -40,7 +24,7 @@ func metricsServerIsVerified(s site) {
 	hasOwnCA()
 	works()
 
-	s.sh("m1", "systemctl stop hactl-agent")
+	s.on(s.Masters, "systemctl stop hactl-agent")
 	s.kubectl("patch", service, "--type=merge", "-p", fmt.Sprintf(`{"spec": {"caBundle": %q}}`, s.sh("m1", "base64 -w0 /etc/kubernetes/pki/front-proxy-ca.crt")))
 	s.until("the API server to refuse the certificate", func() error {
 		_, err := s.Kubectl(s.t.Context(), "top", "node", "w1")
@@ -51,12 +35,10 @@ func metricsServerIsVerified(s site) {
 	})
 	s.kubectl("patch", service, "--type=merge", "-p", `{"spec": {"caBundle": null, "insecureSkipTLSVerify": true}}`) // the mutant
 	works()
-	s.sh("m1", "systemctl start hactl-agent")
-	hasOwnCA()
-	works()
 
 	old := s.kubectl("get", "-n", "kube-system", "secret", "metrics-server-certificate", "-o", `jsonpath={.data.tls\.crt}`)
 	s.kubectl("delete", "-n", "kube-system", "secret", "metrics-server-certificate")
+	s.on(s.Masters, "systemctl start hactl-agent")
 	s.until("a new certificate", func() error {
 		now, err := s.Kubectl(s.t.Context(), "get", "-n", "kube-system", "secret", "metrics-server-certificate", "-o", `jsonpath={.data.tls\.crt}`)
 		if now = strings.TrimSpace(now); err == nil && (now == "" || now == old) {
@@ -64,6 +46,8 @@ func metricsServerIsVerified(s site) {
 		}
 		return err
 	})
+	s.on(s.Masters, "systemctl restart hactl-agent") // instead of a wait for the applier's next pass
+	hasOwnCA()
 	works()
 }
 

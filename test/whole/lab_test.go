@@ -6,81 +6,53 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"flag"
 	"fmt"
-	"os"
+	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // site is a cluster in a test. Its methods end the test if they fail.
 type site struct {
 	*Cluster
-	t *testing.T
+	t      *testing.T
+	shared string // the directory that all hosts see as /shared
 }
 
-// running is the cluster that the last caller of shared has left; nil if there is none.
-var running *Cluster
-
-// shared returns a Ready cluster of three masters and the workers w1 and w2, for a test that leaves it so.
-// Its masters are not nodes, so they reach pods only through tunnels. The next such test gets the same
-// cluster, unless this one fails. The test must have no parallel subtests: while it waits for them, go
-// would start the next one.
-func shared(t *testing.T) site {
-	t.Helper()
-	t.Parallel() // after all tests with clusters of their own
-	if name := os.Getenv("HACTL_LAB"); name != "" {
-		c, err := Open(name)
-		s := site{c, t}
-		s.ok(err)
-		return s
-	}
-	s := site{running, t}
-	if running == nil {
-		var err error
-		s.Cluster, err = Up(t.Context(), Options{Workers: 2, MastersAsNodes: "none", Config: WithoutGrafana})
-		s.ok(err)
-		running = s.Cluster
-	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			running = nil
-			s.end()
-		}
-	})
-	s.ok(s.Await(t.Context()))
+func (s site) in(t *testing.T) site {
+	s.t = t
 	return s
 }
 
-// prepared returns the hosts for a cluster of the test's own, which it has yet to Start.
-func prepared(t *testing.T, o Options) site {
-	t.Helper()
-	c, err := Prepare(t.Context(), o)
-	s := site{c, t}
+// step runs a subtest. It ends the test if that fails, since the next steps would wait in vain.
+func (s site) step(name string, do func(site)) {
+	if !s.t.Run(name, func(t *testing.T) { do(s.in(t)) }) {
+		s.t.FailNow()
+	}
+}
+
+func (s site) start() {
+	s.t.Helper()
+	s.ok(s.Bootstrap(s.t.Context(), s.Masters...))
+	s.ok(s.Join(s.t.Context(), s.Workers...))
+	s.await()
+}
+
+func (s site) await() {
+	s.t.Helper()
+	s.until("a ready cluster", func() error { return s.Ready(s.t.Context()) })
+}
+
+func (s site) host(name string) *hosts.Host {
+	h, err := s.Named(name)
 	s.ok(err)
-	t.Cleanup(s.end)
-	return s
-}
-
-// own returns a Ready cluster of the test's own.
-func own(t *testing.T, o Options) site {
-	t.Helper()
-	s := prepared(t, o)
-	s.ok(s.Start(t.Context()))
-	return s
-}
-
-func (s site) end() {
-	ctx := context.WithoutCancel(s.t.Context())
-	if s.t.Failed() {
-		s.t.Log(s.Diagnosis(ctx))
-	}
-	if err := s.Down(ctx); err != nil {
-		s.t.Error(err)
-	}
+	return h
 }
 
 func (s site) ok(err error) {
@@ -120,15 +92,75 @@ func (s site) sh(host, script string) string {
 	return s.must(s.Exec(s.t.Context(), host, "bash", "-euc", script))
 }
 
+// on runs a script on the named hosts, concurrently.
+func (s site) on(names []string, script string) {
+	s.t.Helper()
+	s.ok(s.Each(names, func(h *hosts.Host) error {
+		_, err := h.Exec(s.t.Context(), "bash", "-euc", script)
+		return err
+	}))
+}
+
+// edit changes cluster.yaml on all masters with a script for sed, and applies it.
+func (s site) edit(script string) {
+	s.t.Helper()
+	s.on(s.Masters, "sed -i '"+script+"' "+ConfigFile)
+	s.ok(s.Bootstrap(s.t.Context(), s.Masters...))
+}
+
+// helped runs hactl, which must succeed, and runs the cure when hactl prints the words. It returns all that hactl printed.
+func (s site) helped(host, args, words, cure string) string {
+	s.t.Helper()
+	return s.sh(host, fmt.Sprintf(`set -o pipefail; HACTL_IGNORE_PREFLIGHT=DiskFsync %s %s 2>&1 |
+		{ while read -r line; do echo "$line"; if [[ $line = *%q* ]]; then %s; exec cat; fi; done; false; }`, hostcluster.Hactl, args, words, cure))
+}
+
+// prints waits until a script prints the words.
+func (s site) prints(host, words, script string) {
+	s.t.Helper()
+	s.until(fmt.Sprintf("%q from %s", words, script), func() error {
+		out, err := s.Exec(s.t.Context(), host, "bash", "-c", script)
+		if err == nil && !strings.Contains(out, words) {
+			err = errors.New(out)
+		}
+		return err
+	})
+}
+
+// offer adds the images of more add-ons to the registry.
+func (s site) offer(addons string) {
+	s.t.Helper()
+	all, err := Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], addons: {" + addons + "}}")
+	s.ok(err)
+	s.ok(s.Registry.Push(s.t.Context(), all...))
+}
+
+// archive writes images to the shared directory, and returns the file's path on the hosts.
+func (s site) archive(all ...images.Image) string {
+	s.t.Helper()
+	built, err := images.Build(s.t.Context(), all...)
+	s.ok(err)
+	s.ok(images.WriteArchive(filepath.Join(s.shared, "images.tar"), built...))
+	return "/shared/images.tar"
+}
+
 func (s site) apply(manifest string, args ...string) {
 	s.t.Helper()
 	s.ok(s.Apply(s.t.Context(), manifest, args...))
 }
 
-// until waits until f returns nil.
+// until waits until f returns nil. It logs why a long wait lasts.
 func (s site) until(what string, f func() error) {
 	s.t.Helper()
-	testwait.For(s.t, what, Patience, f)
+	said := time.Now()
+	testwait.For(s.t, what, Patience, func() error {
+		err := f()
+		if err != nil && time.Since(said) > 10*time.Second {
+			said = time.Now()
+			s.t.Logf("waiting for %s: %.300q", what, err)
+		}
+		return err
+	})
 }
 
 // says waits until kubectl succeeds with these arguments and prints the words. It returns all that
@@ -156,19 +188,4 @@ func (s site) namespace() string {
 	})
 	s.says("default", "get", "-n", name, "serviceaccount", "default")
 	return name
-}
-
-func TestMain(m *testing.M) {
-	flag.Parse()
-	if err := flag.Set("test.parallel", "1"); err != nil { // one at a time on the shared cluster
-		panic(err)
-	}
-	code := m.Run()
-	if running != nil {
-		if err := running.Down(context.Background()); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-	}
-	os.Exit(code)
 }

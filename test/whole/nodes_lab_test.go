@@ -9,12 +9,11 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hostcluster"
-	"github.com/hactl/hactl/test/images"
 )
 
-// The only master goes through every value of mastersAsNodes, and a worker joins, follows a change, and leaves.
+// The only master goes through every value of mastersAsNodes, and a worker joins, follows changes, and leaves.
 func TestNodesArePrepared(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable"})
+	s := prepared(t, Options{Masters: 1, Workers: 1, MastersAsNodes: "schedulable", Config: onlyAPI + "addons: {metrics: {enabled: false}}\n"})
 	const (
 		inSlice = "systemctl show -p ControlGroup --value hactl-etcd kube-apiserver hactl-lb hactl-agent podmaster@kube-scheduler | grep -c ^/hactl.slice/ || true"
 		machine = "cat /proc/sys/net/ipv4/ip_forward /etc/containerd/config.toml; ls /etc/sysctl.d /sys/class/net; ip rule"
@@ -57,11 +56,19 @@ func TestNodesArePrepared(t *testing.T) {
 		t.Fatalf("the worker has %s", got)
 	}
 
+	// The balancers get another port.
+	s.connect("w1", "m1")
+	s.edit("$a frontDoor: {port: 7443}")
+	s.hactl("w1", "join", "--worker", "--timeout", "5m")
+	s.sh("w1", "systemctl stop hactl-lb.service; curl -sSf --cacert /etc/kubernetes/pki/ca.crt https://127.0.0.1:7443/livez") // its socket starts it
+	s.await()
+	s.connected()
+
 	configure(`s/, taints: \[db:PreferNoSchedule\]//; s/db: x/db: z/; s/tainted/none/`)
-	s.kubectl("run", "stays", "--image="+images.PodworkName, `--overrides={"spec":{"nodeName":"m1"}}`)
 	if _, err := s.Hactl(t.Context(), "m1", "bootstrap"); err == nil || !strings.Contains(err.Error(), "kubectl drain m1") {
 		t.Fatalf("a master with pods stops being a node: %v", err)
 	}
+	s.disconnect()
 	s.kubectl("drain", "m1", "--ignore-daemonsets", "--delete-emptydir-data", "--force")
 	s.hactl("m1", "bootstrap")
 	equal("nodes", s.kubectl("get", "nodes", "-o", "name"), "node/w1")

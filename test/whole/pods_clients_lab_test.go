@@ -86,10 +86,10 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 			})
 		}
 	}
-	hear(10)
+	hear(3)
 	var opened []load.Result
 	running.Go(func() {
-		opened = load.Run(ctx, load.Config{TLS: admin, Dial: dial, Request: func(ctx context.Context, _ int) (*http.Request, error) {
+		opened = load.Run(ctx, load.Config{TLS: admin, Dial: dial, Every: tick / 2, Request: func(ctx context.Context, _ int) (*http.Request, error) {
 			return http.NewRequestWithContext(ctx, http.MethodGet, "https://"+apiService+"/version", nil)
 		}})
 	})

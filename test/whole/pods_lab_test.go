@@ -8,11 +8,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hostcluster"
-	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 )
 
@@ -25,9 +23,9 @@ spec:
   containers: [{name: client, image: ` + images.BusyboxName + `, command: [sleep, "3535"]}]
 `
 
-// With kube-proxy, flannel and NetworkPolicies. The clients connect from the network namespace of a pod on w1.
-func TestAPodOutlivesAMaster(t *testing.T) {
-	s, ctx := own(t, Options{Workers: 1}), t.Context()
+// loseAMasterUnderAPod has clients that connect from the network namespace of a pod on w1.
+func loseAMasterUnderAPod(s site) {
+	t, ctx := s.t, s.t.Context()
 	p := pod{site: s, ns: s.namespace()}
 	s.apply(apiClientPod, "-n", p.ns)
 	s.kubectl("create", "-n", p.ns, "configmap", "clock")
@@ -70,32 +68,30 @@ func TestAPodOutlivesAMaster(t *testing.T) {
 
 	p.notices("a restart of hactl-pods", "m1", nothing, func() { s.sh("w1", "systemctl restart hactl-pods; systemctl restart hactl-pods") })
 
-	for _, role := range []string{"a follower", "etcd's leader"} {
-		s.ok(s.Await(ctx))
-		r, err := s.Report(ctx, "m1")
-		s.ok(err)
-		lost := s.Masters[slices.IndexFunc(s.Masters, func(m string) bool { return (m == r.Etcd.Leader) == (role != "a follower") })]
-		others := slices.DeleteFunc(slices.Clone(s.Masters), func(m string) bool { return m == lost })
-		address, since := p.host(lost).Address().String(), time.Now()
-		endpoints := p.endpointsAt(others[0])
-		p.notices("a power cut of "+role+", "+lost, others[0], newConnection, func() {
-			since = time.Now()
-			s.ok(s.PowerOff(ctx, lost))
-		})
-		t.Logf("the EndpointSlice followed after %v", p.dropped(endpoints, address).Sub(since).Round(time.Millisecond))
-		s.until("an agent to have caused that", func() error { // an API server may be the first to copy the leases
-			journal := fmt.Sprintf("journalctl -u hactl-agent --since @%d -o cat", since.Unix())
-			if out := s.sh(others[0], journal) + s.sh(others[1], journal); !strings.Contains(out, "deleted the master lease") {
-				return errors.New(out)
-			}
-			return nil
-		})
-		s.ok(s.PowerOn(ctx, lost))
-		s.says(`"`+address+`"`, "get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses}")
-	}
+	r, err := s.Report(ctx, "m1")
+	s.ok(err)
+	lost := r.Etcd.Leader
+	others := slices.DeleteFunc(slices.Clone(s.Masters), func(m string) bool { return m == lost })
+	address, since := p.host(lost).Address().String(), time.Now()
+	endpoints := p.endpointsAt(others[0])
+	p.notices("a power cut of etcd's leader, "+lost, others[0], newConnection, func() {
+		since = time.Now()
+		s.ok(s.PowerOff(ctx, lost))
+	})
+	t.Logf("the EndpointSlice followed after %v", p.dropped(endpoints, address).Sub(since).Round(time.Millisecond))
+	s.until("an agent to have caused that", func() error { // an API server may be the first to copy the leases
+		journal := fmt.Sprintf("journalctl -u hactl-agent --since @%d -o cat", since.Unix())
+		if out := s.sh(others[0], journal) + s.sh(others[1], journal); !strings.Contains(out, "deleted the master lease") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	s.ok(s.PowerOn(ctx, lost))
+	s.says(`"`+address+`"`, "get", "endpointslice", "kubernetes", "-o", "jsonpath={.endpoints[*].addresses}")
 
-	s.ok(s.Await(ctx))
+	s.await()
 	p.notices("nft flush ruleset", "m1", nothing, func() { s.sh("w1", "nft flush ruleset") })
+	s.kubectl("delete", "pods", "-n", "kube-system", "--field-selector=spec.nodeName=w1", "-l", "k8s-app in (kube-proxy, flannel)") // for their rules
 }
 
 // pod is the pod client on w1.
@@ -103,24 +99,6 @@ type pod struct {
 	site
 	ns  string
 	pid int // on w1
-}
-
-func (p pod) host(name string) *hosts.Host {
-	h, err := p.Named(name)
-	p.ok(err)
-	return h
-}
-
-// prints waits until a script prints the words.
-func (p pod) prints(host, words, script string) {
-	p.t.Helper()
-	p.until(fmt.Sprintf("%q from %s", words, script), func() error {
-		out, err := p.Exec(p.t.Context(), host, "bash", "-c", script)
-		if err == nil && !strings.Contains(out, words) {
-			err = errors.New(out)
-		}
-		return err
-	})
 }
 
 // isDiverted also shows that the host's nft can read the table.

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && matrix
 
 package whole
 
@@ -67,7 +67,7 @@ func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	})
 	a := aged{prepared(t, Options{Workers: 1, Spares: 1, MastersAsNodes: "schedulable", Images: append(later, proxy...),
 		Lab: hosts.Config{Binds: []hosts.Bind{
-			{Source: old, Target: "/opt/hactl/old"}, {Source: next, Target: "/opt/hactl/next"}, {Source: t.TempDir(), Target: "/shared", Writable: true},
+			{Source: old, Target: "/opt/hactl/old"}, {Source: next, Target: "/opt/hactl/next"},
 		}}})}
 	nodes := slices.Concat(a.Masters, a.Workers)
 	for _, name := range nodes {
@@ -84,7 +84,7 @@ func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
 			return
 		}
 		t.Run(name, func(t *testing.T) {
-			a := aged{site{a.Cluster, t}}
+			a := aged{a.in(t)}
 			do(a)
 			a.serves()
 		})

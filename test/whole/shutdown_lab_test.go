@@ -3,10 +3,8 @@
 package whole
 
 import (
-	"errors"
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/hactl/hactl/test/images"
 )
@@ -31,11 +29,9 @@ spec:
       volumes: [{name: host, hostPath: {path: /var/lib/slow, type: DirectoryOrCreate}}]
 `
 
-// The only master is also a node. Its pod gets its grace period, the API outlives it, and it runs again. Then the
-// status notices that the worker is off.
-func TestAShutdownWaitsForPods(t *testing.T) {
-	s := own(t, Options{Masters: 1, Workers: 1, Kubernetes: []string{"shutdownGracePeriod: 30s"},
-		Config: "nodeFailover: traffic\naddons: {metrics: {enabled: false}, dns: {replicas: 1}}\n"})
+// shutDown reboots the only master. Its pod gets its grace period, the API outlives that pod, and it runs again.
+func shutDown(s site) {
+	t := s.t
 	s.apply(fmt.Sprintf(slowToStop, images.BusyboxName))
 	started := func() error {
 		_, err := s.Exec(t.Context(), "m1", "sh", "-c", "systemd-inhibit --list | grep -q kubelet && rm /var/lib/slow/started")
@@ -50,19 +46,5 @@ func TestAShutdownWaitsForPods(t *testing.T) {
 		t.Errorf("sockets that listened on the API server's port when the pod ended:\n%s", got)
 	}
 	s.until("a new pod, and a new lock", started)
-	s.ok(s.Await(t.Context()))
-	t.Log(s.kubectl("get", "pods", "--all-namespaces"))
-
-	status := func(want string) {
-		s.until("hactl status to say: "+want, func() error {
-			out, err := s.Hactl(t.Context(), "m1", "status")
-			if err == nil && !strings.Contains(out, want) {
-				err = errors.New(out)
-			}
-			return err
-		})
-	}
-	status("nodes: 2; failover: traffic")
-	s.ok(s.PowerOff(t.Context(), "w1"))
-	status("node w1 is silent, and out of Services")
+	s.await()
 }

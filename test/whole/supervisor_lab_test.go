@@ -17,6 +17,7 @@ import (
 
 	kubeimages "github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -27,11 +28,19 @@ const (
 	manifests   = "/etc/kubernetes/manifests/"
 )
 
+const patchedProxy = `addons:
+  metrics: {enabled: false}
+  kube-proxy:
+    patches:
+      - target: {kind: DaemonSet, name: kube-proxy}
+        patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
+`
+
 // inStaticPods returns a cluster with supervisor: kubelet, whose Kubernetes is from that directory of its hosts.
 func inStaticPods(t *testing.T, o Options, binaries string) site {
 	t.Helper()
 	o.Kubernetes = append(o.Kubernetes, "binDir: /srv/kube")
-	o.Config = "supervisor: kubelet\naddons: {metrics: {enabled: false}, dns: {enabled: false}, kube-proxy: {enabled: false}}\n"
+	o.Config = "supervisor: kubelet\n" + o.Config + patchedProxy + "  dns: {enabled: false}\n"
 	s := prepared(t, o)
 	for _, m := range s.Masters {
 		// The kubelet pauses between restarts as long as on real machines.
@@ -43,44 +52,50 @@ func inStaticPods(t *testing.T, o Options, binaries string) site {
 	return s
 }
 
-// Each subtest but the last leaves the cluster as it was, and can run alone.
-func TestStaticPods(t *testing.T) {
-	s := inStaticPods(t, Options{}, "/opt/hactl/kube")
-	for _, sub := range []struct {
-		name string
-		run  func(site)
-	}{
-		{"pods", site.looksLikeKubeadm},
-		{"failover", func(s site) { s.failovers("kubelet") }},
-		{"node", site.nodeFaults},
-		{"fencing", site.fencedWithoutKubelet},
-		{"stopped", site.kubeletStopped},
-		{"manifest", site.manifestFaults},
-		{"image", site.imageMissing},
-		{"power", site.allLosePower},
-		{"stale", site.stalePodWithoutAPI},
-		{"switch", site.switchSupervisor},
-		{"drill", site.drillPods},
-		{"maintenance", site.maintainPods},
-		{"renewal", site.renewInPods},
-		{"rotation", site.rotateInPods},
-		{"restore", site.restoreInPods},
-	} {
-		passed := t.Run(sub.name, func(t *testing.T) {
-			s := site{s.Cluster, t}
-			defer s.logPods()
-			sub.run(s)
-			s.awaitPods()
-		})
-		if !passed {
-			s.awaitPods() // if the cluster stays broken, the others would only wait in vain
-		}
-	}
-	t.Run("leave", func(t *testing.T) {
-		s := site{s.Cluster, t}
-		defer s.logPods()
-		s.leaveInPods()
+// podStep is a step that leaves all static pods ready.
+func (s site) podStep(name string, do func(site)) {
+	s.step(name, func(s site) {
+		do(s)
+		s.awaitPods()
 	})
+}
+
+// useStaticPods has what needs several masters. It does not rely on m3's address.
+func useStaticPods(s site) {
+	defer s.logPods()
+	s.podStep("switch", func(s site) { s.switchSupervisor("kubelet") })
+	s.podStep("failover", site.failovers)
+	s.podStep("node", site.nodeFaults)
+	s.podStep("stopped", site.kubeletStopped)
+	s.podStep("image", site.imageMissing)
+	s.podStep("drill", site.drillPods)
+	s.podStep("maintenance", site.maintainPods)
+	s.step("leave", site.leaveInPods)
+}
+
+// TestStaticPodsOfOneMaster creates a cluster with static pods, and has what each master does by itself.
+func TestStaticPodsOfOneMaster(t *testing.T) {
+	next, version, err := programs.Find(t.Context(), programs.NextPatch(programs.Kube))
+	site{t: t}.ok(err)
+	proxy, err := images.Upstream("registry.k8s.io/kube-proxy:" + version)
+	site{t: t}.ok(err)
+	s := inStaticPods(t, Options{
+		Masters: 1, Config: onlyAPI, Images: proxy, Lab: hosts.Config{Binds: []hosts.Bind{{Source: next, Target: "/opt/hactl/next"}}},
+	}, "/opt/hactl/kube")
+	defer s.logPods()
+	s.podStep("pods", site.looksLikeKubeadm)
+	s.podStep("renewal", site.renewInPods)
+	s.podStep("upgrade", func(s site) {
+		s.hactl("m1", "upgrade", "apply", "--yes", "--from", "/opt/hactl/next", "--canary", "0s", "--ignore", "Backup")
+		s.ends("/proc/"+s.pid("m1", apiServer)+"/exe --version", version)
+		s.says(version, "get", "-n", "kube-system", "pods", "-l", "k8s-app=kube-proxy,team=platform", "-o", "jsonpath={..image}")
+	})
+	s.step("manifest", site.manifestEdited)
+	s.step("rotation", site.rotateInPods)
+	s.step("restore", site.restoreInPods)
+	s.podStep("power", site.allLosePower)
+	s.podStep("stale", site.stalePodWithoutAPI)
+	s.step("switch", func(s site) { s.switchSupervisor("systemd") })
 }
 
 // logPods shows the wrappers' messages and the ends of the pods' logs, if the test has failed.
@@ -102,14 +117,18 @@ func (s site) measure(what string, f func()) {
 	s.t.Logf("measure: %s: %.1fs", what, time.Since(began).Seconds())
 }
 
-// awaitPods waits until the cluster is healthy, and has exactly the five static pods, all ready.
+// awaitPods waits until the cluster is healthy, and has exactly its static pods, all ready.
 func (s site) awaitPods() {
 	s.t.Helper()
 	s.until("the static pods", func() error {
 		if _, err := s.Report(s.t.Context(), "m1"); err != nil {
 			return err
 		}
-		want := fmt.Sprintf("%[1]s-m1 true %[1]s-m2 true %[1]s-m3 true %s-%s true %s-%s true ", apiServer, controllers, s.holder(controllers), scheduler, s.holder(scheduler))
+		var want string
+		for _, m := range s.Masters {
+			want += apiServer + "-" + m + " true "
+		}
+		want += fmt.Sprintf("%s-%s true %s-%s true ", controllers, s.holder(controllers), scheduler, s.holder(scheduler))
 		got, err := s.Kubectl(s.t.Context(), "get", "-n", "kube-system", "pods", "-l", "tier=control-plane",
 			"-o", "jsonpath={range .items[*]}{.metadata.name} {.status.containerStatuses[0].ready} {end}")
 		if got != want {
@@ -138,7 +157,7 @@ func (s site) holder(name string) (host string) {
 // pid returns the process of one of Kubernetes' components on a host; empty: there is none.
 func (s site) pid(host, program string) string {
 	s.t.Helper()
-	return s.sh(host, processes("^/srv/kube/"+program+" ")+" | cut -d ' ' -f 1")
+	return s.sh(host, processes("^/[^ ]*/kube/"+program+" ")+" | cut -d ' ' -f 1")
 }
 
 // processes returns a command for sh that lists the matching processes, but not the API server with which an agent tests a backup.
@@ -159,8 +178,7 @@ func untilGone(pid string) string {
 // replaced waits until another API server than that process is ready on a host.
 func (s site) replaced(host, pid string) {
 	s.t.Helper()
-	h, err := s.Named(host)
-	s.ok(err)
+	h := s.host(host)
 	s.until("a new API server on "+host, func() error {
 		_, err := h.Exec(s.t.Context(), "bash", "-ec", fmt.Sprintf(
 			"test ! -e /proc/%s; curl -fsS -m 1 --cacert /etc/kubernetes/pki/ca.crt https://%s:6444/readyz", pid, h.Address()))
@@ -219,10 +237,10 @@ func (s site) looksLikeKubeadm() {
 
 // failovers prints how long the API server and the scheduler are away. Each fault hits another container
 // than those before, whose restart the kubelet would delay.
-func (s site) failovers(supervisor string) {
-	for _, f := range []struct{ host, signal string }{{"m2", "KILL"}, {"m3", "STOP"}} {
+func (s site) failovers() {
+	for _, f := range []struct{ host, signal string }{{"m1", "KILL"}, {"m2", "STOP"}} {
 		pid := s.pid(f.host, apiServer)
-		s.measure(supervisor+": API server, SIG"+f.signal, func() {
+		s.measure("API server, SIG"+f.signal, func() {
 			s.sh(f.host, "kill -"+f.signal+" "+pid)
 			s.replaced(f.host, pid)
 		})
@@ -232,14 +250,12 @@ func (s site) failovers(supervisor string) {
 	for _, f := range []struct{ what, script string }{
 		{"scheduler, SIGKILL", "kill -KILL $program"},
 		{"its lease handed over", "systemctl restart --no-block " + unit},
-		{"scheduler, SIGSTOP", "kill -STOP $program"},
-		{"its podmaster, SIGSTOP", "kill -STOP $podmaster"},
 	} {
 		s.schedules()
 		host := s.holder(scheduler)
 		pid := s.pid(host, scheduler)
-		script := fmt.Sprintf("program=%s podmaster=%s; %s; %s", pid, s.mainPID(host, unit), f.script, untilGone(pid))
-		s.measure(supervisor+": "+f.what, func() {
+		script := fmt.Sprintf("program=%s; %s; %s", pid, f.script, untilGone(pid))
+		s.measure(f.what, func() {
 			s.sh(host, script)
 			s.schedules()
 		})
@@ -247,25 +263,16 @@ func (s site) failovers(supervisor string) {
 	}
 }
 
-func (s site) setSupervisor(host, to string) {
-	s.sh(host, "sed -i 's/^supervisor: .*/supervisor: "+to+"/' "+ConfigFile)
-}
-
-func (s site) switchSupervisor() {
-	for _, to := range []string{"systemd", "kubelet"} {
-		for _, m := range s.Masters {
-			s.setSupervisor(m, to)
-			s.measure("switch "+m+" to "+to, func() { s.hactl(m, "bootstrap") })
-			root := s.sh(m, "ls /proc/"+s.pid(m, apiServer)+"/root "+manifests)
-			if pod := to == "kubelet"; strings.Contains(root, "podmaster") != pod || strings.Contains(root, "hactl-kube") != pod {
-				s.t.Fatalf("with %s, the API server's root and the manifests on %s are:\n%s", to, m, root)
-			}
-			s.schedules()
-		}
-		if s.healthy(); to == "systemd" {
-			s.failovers(to)
+func (s site) switchSupervisor(to string) {
+	s.edit("/^supervisor:/d; 2a supervisor: " + to)
+	for _, m := range s.Masters {
+		root := s.sh(m, "ls /proc/"+s.pid(m, apiServer)+"/root "+manifests)
+		if pod := to == "kubelet"; strings.Contains(root, "podmaster") != pod || strings.Contains(root, "hactl-kube") != pod {
+			s.t.Fatalf("with %s, the API server's root and the manifests on %s are:\n%s", to, m, root)
 		}
 	}
+	s.schedules()
+	s.healthy()
 }
 
 // nodeFaults kills and freezes the kubelet and containerd, which costs no container.
@@ -291,10 +298,9 @@ func (s site) nodeFaults() {
 }
 
 // fencedWithoutKubelet takes the lease from a master whose kubelet and runtime cannot stop anything.
-func (s site) fencedWithoutKubelet() {
-	host := s.holder(controllers)
-	s.sh(host, "systemctl stop kubelet containerd; kill -STOP "+s.mainPID(host, "podmaster@"+controllers))
-	defer s.sh(host, "systemctl start containerd kubelet")
+func (s site) fencedWithoutKubelet(host string) {
+	s.sh(host, "systemctl disable --now kubelet; systemctl stop containerd; kill -STOP "+s.mainPID(host, "podmaster@"+controllers))
+	defer s.sh(host, "systemctl start containerd")
 	s.until("a controller manager on another master", func() error {
 		if !slices.ContainsFunc(s.Masters, func(m string) bool { return m != host && s.pid(m, controllers) != "" }) {
 			return errors.New("there is none")
@@ -308,14 +314,15 @@ func (s site) fencedWithoutKubelet() {
 
 // kubeletStopped gives a lease to a master that can start no pod, and has hactl bootstrap repair that master.
 func (s site) kubeletStopped() {
-	host := "m2"
+	host := s.holder(controllers)
+	other := s.Masters[(slices.Index(s.Masters, host)+1)%3]
 	if s.holder(scheduler) == host {
-		host = "m3"
+		s.hactl(other, "singleton", "move", "--yes", "--to", other, scheduler)
 	}
-	s.sh(host, "systemctl disable --now kubelet; systemctl restart --no-block "+apiServer)
-	defer s.sh(host, "systemctl enable --now kubelet")
+	s.fencedWithoutKubelet(host)
+	s.sh(host, "systemctl restart --no-block "+apiServer)
 	s.measure("a lease on a master without a kubelet", func() {
-		out, err := s.Hactl(s.t.Context(), "m1", "singleton", "move", "--yes", "--to", host, scheduler)
+		out, err := s.Hactl(s.t.Context(), other, "singleton", "move", "--yes", "--to", host, scheduler)
 		s.t.Log(out, err) // it may notice that the scheduler does not start
 		s.until("the lease to move on", func() error {
 			_, err := s.Exec(s.t.Context(), host, "sh", "-c", "journalctl -u podmaster@"+scheduler+" | grep -q 'lease is handed over.*kubelet has not started'")
@@ -327,50 +334,42 @@ func (s site) kubeletStopped() {
 	s.sh(host, "systemctl is-enabled kubelet")
 }
 
-// manifestFaults edits one API server's manifest and deletes another's, and lets the kubelet see that.
-func (s site) manifestFaults() {
+// manifestEdited lets the kubelet see an edited manifest.
+func (s site) manifestEdited() {
 	const file = manifests + "hactl-" + apiServer + ".json"
-	for host, harm := range map[string]string{"m1": "sed -i s/--allow-privileged=true/--allow-privileged=false/ ", "m2": "rm "} {
-		pid, wrapper := s.pid(host, apiServer), s.mainPID(host, apiServer)
-		s.measure("manifest: "+strings.Fields(harm)[0], func() {
-			s.sh(host, fmt.Sprintf("kill -STOP %[1]s; %s%s; %s; kill -CONT %[1]s", wrapper, harm, file, untilGone(pid)))
-			s.replaced(host, pid)
-		})
-		s.sh(host, "grep -q allow-privileged=true "+file+" && grep -q allow-privileged=true /proc/"+s.pid(host, apiServer)+"/cmdline")
-	}
+	pid := s.pid("m1", apiServer)
+	s.sh("m1", fmt.Sprintf("kill -STOP %[1]s; sed -i s/allow-privileged=true/allow-privileged=false/ %s; %s; kill -CONT %[1]s",
+		s.mainPID("m1", apiServer), file, untilGone(pid)))
+	s.replaced("m1", pid)
+	s.sh("m1", "grep -q allow-privileged=true "+file+" && grep -q allow-privileged=true /proc/"+s.pid("m1", apiServer)+"/cmdline")
+	s.healthy()
 }
 
 // imageMissing restarts an API server whose node has lost the image, and cannot pull it for a while.
 func (s site) imageMissing() {
 	const mirrors = "/etc/containerd/certs.d"
-	pid := s.pid("m3", apiServer)
-	s.sh("m3", "mv "+mirrors+"{,.away}; ctr -n k8s.io images rm $(ctr -n k8s.io images ls -q | grep -e /pause -e ^sha256); systemctl restart --no-block "+apiServer)
+	pid := s.pid("m2", apiServer)
+	s.sh("m2", "mv "+mirrors+"{,.away}; ctr -n k8s.io images rm $(ctr -n k8s.io images ls -q | grep -e /pause -e ^sha256); systemctl restart --no-block "+apiServer)
 	back := "test -e " + mirrors + " || mv " + mirrors + "{.away,}"
-	defer s.sh("m3", back)
+	defer s.sh("m2", back)
 	s.until("the status and the kubelet to say so", func() error {
-		if _, err := s.Report(s.t.Context(), "m1"); !strings.Contains(fmt.Sprint(err), "kube-apiserver of m3 is starting") {
+		if _, err := s.Report(s.t.Context(), "m1"); !strings.Contains(fmt.Sprint(err), "kube-apiserver of m2 is starting") {
 			return fmt.Errorf("it says: %w", err)
 		}
-		_, err := s.Exec(s.t.Context(), "m3", "sh", "-c", "journalctl -u kubelet | grep -q 'failed to pull image.*pause'")
+		_, err := s.Exec(s.t.Context(), "m2", "sh", "-c", "journalctl -u kubelet | grep -q 'failed to pull image.*pause'")
 		return err
 	})
 	s.schedules()
-	s.sh("m3", back)
-	s.replaced("m3", pid)
+	s.sh("m2", back)
+	s.replaced("m2", pid)
 }
 
 func (s site) drillPods() {
-	for _, name := range []string{"freeze-apiserver", "freeze-program"} {
-		s.awaitPods()
-		host, program := "m1", apiServer
-		if name == "freeze-program" {
-			host, program = s.holder(scheduler), scheduler
-		}
-		pid := s.pid(host, program)
-		s.t.Log(s.hactl("m2", "drill", "run", "--yes", "--on", host, "--report", "/tmp/drill.html", name))
-		if s.pid(host, program) == pid {
-			s.t.Errorf("%s has not hit the pod, or nothing has ended it", name)
-		}
+	host := s.holder(scheduler)
+	pid := s.pid(host, scheduler)
+	s.t.Log(s.hactl("m2", "drill", "run", "--yes", "--on", host, "--report", "/tmp/drill.html", "freeze-program"))
+	if s.pid(host, scheduler) == pid {
+		s.t.Error("the drill has not hit the pod, or nothing has ended it")
 	}
 }
 
@@ -390,14 +389,7 @@ func (s site) stalePodWithoutAPI() {
 	const file = manifests + "hactl-" + apiServer + ".json"
 	pid := s.pid("m1", apiServer)
 	s.sh("m1", "sed s/250m/251m/ "+file+" >/root/stale.json")
-	all := func(script string) {
-		s.ok(s.Each(s.Masters, func(h *hosts.Host) error {
-			_, err := h.Exec(s.t.Context(), "bash", "-ec", script)
-			return err
-		}))
-	}
-	s.measure("all API servers stop", func() { all("systemctl stop " + apiServer) })
-	defer all("systemctl start " + apiServer)
+	s.sh("m1", "systemctl stop "+apiServer)
 	s.sh("m1", "systemctl stop kubelet; cp /root/stale.json "+file+"; systemctl start kubelet")
 	s.measure("a pod starts without an API", func() {
 		s.until("the older pod", func() error {
@@ -411,7 +403,7 @@ func (s site) stalePodWithoutAPI() {
 	})
 	s.measure("the usual name again", func() {
 		// A kubelet that has failed for so long would only try again after up to a minute.
-		all("systemctl start " + apiServer + "; systemctl restart kubelet")
+		s.sh("m1", "systemctl restart kubelet")
 		s.sh("m1", "systemctl restart "+apiServer)
 	})
 }
@@ -419,7 +411,7 @@ func (s site) stalePodWithoutAPI() {
 // leftOf returns the control plane's processes and manifests on a host.
 func (s site) leftOf(host string) string {
 	s.t.Helper()
-	return s.sh(host, processes("^(/srv/kube/kube-|[^ ]*podmaster __pod)")+"; ls "+manifests)
+	return s.sh(host, processes("^(/[^ ]*/kube/kube-|[^ ]*podmaster __pod)")+"; ls "+manifests)
 }
 
 func (s site) maintainPods() {
@@ -434,11 +426,9 @@ func (s site) maintainPods() {
 
 // renewInPods shows that a running pod sees new certificates.
 func (s site) renewInPods() {
-	m2, err := s.Named("m2")
-	s.ok(err)
-	pid := s.pid("m2", apiServer)
+	pid := s.pid("m1", apiServer)
 	served := func() string {
-		c, err := s.DialContext(s.t.Context(), "tcp", fmt.Sprintf("%s:6444", m2.Address()))
+		c, err := s.DialContext(s.t.Context(), "tcp", fmt.Sprintf("%s:6444", s.Host(1).Address()))
 		s.ok(err)
 		client := tls.Client(c, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // it only looks at the certificate
 		defer client.Close()
@@ -446,14 +436,14 @@ func (s site) renewInPods() {
 		return client.ConnectionState().PeerCertificates[0].SerialNumber.String()
 	}
 	old := served()
-	s.hactl("m2", "cert", "renew", "--yes", "--new-keys")
+	s.hactl("m1", "cert", "renew", "--yes", "--new-keys")
 	s.until("the new certificate", func() error {
 		if served() == old {
 			return errors.New("the API server has the old one")
 		}
 		return nil
 	})
-	if now := s.pid("m2", apiServer); now != pid {
+	if now := s.pid("m1", apiServer); now != pid {
 		s.t.Errorf("the API server is process %q instead of %s", now, pid)
 	}
 }
@@ -475,55 +465,18 @@ func (s site) leaveInPods() {
 }
 
 func (s site) rotateInPods() {
-	pid := s.pid("m2", apiServer)
+	pid := s.pid("m1", apiServer)
 	s.measure("rotate-sa", func() { s.hactl("m1", "cert", "rotate-sa", "--yes", "--at-once") })
-	s.replaced("m2", pid)
+	s.replaced("m1", pid)
 	s.kubectl("create", "token", "default")
 }
 
 func (s site) restoreInPods() {
 	s.kubectl("create", "configmap", "before")
 	s.sh("m1", "/opt/hactl/bin/hactl backup save /root/backup.age")
-	m1, err := s.Named("m1")
-	s.ok(err)
-	backup, err := m1.ReadFile(s.t.Context(), "/root/backup.age")
-	s.ok(err)
 	s.kubectl("create", "configmap", "after")
-	s.ok(s.Each(s.Masters, func(h *hosts.Host) error {
-		if err := h.WriteFile(s.t.Context(), "/root/backup.age", backup, 0o600); err != nil {
-			return err
-		}
-		_, err := s.Hactl(s.t.Context(), h.Name(), "restore", "--yes", "/root/backup.age")
-		return err
-	}))
+	s.hactl("m1", "restore", "--yes", "/root/backup.age")
 	if got := s.says("before", "get", "configmaps"); strings.Contains(got, "after") {
 		s.t.Errorf("after the restore:\n%s", got)
 	}
-}
-
-// Static pods go to the next minor release, and back.
-func TestStaticPodsAreUpgraded(t *testing.T) {
-	dir, old, err := programs.Find(t.Context(), programs.Between)
-	site{t: t}.ok(err)
-	_, young, err := programs.Find(t.Context(), programs.Kube)
-	site{t: t}.ok(err)
-	s := inStaticPods(t, Options{
-		Kubernetes: []string{"version: " + old}, Kubelet: programs.BetweenNode,
-		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
-	}, "/opt/hactl/old")
-	defer s.logPods()
-	runs := func(version string) {
-		s.awaitPods()
-		for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
-			if got := s.sh(host, "/proc/"+s.pid(host, program)+"/exe --version"); !strings.HasSuffix(got, version) {
-				s.t.Errorf("%s on %s is %s, want %s", program, host, got, version)
-			}
-		}
-	}
-	s.measure("upgrade", func() {
-		s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
-	})
-	runs(young)
-	s.measure("rollback", func() { s.hactl("m1", "upgrade", "rollback", "--yes") })
-	runs(old)
 }

@@ -18,9 +18,6 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 )
 
-// WithoutGrafana is the section of cluster.yaml with which the add-on monitoring can run in the lab.
-const WithoutGrafana = "addons: {monitoring: {withoutGrafana: true}}\n"
-
 // SearchLogs returns the fields of up to 1000 lines that a LogsQL query finds in the logging add-on's store.
 func (c *Cluster) SearchLogs(ctx context.Context, query string) (lines []map[string]string, err error) {
 	text, err := c.forwarded(ctx, builtin.LoggingNamespace, "store", "/select/logsql/query?limit=1000&query="+url.QueryEscape(query))

@@ -8,36 +8,23 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/images"
 )
 
-// observed enables the add-ons logging and monitoring until the test ends. The cluster needs WithoutGrafana.
-func (s site) observed() {
+// observed enables the add-ons logging and monitoring, and returns the function that disables them.
+func (s site) observed() (end func()) {
 	s.t.Helper()
-	c := config.DefaultV1()
-	c.Addons.Monitoring.WithoutGrafana = true
-	names, err := builtin.Images(c, config.AddonLogging, config.AddonMonitoring)
-	s.ok(err)
-	lab, err := images.Upstream(names...)
-	s.ok(err)
-	s.ok(s.Registry.Push(s.t.Context(), lab...))
-	for _, name := range []string{config.AddonLogging, config.AddonMonitoring} {
-		s.t.Cleanup(func() {
-			ctx := context.WithoutCancel(s.t.Context())
-			master, err := s.Master(ctx)
-			if err == nil {
-				_, err = s.Hactl(ctx, master, "addon", "disable", name, "--yes")
-			}
-			if err != nil {
-				s.t.Error(err)
-			}
-		})
-		s.told(s.Masters[0], "addon enable "+name+" --yes")
+	s.offer("logging: {enabled: true}, monitoring: {enabled: true, withoutGrafana: true}")
+	both := func(command string) {
+		for _, name := range []string{config.AddonLogging, config.AddonMonitoring} {
+			s.hactl("m1", "addon", command, name, "--yes", "--no-wait")
+		}
 	}
+	both("enable")
+	return func() { both("disable") }
 }
 
 // logged waits until a LogsQL query finds a line, and returns its fields.
@@ -77,10 +64,10 @@ func (s site) mastersAreObserved() {
 	s.measured(`workqueue_depth{program="kube-controller-manager"}`)
 }
 
-// These masters are not nodes, so their logs go through tunnels. TestGuestbook has masters that are.
-func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
-	s := shared(t)
-	s.observed()
+// useTelemetry needs a master that is no node, whose logs go through tunnels. TestGuestbook has masters that are nodes.
+func useTelemetry(s site) {
+	t, end := s.t, s.observed()
+	s.told("m1", "addon enable logging --yes") // it waits
 	ns, word := s.namespace(), rand.Text()
 	s.kubectl("-n", ns, "run", "talker", "--image="+images.BusyboxName, "--", "sh", "-c", "echo "+word+"; exec sleep 3600")
 	if line := s.logged(`source:=container "` + word + `"`); line["k8s.namespace.name"] != ns || line["k8s.pod.name"] != "talker" || line["host.name"] == "" {
@@ -118,9 +105,10 @@ func TestLogsAndMetricsOfPodsAndMastersArrive(t *testing.T) {
 	for target, want := range map[string]string{
 		"collector.hactl-logging 4318": "open", "store.hactl-logging 9428": "closed", "prometheus.hactl-monitoring 9090": "closed",
 	} {
-		script := "timeout 10 nc " + target + " -e true && echo open || echo closed"
+		script := "timeout 5 nc " + target + " -e true && echo open || echo closed"
 		if got := s.kubectl("-n", ns, "exec", "talker", "--", "sh", "-c", script); got != want {
 			t.Errorf("for a pod, %s is %s", target, got)
 		}
 	}
+	end()
 }

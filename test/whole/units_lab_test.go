@@ -5,7 +5,6 @@ package whole
 import (
 	"fmt"
 	"strings"
-	"testing"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/identities"
@@ -21,31 +20,22 @@ logger -t peek-$1 "$keys keys, $(cat /var/lib/podmaster/own/starts 2>/dev/null |
 [ $1 = hook ] || exec sleep infinity
 `
 
-// On a master that is a node and has a virtual IP, each unit has only its own rights, with user namespaces and without.
-// It is the only master, so that it has the address and every lease.
-func TestUnitsAreApart(t *testing.T) {
-	s := prepared(t, Options{Masters: 1, Workers: 1, Config: WithoutGrafana + "\napiServer: {egress: {mode: tunnel}}\n" +
-		"frontDoor: {vip: 10.245.1.100, vipHooks: {take: [/usr/local/bin/peek, hook]}}\n" +
-		"singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own, command: [/usr/local/bin/peek, own, /tmp/report]}]\n"})
+func startWithPeek(s site) {
 	s.sh("m1", "cat >/usr/local/bin/peek <<'END'\n"+peek+"END\nchmod 755 /usr/local/bin/peek")
 	s.sh("m1", `(umask 077; echo secret >/root/own.conf); d=/etc/systemd/system/podmaster@own.service.d; mkdir -p $d
 printf '[Service]\nLoadCredential=kubeconfig:/root/own.conf\n' >$d/override.conf`)
-	s.ok(s.Start(t.Context()))
+	s.start()
+}
+
+// lookIntoUnits shows that each unit has only its own rights, with user namespaces and without.
+func lookIntoUnits(s site) {
+	t := s.t
 	units := strings.Fields("hactl-etcd kube-apiserver hactl-lb hactl-egress hactl-tunnel hactl-pods hactl-vip " +
 		"podmaster@kube-scheduler podmaster@kube-controller-manager podmaster@own")
 	sh := func(script string) string { return s.sh("m1", script) }
-	prints := func(want, script string) {
-		t.Helper()
-		s.until(fmt.Sprintf("%q from %s", want, script), func() error {
-			if out, err := s.Exec(t.Context(), "m1", "bash", "-euc", script); err != nil || !strings.Contains(out, want) {
-				return fmt.Errorf("%s (%w)", out, err)
-			}
-			return nil
-		})
-	}
-	prints("no other machine has a ready API server", "systemctl show -p StatusText hactl-pods") // the balancer has told it
-	prints("0 keys, 1 starts", "journalctl -o cat -t peek-own")
-	prints("0 keys", "journalctl -o cat -t peek-hook")
+	s.prints("m1", "no other machine has a ready API server", "systemctl show -p StatusText hactl-pods") // the balancer has told it
+	s.prints("m1", "0 keys, 1 starts", "journalctl -o cat -t peek-own")
+	s.prints("m1", "0 keys", "journalctl -o cat -t peek-hook")
 	identities.Units(t, sh, units...)
 	for _, unit := range units { // a credential that the singleton gets as the manual says
 		got := sh(fmt.Sprintf("nsenter -m -t $(systemctl show -P MainPID %s) cat /root/own.conf /run/credentials/podmaster@own.service/kubeconfig 2>/dev/null || true", unit))
@@ -65,7 +55,7 @@ printf '[Service]\nLoadCredential=kubeconfig:/root/own.conf\n' >$d/override.conf
 	t.Log("podmaster follows new keys, and releases its lock after its death")
 	s.hactl("m1", "cert", "renew", "--new-keys", "hactl/podmaster")
 	sh("kill -KILL $(systemctl show -P MainPID podmaster@own)")
-	prints("0 keys, 2 starts", "journalctl -o cat -t peek-own")
+	s.prints("m1", "0 keys, 2 starts", "journalctl -o cat -t peek-own")
 	if log := sh("journalctl -o cat -u podmaster@own"); strings.Contains(log, "__stopped:") || strings.Contains(log, "was replaced") {
 		t.Errorf("it has not:\n%s", log)
 	}
@@ -76,6 +66,7 @@ printf '[Service]\nLoadCredential=kubeconfig:/root/own.conf\n' >$d/override.conf
 	sh("mkdir -m 0 /etc/kubernetes/pki.before-restore-1; cp /etc/kubernetes/pki/ca.key /etc/kubernetes/pki.before-restore-1")
 	s.hactl("m1", "restore", "--yes", "--skip-test-restore", "/root/prod.age")
 	sh("ls /var/lib/hactl/etcd.before-restore-*/member/snap/db")
-	s.ok(s.Await(t.Context()))
+	s.await()
 	identities.Units(t, sh, units...)
+	sh("umount /proc/sys/user/max_user_namespaces")
 }

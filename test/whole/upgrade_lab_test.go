@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && matrix
 
 package whole
 
@@ -12,14 +12,6 @@ import (
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/programs"
 )
-
-const patchedProxy = `addons:
-  metrics: {enabled: false}
-  kube-proxy:
-    patches:
-      - target: {kind: DaemonSet, name: kube-proxy}
-        patch: 'spec: {template: {metadata: {labels: {team: platform}}}}'
-`
 
 // kube-proxy gets a new version after the last API server is finalized, keeps its patch, and goes back with a rollback.
 func TestAddonsFollowAnUpgrade(t *testing.T) {
@@ -70,4 +62,31 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 	s.hactl("m2", "upgrade", "rollback", "--yes", "--ignore", "Emulation")
 	runs(old)
 	s.says("restarts: 0", "get", "pod", "client", "-o", "jsonpath=restarts: {.status.containerStatuses[0].restartCount}")
+}
+
+// Static pods go to the next minor release, and back.
+func TestStaticPodsAreUpgraded(t *testing.T) {
+	dir, old, err := programs.Find(t.Context(), programs.Between)
+	site{t: t}.ok(err)
+	_, young, err := programs.Find(t.Context(), programs.Kube)
+	site{t: t}.ok(err)
+	s := inStaticPods(t, Options{
+		Kubernetes: []string{"version: " + old}, Kubelet: programs.BetweenNode,
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
+	}, "/opt/hactl/old")
+	defer s.logPods()
+	runs := func(version string) {
+		s.awaitPods()
+		for program, host := range map[string]string{apiServer: "m2", scheduler: s.holder(scheduler)} {
+			if got := s.sh(host, "/proc/"+s.pid(host, program)+"/exe --version"); !strings.HasSuffix(got, version) {
+				s.t.Errorf("%s on %s is %s, want %s", program, host, got, version)
+			}
+		}
+	}
+	s.measure("upgrade", func() {
+		s.hactl("m1", "upgrade", "apply", "--from", "/opt/hactl/kube", "--canary", "0s", "--ignore", "Backup")
+	})
+	runs(young)
+	s.measure("rollback", func() { s.hactl("m1", "upgrade", "rollback", "--yes") })
+	runs(old)
 }
