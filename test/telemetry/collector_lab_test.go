@@ -56,6 +56,7 @@ func (f *front) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func TestNoLineIsLostOnTheWayToVictoriaLogs(t *testing.T) {
+	t.Parallel()
 	s := victoriaLogs(t)
 	f := frontOf(s)
 	server := httptest.NewServer(f)
@@ -65,6 +66,7 @@ func TestNoLineIsLostOnTheWayToVictoriaLogs(t *testing.T) {
 }
 
 func TestNoLineIsLostOnTheWayToOpenSearch(t *testing.T) {
+	t.Parallel()
 	s := openSearch(t)
 	f := frontOf(s)
 	server := httptest.NewTLSServer(f)

@@ -4,5 +4,6 @@
 //
 //	go test -tags lab ./test/telemetry
 //
-// OpenSearch comes from conda-forge, which needs micromamba.
+// OpenSearch comes from conda-forge, which needs micromamba. With -tags lab,matrix, further tests compare
+// the lab's builds with upstream's.
 package telemetry
