@@ -32,9 +32,18 @@ func someFaults(t *testing.T) []fault {
 	return some
 }
 
-// clockFaults checks that a term continues for a while, and then causes the faults.
-func clockFaults(t *testing.T, w *world, prefix string) {
-	for _, h := range w.hosts {
+// The wall clock of podmaster and its guard jumps every 700 ms, by an hour and by ten years,
+// forwards and backwards. A test must not set the machine's clock, so the program is built with a
+// time.Now that jumps. Setting a clock does not affect what the program reads from the kernel:
+// CLOCK_BOOTTIME and CLOCK_MONOTONIC. Those differ by days among the hosts, so the test also shows that
+// clocks of two hosts are never compared.
+func TestClocks(t *testing.T) {
+	w := newWorld(t, jumping(t))
+	for i, h := range w.hosts {
+		h.offset = time.Duration(i) * 1_000_000 * time.Second
+		ahead := fmt.Sprint(int64(h.offset.Seconds()))
+		w.lock.follow(h.name, h.history, h.offset)
+		h.wrap = []string{"unshare", "--time", "--boottime", ahead, "--monotonic", ahead, "--"}
 		h.start(plain)
 	}
 	w.holder()
@@ -48,22 +57,13 @@ func clockFaults(t *testing.T, w *world, prefix string) {
 	for _, f := range someFaults(t) {
 		t.Run(f.name, func(t *testing.T) {
 			w.t = t
-			row := table.row(prefix + f.name)
+			row := table.row("wrong clocks: " + f.name)
 			defer func() { w.t = w.root; row.done(t) }()
 			for range repeats(t) {
 				w.suffer(f, row)
 			}
 		})
 	}
-}
-
-// The wall clock of podmaster and its guard jumps every 700 ms, by an hour and by ten years,
-// forwards and backwards. A test must not set the machine's clock, so the program is built with a
-// time.Now that jumps. Setting a clock does not affect what the program reads from the kernel:
-// CLOCK_BOOTTIME and CLOCK_MONOTONIC.
-func TestWallClockJumps(t *testing.T) {
-	w := newWorld(t, jumping(t))
-	clockFaults(t, w, "wall clock jumps: ")
 }
 
 // jumping builds podmaster with a wall clock that jumps.
@@ -104,21 +104,4 @@ func Now() Time {
 		t.Fatalf("build podmaster: %v\n%s", err, out)
 	}
 	return bin
-}
-
-// Each host's clocks differ from the others' by days, so the test shows that clocks of two hosts
-// are never compared.
-func TestClocksOfTheirOwn(t *testing.T) {
-	bin := filepath.Join(t.TempDir(), "podmaster")
-	if out, err := exec.Command("go", "build", "-o", bin, "../../../cmd/podmaster").CombinedOutput(); err != nil {
-		t.Fatalf("build podmaster: %v\n%s", err, out)
-	}
-	w := newWorld(t, bin)
-	for i, h := range w.hosts {
-		h.offset = time.Duration(i) * 1_000_000 * time.Second
-		ahead := fmt.Sprint(int64(h.offset.Seconds()))
-		w.lock.follow(h.name, h.history, h.offset)
-		h.wrap = []string{"unshare", "--time", "--boottime", ahead, "--monotonic", ahead, "--"}
-	}
-	clockFaults(t, w, "clocks days apart: ")
 }

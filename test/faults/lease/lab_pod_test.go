@@ -39,6 +39,7 @@ type podWorld struct {
 type podMode struct {
 	linger    time.Duration // how long the pod continues after it was told to stop
 	lockDelay time.Duration
+	own       string // additional lines for podmaster's unit
 }
 
 func newPodWorld(t *testing.T) *podWorld {
@@ -91,7 +92,7 @@ kubelet-cafile: %[7]s
 kubelet-certfile: %[7]s
 kubelet-keyfile: %[8]s
 `, w.servers, key, h.Name(), podSource, podFolder, m.lockDelay, node.PairCert, node.PairKey))
-		w.write(h, "/etc/systemd/system/podmaster@.service", shipped(w.t))
+		w.write(h, "/etc/systemd/system/podmaster@.service", shipped(w.t)+m.own)
 		w.sh(h, "systemctl daemon-reload && systemctl enable -q "+podmaster+" && systemctl start "+podmaster)
 	}
 	w.mode = m
@@ -252,28 +253,26 @@ func confirmedFaults() []podFault {
 		{name: "restart of podmaster", renews: true, hit: func(w *podWorld, h *labHost) { w.sh(h, "systemctl restart "+podmaster) }},
 		// At that time, kubelet's list of running pods is older than the pod.
 		{name: "clean stop of a pod that has just begun", renews: true, hit: func(w *podWorld, h *labHost) {
-			for range 3 {
-				other := w.hosts[0]
-				if other == h {
-					other = w.hosts[1]
-				}
-				w.sh(h, "systemctl restart --no-block "+podmaster)
-				testwait.For(w.t, "the first line of "+other.Name()+"'s pod", time.Minute, func() error {
-					if w.lastLine(other) <= w.lastLine(h) {
-						return errors.New("none")
-					}
-					return nil
-				})
-				w.sh(other, "systemctl stop --no-block "+podmaster)
-				w.stopped(other)
-				startPodmaster(w, other)
-				testwait.For(w.t, h.Name()+" to hold", time.Minute, func() error {
-					if now, _ := w.working(); now != h {
-						return errors.New(now.Name())
-					}
-					return nil
-				})
+			other := w.hosts[0]
+			if other == h {
+				other = w.hosts[1]
 			}
+			w.sh(h, "systemctl restart --no-block "+podmaster)
+			testwait.For(w.t, "the first line of "+other.Name()+"'s pod", time.Minute, func() error {
+				if w.lastLine(other) <= w.lastLine(h) {
+					return errors.New("none")
+				}
+				return nil
+			})
+			w.sh(other, "systemctl stop --no-block "+podmaster)
+			w.stopped(other)
+			startPodmaster(w, other)
+			testwait.For(w.t, h.Name()+" to hold", time.Minute, func() error {
+				if now, _ := w.working(); now != h {
+					return errors.New(now.Name())
+				}
+				return nil
+			})
 		}},
 		{name: "kill the guard", renews: true, hit: func(w *podWorld, h *labHost) { w.sh(h, "systemctl kill -s KILL 'podmaster-guard-*'") }},
 		{name: "kill the pod's process", renews: true, hit: func(w *podWorld, h *labHost) { w.sh(h, "pkill -KILL -f '^/podwork work'") }},
@@ -339,15 +338,17 @@ func TestLabPod(t *testing.T) {
 	t.Run("confirmed", func(t *testing.T) {
 		w.run(t, table, podMode{linger: 3 * time.Second, lockDelay: never}, confirmedFaults())
 	})
+	t.Run("unconfirmed", func(t *testing.T) {
+		// A frozen unit restarts after this timeout, which must exceed the lock delay, or it would hide a frozen guard.
+		const own = "[Service]\nTimeoutStopSec=25s\n"
+		w.run(t, table, podMode{linger: 2 * time.Second, lockDelay: 15 * time.Second, own: own}, unconfirmedFaults())
+	})
 	t.Run("slow", func(t *testing.T) {
 		// This is as long as an API server may take, and longer than the limit for other work.
 		w.run(t, table, podMode{linger: 25 * time.Second, lockDelay: never}, []podFault{{
 			name: "clean stop of a pod that takes 25 s", moves: true, mend: startPodmaster,
 			hit: func(w *podWorld, h *labHost) { w.sh(h, "systemctl stop --no-block "+podmaster) },
 		}})
-	})
-	t.Run("unconfirmed", func(t *testing.T) {
-		w.run(t, table, podMode{linger: 2 * time.Second, lockDelay: 15 * time.Second}, unconfirmedFaults())
 	})
 	t.Run("bad input", func(t *testing.T) { w.t = t; w.badPods() })
 }

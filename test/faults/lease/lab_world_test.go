@@ -292,7 +292,7 @@ func (w *labWorld) setUp(m labMode) {
 		}
 		w.write(h, "/etc/hactl/podmaster/work.yaml", conf)
 		// A frozen unit's ExecStopPost= is frozen, too, which delays the restart by this timeout.
-		w.write(h, "/etc/systemd/system/podmaster@.service", shipped(w.t)+"\n[Service]\nTimeoutStopSec=20s\n"+m.own)
+		w.write(h, "/etc/systemd/system/podmaster@.service", shipped(w.t)+"\n[Service]\nTimeoutStopSec=10s\n"+m.own)
 		// Restart=always, because podmaster's drop-in must prevent systemd from restarting the
 		// unit.
 		w.write(h, "/etc/systemd/system/work.service", "[Service]\nExecStart=/usr/local/bin/work\nRestart=always\nRestartSec=10ms\nEnvironment=\""+spec+"\"\n"+m.more)
