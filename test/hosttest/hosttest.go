@@ -1,4 +1,4 @@
-// Package hosttest has machines on which tests run bootstrap and restore without systemd or Kubernetes.
+// Package hosttest has machines on which tests run a master's commands without systemd or Kubernetes.
 package hosttest
 
 import (
@@ -6,9 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"sync"
 	"syscall"
@@ -20,6 +22,9 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -38,6 +43,8 @@ type Machine struct {
 
 	mu      sync.Mutex
 	Files   map[string][]byte
+	Enabled map[string]bool // the units that a boot would start
+	Starts  map[string]int  // how often each unit has started
 	running map[string]context.CancelFunc
 	ended   chan error // of the member
 
@@ -50,6 +57,7 @@ func NewMachines(t *testing.T, n int) []*Machine {
 	t.Helper()
 	c := config.Default()
 	c.Name, c.Masters, c.Kubernetes.BinDir = "prod", nil, t.TempDir()
+	c.APIServer.AuthorizationModes = []string{"Node"} // RBAC's bindings would need an API server
 	for _, name := range []string{"hactl", "podmaster", "kube-apiserver", "kube-scheduler", "kube-controller-manager"} {
 		if err := os.WriteFile(filepath.Join(c.Kubernetes.BinDir, name), []byte("#!/bin/sh\necho Kubernetes v1.36.3\n"), 0o755); err != nil {
 			t.Fatal(err)
@@ -58,7 +66,10 @@ func NewMachines(t *testing.T, n int) []*Machine {
 	var all []*Machine
 	for i := range n {
 		c.Masters = append(c.Masters, config.Master{Name: fmt.Sprintf("m%d", i+1), Address: etcdtest.Address(t)})
-		all = append(all, &Machine{T: t, Name: c.Masters[i].Name, Cluster: c, Layout: layout.Layout{Root: t.TempDir()}, Files: map[string][]byte{}, running: map[string]context.CancelFunc{}})
+		all = append(all, &Machine{
+			T: t, Name: c.Masters[i].Name, Cluster: c, Layout: layout.Layout{Root: t.TempDir()},
+			Files: map[string][]byte{}, Enabled: map[string]bool{}, Starts: map[string]int{}, running: map[string]context.CancelFunc{},
+		})
 	}
 	text, err := config.Marshal(c)
 	if err != nil {
@@ -78,6 +89,25 @@ func NewMachines(t *testing.T, n int) []*Machine {
 	return all
 }
 
+// Config describes the machine to a command. hook can be nil.
+func (m *Machine) Config(hook func(step, state string)) converge.Config {
+	bin := m.Cluster.Kubernetes.BinDir
+	return converge.Config{
+		Layout: m.Layout, Name: m.Name, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster"),
+		Host: m, Progress: m.T.Output(), Journaled: hook, Report: m.report,
+	}
+}
+
+// report pretends that this master serves.
+func (m *Machine) report(context.Context, *config.Cluster) (*status.Report, error) {
+	return &status.Report{
+		Verdict:    status.Healthy,
+		APIServers: []status.APIServer{{Master: m.Name, Ready: status.Yes}},
+		Balancers:  []status.Balancer{{Name: m.Name, Serving: status.Yes}},
+		Singletons: []status.Singleton{{Name: config.KubeScheduler, Holder: m.Name}},
+	}, nil
+}
+
 // Start implements units.Host.
 func (m *Machine) Start(ctx context.Context, unit string) error {
 	m.mu.Lock()
@@ -87,6 +117,7 @@ func (m *Machine) Start(ctx context.Context, unit string) error {
 	}
 	life, stop := context.WithCancel(context.Background())
 	m.running[unit] = stop
+	m.Starts[unit]++
 	m.mu.Unlock()
 	if unit == systemd.FileName(master.Agent) && m.Agent != nil {
 		m.agents.Go(func() {
@@ -162,6 +193,9 @@ func (m *Machine) Reload(context.Context, string) error { return nil }
 func (m *Machine) State(_ context.Context, unit string) (units.State, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if unit == "kubelet.service" {
+		return units.State{}, units.ErrNoUnit
+	}
 	if m.running[unit] == nil {
 		return units.State{Name: unit, Active: units.Inactive}, nil
 	}
@@ -191,13 +225,28 @@ func (m *Machine) Install(_ context.Context, want map[string][]byte) error {
 }
 
 // Enable implements units.Host.
-func (m *Machine) Enable(context.Context, ...string) error { return nil }
+func (m *Machine) Enable(_ context.Context, names ...string) error {
+	for _, name := range names {
+		m.Enabled[name] = true
+	}
+	return nil
+}
 
 // Disable implements units.Host.
-func (m *Machine) Disable(context.Context, ...string) error { return nil }
+func (m *Machine) Disable(_ context.Context, names ...string) error {
+	for _, name := range names {
+		delete(m.Enabled, name)
+	}
+	return nil
+}
 
 // Remove implements units.Host.
-func (m *Machine) Remove(context.Context, ...string) error { return nil }
+func (m *Machine) Remove(_ context.Context, names ...string) error {
+	for _, name := range names {
+		delete(m.Files, name)
+	}
+	return nil
+}
 
 // Render implements units.Host.
 func (m *Machine) Render(_ context.Context, p units.Plan) ([]units.File, error) {
@@ -249,4 +298,37 @@ func Interrupt(until string, command func(hook func(step, state string)) error) 
 		err = fmt.Errorf("it was never at %s", until)
 	}
 	return err
+}
+
+// Entries returns the journal entries of the named steps in order, and last the empty one, at which
+// Interrupt lets a command finish.
+func Entries(names ...string) (all []string) {
+	for _, name := range names {
+		all = append(all, name+":"+steps.Begun, name+":"+steps.Done)
+	}
+	return append(all, "")
+}
+
+// CancelAt returns a writer for a command's progress, and a context that is canceled once that has the words.
+func CancelAt(ctx context.Context, words string) (context.Context, io.Writer) {
+	ctx, cancel := context.WithCancel(ctx)
+	return ctx, canceler{words, cancel}
+}
+
+type canceler struct {
+	words  string
+	cancel context.CancelFunc
+}
+
+func (c canceler) Write(line []byte) (int, error) {
+	if bytes.Contains(line, []byte(c.words)) {
+		c.cancel()
+	}
+	return len(line), nil
+}
+
+// Overlap is for the TestMain of tests that mostly wait for etcd. It lets at least five run at a time,
+// unless the command line has -parallel.
+func Overlap() {
+	os.Args = slices.Insert(os.Args, 1, fmt.Sprint("-test.parallel=", max(5, runtime.GOMAXPROCS(0))))
 }

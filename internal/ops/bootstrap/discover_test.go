@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -21,7 +20,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,13 +32,8 @@ func newSearchers(t *testing.T, n int) (ms []*machine, reqs []membership.Request
 		reqs = append(reqs, membership.Request{Address: netip.MustParseAddr(m.Address)})
 	}
 	c.Masters, c.Discovery = nil, &config.Discovery{Seeds: []string{c.Masters[0].Address}, Expect: 3}
-	text, err := config.Marshal(&c)
-	token := []byte(pki.NewToken(time.Now().Add(time.Hour)))
 	for _, m := range ms {
-		err = errors.Join(err, os.WriteFile(m.Layout.ConfigFile(), text, 0o644), atomicfile.MkdirWrite(m.Layout.TokenFile(), token, 0o600, 0o700))
-	}
-	if err != nil {
-		t.Fatal(err)
+		m.configure(&c)
 	}
 	return ms, reqs
 }
@@ -146,7 +139,9 @@ func TestDiscoveryStoresNothingUnlessItIsDone(t *testing.T) {
 	t.Parallel()
 	ms, reqs := newSearchers(t, 1)
 	m := ms[0]
-	if r, err := m.runWith(t.Context(), converge.Config{DryRun: true}, reqs[0], ""); err != nil || !r.DryRun || !strings.Contains(r.Steps[0].Note, "find 3 masters") {
+	dry := m.Config(nil)
+	dry.DryRun = true
+	if r, err := RunWith(t.Context(), dry, reqs[0], converge.Wanted{}); err != nil || !r.DryRun || !strings.Contains(r.Steps[0].Note, "find 3 masters") {
 		t.Errorf("dry run: %+v, %v", r, err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)

@@ -3,12 +3,12 @@ package bootstrap
 import (
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
@@ -16,13 +16,11 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/hosttest"
 )
 
-// withKeys returns three machines that have the keys of one cluster.
-func withKeys(t *testing.T) []*machine {
-	ms := newMachines(t, 3)
+// withKeys returns n machines that have the keys of one cluster.
+func withKeys(t *testing.T, n int) []*machine {
+	ms := newMachines(t, n)
 	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, ms[0].Cluster)
 	for _, m := range ms {
 		err = errors.Join(err, master.WriteSecrets(m.Layout, m.Cluster, secrets))
@@ -49,19 +47,16 @@ func (m *machine) journaled() (journal.Record, string) {
 // A machine with the keys needs neither a token nor an agent at the rendezvous.
 func TestRejoinMeetsNobody(t *testing.T) {
 	t.Parallel()
-	ms, voted := withKeys(t), journal.StepVote+":"+steps.Done
+	ms, voted := withKeys(t, 3), journal.StepVote+":"+steps.Done
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	if err := atomicfile.MkdirWrite(ms[0].Layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(time.Hour))), 0o600, 0o700); err != nil {
+	if err := os.Remove(ms[1].Layout.TokenFile()); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := ms[0].run(ctx, membership.Request{Without: []string{m2, m3}}, voted); err != nil {
 		t.Fatal(err)
 	}
-	err := hosttest.Interrupt(voted, func(hook func(step, state string)) error {
-		_, err := Rejoin(ctx, ms[1].config(converge.Config{Journaled: hook}))
-		return err
-	})
+	_, err := ms[1].interrupt(ctx, Rejoin, voted)
 	first, err1 := etcddata.ReadIntent(ms[0].Layout.State())
 	joined, err2 := etcddata.ReadGeneration(ms[1].Layout.State())
 	if err := errors.Join(err, err1, err2); err != nil || joined.ClusterID != first.ClusterID {
@@ -75,8 +70,8 @@ func TestRejoinMeetsNobody(t *testing.T) {
 }
 
 func TestInstallStartsNothing(t *testing.T) {
-	m := withKeys(t)[0]
-	if err := Install(t.Context(), m.config(converge.Config{})); err != nil {
+	m := withKeys(t, 3)[0]
+	if err := Install(t.Context(), m.Config(nil)); err != nil {
 		t.Fatal(err)
 	}
 	installed, _ := m.Rendered()

@@ -2,7 +2,6 @@ package bootstrap
 
 import (
 	"context"
-	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -11,17 +10,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -30,24 +25,11 @@ import (
 // a master that is lost, even if it is interrupted at any point.
 func TestSpareReplacesALostMaster(t *testing.T) {
 	t.Parallel()
-	ms := newMachines(t, 4)
+	ms := withKeys(t, 4)
 	c, m4 := ms[0].Cluster, ms[3]
 	c.Masters[3].Spare = true
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	token := pki.NewToken(time.Now().Add(time.Hour)) + "\n"
 	for _, m := range ms {
-		err := errors.Join(os.WriteFile(m.Layout.ConfigFile(), text, 0o644), master.WriteSecrets(m.Layout, c, secrets),
-			atomicfile.MkdirWrite(m.Layout.TokenFile(), []byte(token), 0o600, 0o700))
-		if err != nil {
-			t.Fatal(err)
-		}
+		m.configure(c)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
@@ -88,6 +70,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	if err := ms[1].Stop(ctx, systemd.FileName(master.Etcd)); err != nil {
 		t.Fatal(err)
 	}
+	m4.says(ctx, inPlace, "it is lost, and m4 replaces it") // without --lost-for, it needs no witness
 	missed := api.Missing{For: map[string]status.Seconds{m2: 3000}}
 	inPlace.LostFor = time.Hour
 	inPlace.Witnesses = func(context.Context, *config.Cluster) api.Witnesses { return api.Witnesses{m1: missed, m3: missed} }
@@ -95,7 +78,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 		t.Fatalf("in the place of one that was there a moment ago: %v", err)
 	}
 	missed.For[m2] = 3600
-	for _, until := range []string{journal.StepIntent + ":" + steps.Begun, journal.StepIntent + ":" + steps.Done, journal.StepVote + ":" + steps.Done} {
+	for _, until := range []string{journal.StepIntent + ":" + steps.Begun, journal.StepIntent + ":" + steps.Done, journal.StepVote + ":" + steps.Done, ""} {
 		if _, err := m4.run(ctx, inPlace, until); err != nil {
 			t.Fatalf("until %s: %v", until, err)
 		}
@@ -103,25 +86,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	if !strings.Contains(string(m4.Files[converge.Target]), "hactl-etcd.service") || journal.ReadSpare(m4.Layout) != nil {
 		t.Errorf("the spare is a master now, and its boot starts\n%s", m4.Files[converge.Target])
 	}
-	r := converge.New(converge.Config{Layout: m4.Layout})
-	r.Cluster = c
-	admin, err := r.Admin()
-	if err != nil {
-		t.Fatal(err)
-	}
-	members, err := admin.Members(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	var voters []string
-	for _, m := range members {
-		if m.Healthy() && !m.Unlisted && m.Role != etcdadmin.Learner {
-			voters = append(voters, m.Name)
-		}
-	}
-	if slices.Sort(voters); !slices.Equal(voters, []string{m1, m3, "m4"}) {
-		t.Errorf("the voters are %v: %+v", voters, members)
-	}
+	m4.hasVoters(m1, m3, "m4")
 	// The lost master comes back, and is told what to do.
 	if _, err := ms[1].run(ctx, membership.Request{}, ""); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("the lost master comes back: %v", err)

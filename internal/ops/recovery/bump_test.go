@@ -84,6 +84,7 @@ func listsAgain(t *testing.T, cl *clientv3.Client, seen int64) {
 
 // As after an undo, every master asks for it at the same time. Clients write meanwhile.
 func TestBumpLosesNoWrite(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	on := withAgents(t, c, hosts)
 	seen := time.Now().UnixMicro() // what a restored cluster would have served
@@ -130,6 +131,7 @@ func TestBumpLosesNoWrite(t *testing.T) {
 
 // m1 was recovered while the others served, so its clients have seen a far higher revision, even ahead of the clock.
 func TestKeepBumpsTheRevision(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	must.Get(Run(t.Context(), Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Manager: hosts[0], Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
 	seen := put(t, client(t, c, hosts[0]), "discarded")
@@ -152,6 +154,29 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)); err != nil {
 		t.Fatal(err)
 	}
+	haveKept(t, c, hosts, seen)
+}
+
+// m1 and m2 have gone on without m3, as after their return with older disk images, and the user prefers m3's data.
+func TestKeepRecoversFromOneMaster(t *testing.T) {
+	t.Parallel()
+	hosts, c := startHosts(t, 3)
+	put(t, client(t, c, hosts[2]), "kept")
+	hosts[2].end(syscall.SIGTERM)
+	seen := put(t, client(t, c, hosts[0]), "discarded")
+	cfg := withAgents(t, c, hosts)[2]
+	cfg.Locals = localsOf(hosts)
+	ms := must.Get(Survey(t.Context(), c, cfg.Layout, cfg.Locals))(t)
+	ms[2].Diverged = "missing on m1" // etcdcluster's tests show how a member finds that out
+	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m3"))(t)); err != nil {
+		t.Fatal(err)
+	}
+	haveKept(t, c, hosts, seen)
+}
+
+// haveKept expects that all members serve the history that was kept, at a revision above seen.
+func haveKept(t *testing.T, c *config.Cluster, hosts []*host, seen int64) {
+	t.Helper()
 	for _, h := range hosts {
 		cl := client(t, c, h)
 		listsAgain(t, cl, seen)
@@ -163,6 +188,7 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 }
 
 func TestBumpPassesTheDataThatWasUndone(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 1)
 	h := hosts[0]
 	mistake := must.Get(Run(t.Context(), Config{Cluster: c, Layout: h.l, Self: h.name, Manager: h, Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
@@ -175,6 +201,7 @@ func TestBumpPassesTheDataThatWasUndone(t *testing.T) {
 }
 
 func TestBumpAfterFailures(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	on := withAgents(t, c, hosts)
 	on[0].Locals = localsOf(hosts)
@@ -226,6 +253,7 @@ func TestBumpAfterFailures(t *testing.T) {
 
 // m3 is off, and a command that was killed has left the other members stopped.
 func TestBumpWithoutAMaster(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	seen := put(t, client(t, c, hosts...), "written")
 	for _, h := range hosts {
@@ -257,6 +285,7 @@ func killBump(t *testing.T, cfg Config, step string) {
 }
 
 func TestAKilledBumpIsFinished(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 2)
 	c.Etcd.Disable = []config.Addition{config.AutoRebuild} // m2 only joins if it is told to
 	for _, h := range hosts {
@@ -288,6 +317,7 @@ func TestAKilledBumpIsFinished(t *testing.T) {
 
 // The bump of m1 has ended before the others got their orders, and they serve the old cluster again.
 func TestAResumedBumpDiscardsNoWrite(t *testing.T) {
+	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	r := must.Get(newRun(Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Locals: localsOf(hosts), Manager: hosts[0], Say: t.Logf, chosen: true}))(t)
 	r.continues = must.Get(etcddata.ReadGeneration(r.Layout.State()))(t).ClusterID

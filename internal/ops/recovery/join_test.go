@@ -7,7 +7,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/internal/agent"
 	"github.com/hactl/hactl/internal/config"
@@ -59,12 +58,7 @@ func (s *supervised) Signal(context.Context, string, syscall.Signal) error { ret
 func TestTheOthersJoinByThemselves(t *testing.T) {
 	t.Parallel()
 	hosts, c := startHosts(t, 3)
-	testwait.For(t, "a write", patience, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err := client(t, c, hosts...).Put(ctx, "written", "v")
-		return err
-	})
+	put(t, client(t, c, hosts...), "written")
 	hosts[0].lose()
 	hosts[1].lose()
 	var managers []*supervised

@@ -12,6 +12,8 @@ var mutants = mutant.Set{
 	"a resumed bump discards writes":     mutant.New("ops/recovery/bump_resume.go", `m.Leader != "" || m.Newer(*j.Bumps)`, "false", "ops/recovery", "TestAResumedBumpDiscardsNoWrite"),
 	"a member obeys two masters":         mutant.New("agent/member/control.go", "c.holder != by &&", "false &&", "agent/member", "TestAMemberObeysOneMasterAtATime"),
 	"two commands run at once":           mutant.New("agent/member/control.go", "if command.Locked(", "if false && command.Locked(", "ops/recovery", "TestBumpAfterFailures"),
+	"a recovery forgets its new data":    mutant.New("ops/recovery/recover.go", "len(h.Voters) == 1", "false", "ops/recovery", "TestKilledAnywhere"),
+	"--keep yields to the majority":      mutant.New("ops/recovery/keep.go", "chosen.chosen = true", "chosen.chosen = false", "ops/recovery", "TestKeepRecoversFromOneMaster"),
 }
 
 // TestMutantsAreCaught, with the tag faults, builds and runs them.

@@ -37,6 +37,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -60,6 +61,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "an agent took this program for hactl:", os.Args[1:])
 		os.Exit(1)
 	}
+	hosttest.Overlap()
 	etcdtest.VerifyTestMain(m)
 }
 
@@ -271,6 +273,7 @@ func logged(t testing.TB, h *host) map[string]bool {
 }
 
 func TestRecover(t *testing.T) {
+	t.Parallel()
 	for _, n := range []int{3, 5} {
 		t.Run(fmt.Sprintf("%d of %d left", n/2, n), func(t *testing.T) {
 			t.Parallel()
@@ -284,12 +287,7 @@ func recoverFrom(t *testing.T, n int) {
 	hosts, c := startHosts(t, n, "dir:///backups")
 	left := hosts[n-n/2:]
 	all := client(t, c, hosts...)
-	testwait.For(t, "a first write", patience, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err := all.Put(ctx, "written/first", "v")
-		return err
-	})
+	put(t, all, "written/first")
 	writing, stop := context.WithCancel(t.Context())
 	began, done := make(chan struct{}), make(chan []string, 1)
 	go func() { done <- write(writing, all, began) }()
@@ -399,15 +397,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	t.Parallel()
 	hosts, c := startHosts(t, 5)
 	cl := client(t, c, hosts[:4]...)
-	put := func(key string) {
-		testwait.For(t, "a write", patience, func() error {
-			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-			defer cancel()
-			_, err := cl.Put(ctx, key, "v")
-			return err
-		})
-	}
-	put("both")
+	put(t, cl, "both")
 	m4, m5 := hosts[3], hosts[4]
 	testwait.For(t, "m5 to have data", patience, func() error {
 		got, err := client(t, c, m5).Get(t.Context(), "both", clientv3.WithSerializable())
@@ -418,7 +408,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	})
 	store(t, c, m5)
 	m5.end(syscall.SIGKILL)
-	put("m4 alone")
+	put(t, cl, "m4 alone")
 	testwait.For(t, "m4 to have more", patience, func() error {
 		if !etcddata.ReadHolding(m4.l.State(), m4.l.EtcdData()).Newer(etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())) {
 			return errors.New("not yet")
@@ -540,13 +530,7 @@ func (nobody) Stop(context.Context, string) error  { return nil }
 func TestKilledAnywhere(t *testing.T) {
 	t.Parallel()
 	hosts, c := startHosts(t, 3)
-	cl := client(t, c, hosts...)
-	testwait.For(t, "a write", patience, func() error {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err := cl.Put(ctx, "written/kept", "v")
-		return err
-	})
+	put(t, client(t, c, hosts...), "written/kept")
 	m3 := hosts[2]
 	testwait.For(t, "m3 to have it", patience, func() error {
 		got, err := client(t, c, m3).Get(t.Context(), "written/kept", clientv3.WithSerializable())
@@ -568,7 +552,9 @@ func TestKilledAnywhere(t *testing.T) {
 	for _, step := range Steps() {
 		for _, state := range []string{"begun", "done"} {
 			if step+state == stepStart+"done" {
-				continue // it waits for a running member
+				if err := m3.Start(t.Context(), ""); err != nil { // the command waits for a running member
+					t.Fatal(err)
+				}
 			}
 			cmd := exec.Command(exe)
 			cmd.Env = append(os.Environ(), killedEnv+"="+m3.l.Root, "AT="+step+" "+state)
@@ -581,6 +567,7 @@ func TestKilledAnywhere(t *testing.T) {
 			}
 		}
 	}
+	m3.end(syscall.SIGKILL)
 	if !Begun(m3.l) {
 		t.Error("nothing tells that a recovery was begun")
 	}

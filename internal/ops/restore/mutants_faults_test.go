@@ -4,4 +4,4 @@ package restore
 
 import "testing"
 
-func TestMutantsAreCaught(t *testing.T) { operatorMutants.Catch(t) }
+func TestMutantsAreCaught(t *testing.T) { sourceMutants.Catch(t) }

@@ -115,6 +115,7 @@ func TestAnOperatorKeepsItsStatus(t *testing.T) {
 		"not from damaged data":    {func(r restoring) error { return os.Truncate(r.Cfg.DataDir+"/member/snap/db", 9000) }, "then", "is damaged"},
 	} {
 		t.Run(name, func(t *testing.T) {
+			t.Parallel()
 			m, l := membertest.NewMasters(t, 1)[0], layout.Layout{Root: t.TempDir()}
 			membertest.StartAll([]*membertest.Master{m})
 			write := func(when string) {
@@ -149,13 +150,14 @@ func TestAnOperatorKeepsItsStatus(t *testing.T) {
 	}
 }
 
-var operatorMutants = mutant.Set{
-	"the status is the backup's":  mutant.New("etcdcluster/etcdrestore/carry.go", "= values[key],", "= kv.Value,", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"a practice copy is believed": mutant.New("ops/restore/replace.go", "if r.wasMaster() {", "if true {", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"older data is believed":      mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"an older object is believed": mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
-	"any claims will do":          mutant.New("ops/restore/operated.go", "slices.Equal(had[old.UID], has[old.UID])", "has != nil", "ops/restore", "TestWhichStateIsKept"),
+var sourceMutants = mutant.Set{
+	"the status is the backup's":    mutant.New("etcdcluster/etcdrestore/carry.go", "= values[key],", "= kv.Value,", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"a practice copy is believed":   mutant.New("ops/restore/replace.go", "if r.wasMaster() {", "if true {", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"older data is believed":        mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"an older object is believed":   mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
+	"any claims will do":            mutant.New("ops/restore/operated.go", "slices.Equal(had[old.UID], has[old.UID])", "has != nil", "ops/restore", "TestWhichStateIsKept"),
+	"a resumed restore starts over": mutant.New("ops/restore/online.go", "if o.done {\n\t\town,", "if false {\n\t\town,", "ops/restore", "TestThreeMachinesRestoreWhereverTwoAreInterrupted"),
 }
 
 // TestMutantsAreCaught, with the tag faults, builds and runs them.
-func TestMutantsFitTheSource(t *testing.T) { operatorMutants.Fit(t) }
+func TestMutantsFitTheSource(t *testing.T) { sourceMutants.Fit(t) }

@@ -81,7 +81,7 @@ func TestADropInCannotLeadAPracticeCopyToTheOriginal(t *testing.T) {
 		t.Fatal(err)
 	}
 	put(t, m.Layout.ConfigFile(), string(text))
-	r := &run{session: newSession(Options{Machine: m.config(nil)}), src: sourceOf("prod-1", nil, nil)}
+	r := &run{session: newSession(Options{Machine: m.Config(nil)}), src: sourceOf("prod-1", nil, nil)}
 	if err := r.plan(); strings.Contains(fmt.Sprint(err), "practice") {
 		t.Fatal(err)
 	}

@@ -28,13 +28,13 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
-	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 type machine struct{ *hosttest.Machine }
@@ -44,15 +44,6 @@ func newMachines(t *testing.T, n int) (all []*machine) {
 		all = append(all, &machine{m})
 	}
 	return all
-}
-
-// config describes the machine to bootstrap and restore.
-func (m *machine) config(hook func(step, state string)) converge.Config {
-	bin := m.Cluster.Kubernetes.BinDir
-	return converge.Config{
-		Layout: m.Layout, Name: m.Name, Hactl: filepath.Join(bin, "hactl"), Podmaster: filepath.Join(bin, "podmaster"),
-		Host: m, Progress: m.T.Output(), Journaled: hook,
-	}
 }
 
 // sourceOf is a backup called id.
@@ -67,7 +58,7 @@ func sourceOf(id string, database []byte, secrets rendezvous.Secrets) *Source {
 // restore runs the command until it writes this journal entry.
 func (m *machine) restore(ctx context.Context, src *Source, until string) error {
 	return hosttest.Interrupt(until, func(hook func(step, state string)) error {
-		_, err := Run(ctx, Options{Machine: m.config(hook), Source: src, generations: m.Others})
+		_, err := Run(ctx, Options{Machine: m.Config(hook), Source: src, generations: m.Others})
 		return err
 	})
 }
@@ -75,7 +66,7 @@ func (m *machine) restore(ctx context.Context, src *Source, until string) error 
 // bootstrap runs hactl bootstrap until everything has started.
 func (m *machine) bootstrap() error {
 	return hosttest.Interrupt(started, func(hook func(step, state string)) error {
-		_, err := bootstrap.Run(m.T.Context(), m.config(hook))
+		_, err := bootstrap.Run(m.T.Context(), m.Config(hook))
 		return err
 	})
 }
@@ -132,53 +123,42 @@ func databaseOf(t *testing.T, n int) []byte {
 	return b.Bytes()
 }
 
-// started is the last journal entry of a restore that machines reach here, without Kubernetes.
+// started is the journal entry at which all units run.
 const started = journal.StepServe + ":" + steps.Begun
+
+func newSecrets(t *testing.T, m *machine) rendezvous.Secrets {
+	return must.Get(master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, m.Cluster))(t)
+}
 
 // restoreOn runs the command on all machines at the same time. The first cut of them are
 // interrupted at every journal entry.
-func restoreOn(t *testing.T, database []byte, ms []*machine, cut int) rendezvous.Secrets {
+func restoreOn(t *testing.T, id string, database []byte, secrets rendezvous.Secrets, ms []*machine, cut int) {
 	t.Helper()
-	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, ms[0].Cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	began := time.Now()
 	var wg sync.WaitGroup
 	for i, m := range ms {
 		wg.Go(func() {
-			stops := []string{started}
+			stops, empty := []string{started}, len(m.Running()) == 0
 			if i < cut {
-				stops = entriesUntil(started)
+				stops = hosttest.Entries(Steps()...)
 			}
 			for _, until := range stops {
-				if err := m.restore(ctx, sourceOf("prod-1", database, secrets), until); err != nil {
+				if err := m.restore(ctx, sourceOf(id, database, secrets), until); err != nil {
 					t.Errorf("%s, until %s: %v", m.Name, until, err)
 					cancel()
 					return
 				}
-				if i == 0 && until == journal.StepIntent+":"+steps.Begun {
+				if i == 0 && empty && until == journal.StepIntent+":"+steps.Begun {
 					m.cutWhileMoving(database)
 				}
 			}
 		})
 	}
 	wg.Wait()
-	t.Logf("all have started after %v", time.Since(began).Round(time.Millisecond))
 	if t.Failed() {
 		t.FailNow()
 	}
-	return secrets
-}
-
-// entriesUntil returns the journal entries of a restore up to last.
-func entriesUntil(last string) (all []string) {
-	for _, step := range Steps() {
-		all = append(all, step+":"+steps.Begun, step+":"+steps.Done)
-	}
-	return all[:slices.Index(all, last)+1]
 }
 
 // areRestored expects that the machines form one cluster of voters with the backup's data.
@@ -224,22 +204,33 @@ func areRestored(t *testing.T, ms []*machine) {
 	}
 }
 
-// The same command runs on three empty machines. The one that restores the data, and one that
-// joins it, are interrupted at every journal entry until everything has started. In the end all
-// three form one cluster with the backup's data.
+// The same command runs on three machines. The one that restores the data, and one that joins it, are
+// interrupted at every journal entry. In the end all three form one cluster with the backup's data.
 func TestThreeMachinesRestoreWhereverTwoAreInterrupted(t *testing.T) {
 	t.Parallel()
-	database, ms := databaseOf(t, 1), newMachines(t, 3)
-	secrets := restoreOn(t, database, ms, 2)
-	areRestored(t, ms)
+	database := databaseOf(t, 1)
+	for name, oldData := range map[string]int{"empty": 0, "running": 1} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			ms := newMachines(t, 3)
+			secrets := newSecrets(t, ms[0])
+			if oldData > 0 {
+				restoreOn(t, "prod-0", database, secrets, ms, 0)
+			}
+			restoreOn(t, "prod-1", database, secrets, ms, 2)
+			areRestored(t, ms)
 
-	// The same command changes nothing more.
-	err := ms[2].restore(t.Context(), sourceOf("prod-1", database, secrets), started)
-	if aside := etcdrestore.ListAside(ms[2].Layout.EtcdData()); err != nil || len(aside) > 0 || ms[2].repeated() { // it continues: no run has got to the end
-		t.Errorf("once more: %v, %v", aside, err)
-	}
-	if left, err := filepath.Glob(ms[0].Layout.EtcdData() + ".*"); err != nil || strings.Contains(strings.Join(left, " "), "restoring") {
-		t.Errorf("left behind: %v, %v", left, err)
+			// The same command changes nothing more. On m3 it continues, because no run has got to the end there.
+			for _, m := range ms[1:] {
+				err := m.restore(t.Context(), sourceOf("prod-1", database, secrets), "")
+				if aside := etcdrestore.ListAside(m.Layout.EtcdData()); err != nil || len(aside) != oldData || m.repeated() != (m == ms[1]) {
+					t.Errorf("once more on %s: %v, %v", m.Name, aside, err)
+				}
+			}
+			if left, err := filepath.Glob(ms[0].Layout.EtcdData() + ".*"); err != nil || strings.Contains(strings.Join(left, " "), "restoring") {
+				t.Errorf("left behind: %v, %v", left, err)
+			}
+		})
 	}
 }
 
@@ -251,7 +242,7 @@ func TestRestoreOnAnotherNumberOfMachines(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			ms := newMachines(t, n)
-			restoreOn(t, database, ms, 0)
+			restoreOn(t, "prod-1", database, newSecrets(t, ms[0]), ms, 0)
 			areRestored(t, ms)
 		})
 	}
@@ -272,14 +263,9 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 	if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, giveUp := context.WithCancel(t.Context())
-	cfg := m.config(nil)
-	cfg.Progress = writerFunc(func(line []byte) (int, error) {
-		if strings.Contains(string(line), "waiting") {
-			giveUp()
-		}
-		return len(line), nil
-	})
+	ctx, progress := hosttest.CancelAt(t.Context(), "waiting")
+	cfg := m.Config(nil)
+	cfg.Progress = progress
 	o := (&run{session: newSession(Options{Machine: cfg}), src: &Source{}, cluster: m.Cluster, self: m.Cluster.Masters[0]}).newOnline()
 	if err := o.master.Identify(); err != nil {
 		t.Fatal(err)
@@ -291,10 +277,6 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 		t.Errorf("the old data: %v", err)
 	}
 }
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
 // An interrupted restore continues with the cluster that it began with. A completed one does
 // nothing, unless --again is given.
@@ -388,16 +370,13 @@ func TestWhichClusterALateMasterJoins(t *testing.T) {
 func TestADeclinedRestoreLeavesTheJournal(t *testing.T) {
 	t.Parallel()
 	database, m := databaseOf(t, 1), newMachines(t, 1)[0]
-	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, m.Cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
+	secrets := newSecrets(t, m)
 	decline := func() {
 		t.Helper()
 		before, src := contentOf(journal.File(m.Layout)), sourceOf("prod-1", database, secrets)
 		src.repeats.Jobs = []string{"shop/load"}
 		confirm := func(question string) (bool, error) { return !strings.Contains(question, "a second time"), nil }
-		result, err := Run(t.Context(), Options{Machine: m.config(nil), Source: src, generations: m.Others, Confirm: confirm})
+		result, err := Run(t.Context(), Options{Machine: m.Config(nil), Source: src, generations: m.Others, Confirm: confirm})
 		if after := contentOf(journal.File(m.Layout)); result != nil || err != nil || after != before {
 			t.Errorf("%v, %v; the journal was %q, and is %q", result, err, before, after)
 		}

@@ -36,7 +36,8 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 	t.Parallel()
 	database, ms := databaseOf(t, 1), newMachines(t, 1)
 	m, l := ms[0], ms[0].Layout
-	secrets := restoreOn(t, database, ms, 0)
+	secrets := newSecrets(t, m)
+	restoreOn(t, "prod-1", database, secrets, ms, 0)
 	elsewhere := layout.Layout{Root: t.TempDir()}
 	_, err := master.EnsureSecrets(elsewhere, m.Cluster)
 	rotated, err2 := os.ReadFile(kube.EncryptionFile(elsewhere))
@@ -67,7 +68,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		undo, err := planUndo(l, "")
 		if err == nil {
 			var said strings.Builder
-			o := Options{Machine: m.config(nil), Confirm: func(string) (bool, error) {
+			o := Options{Machine: m.Config(nil), Confirm: func(string) (bool, error) {
 				if strings.Contains(said.String(), "CronJobs") != (undo.data != nil) {
 					t.Errorf("undo at %s must warn of CronJobs if it replaces the data: %s", c.until, &said)
 				}

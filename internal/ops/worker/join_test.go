@@ -30,6 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/hosttest"
 )
 
 const token = "abcdef.0123456789abcdef"
@@ -355,27 +356,27 @@ func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 
 // If it is interrupted at any step, running the command again continues.
 func TestJoinCutAnywhere(t *testing.T) {
-	for _, cut := range []string{StepPreflight, StepRuntime, StepCluster, StepBalancer, StepKubelet, StepReady} {
-		for _, state := range []string{"begun", "done"} {
-			t.Run(cut+" "+state, func(t *testing.T) {
-				w := newWorld(t)
-				w.quick()
-				w.cfg.Journaled = func(step, now string) {
-					if step == cut && now == state {
-						panic("killed")
-					}
-				}
-				func() {
-					defer func() { _ = recover() }()
-					_ = w.join()
-				}()
-				w.cfg.Journaled = nil
-				w.ok(w.join())
-				if len(w.nodes) != 1 || w.active["hactl-lb.service"].IsZero() {
-					t.Errorf("nodes %v, running %v", w.nodes, w.active)
-				}
-			})
+	for _, at := range hosttest.Entries(StepPreflight, StepRuntime, StepCluster, StepBalancer, StepKubelet, StepReady) {
+		w := newWorld(t)
+		w.quick()
+		w.interrupt(Join, at)
+		w.ok(w.join())
+		if len(w.nodes) != 1 || w.active["hactl-lb.service"].IsZero() {
+			t.Errorf("cut at %q: nodes %v, running %v", at, w.nodes, w.active)
 		}
+	}
+}
+
+// interrupt runs a command once for each journal entry, and ends it there.
+func (w *world) interrupt(command func(context.Context, Config) (*Result, error), entries ...string) {
+	w.Helper()
+	for _, at := range entries {
+		w.ok(hosttest.Interrupt(at, func(hook func(step, state string)) error {
+			cfg := w.cfg
+			cfg.Journaled = hook
+			_, err := command(w.Context(), cfg)
+			return err
+		}))
 	}
 }
 
@@ -588,15 +589,14 @@ func TestLeaveAndReset(t *testing.T) {
 		t.Errorf("before it joined: %v", err)
 	}
 	w.ok(w.join())
-	_, err := Leave(ctx, w.cfg)
-	w.ok(err)
+	w.interrupt(Leave, hosttest.Entries(StepStop, StepRemove, StepBalancer)...)
 	if len(w.nodes) != 0 || len(w.active) != 0 {
 		t.Errorf("after leave there are nodes %v and units %v", w.nodes, w.active)
 	}
 	if r, err := Read(l); err != nil || !r.Left {
 		t.Errorf("%+v, %v", r, err)
 	}
-	_, err = Reset(ctx, w.cfg)
+	_, err := Reset(ctx, w.cfg)
 	w.ok(err)
 	if len(w.units) != 0 {
 		t.Errorf("units are left: %v", slices.Collect(maps.Keys(w.units)))

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/netcheck"
 	"github.com/hactl/hactl/internal/ops/worker/containerd"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/hosttest"
 )
 
 const (
@@ -110,8 +111,7 @@ func TestAJoinPreparesTheMachineAndLeaveUndoesIt(t *testing.T) {
 		t.Errorf("the second time: %v", w.calls)
 	}
 	w.write(networkDir+"/10-hactl.conflist", "")
-	_, err := Leave(t.Context(), w.cfg)
-	w.ok(err)
+	w.interrupt(Leave, hosttest.Entries(StepStop, StepRemove, StepMachine, StepBalancer)...)
 	w.has(forwarding, "0")
 	w.has(layout.CNIPlugins+"/portmap", "theirs")
 	if text, _ := os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile)); string(text) != stock {
