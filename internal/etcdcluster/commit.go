@@ -30,7 +30,8 @@ const (
 // committer commits a member's database whenever more than renewals are waiting.
 type committer struct {
 	server   *etcdserver.EtcdServer
-	registry string // the API servers' prefix
+	database func() backend.Backend // returns the server's current one
+	registry string                 // the API servers' prefix
 
 	// What was last examined:
 	applied  uint64
@@ -50,7 +51,7 @@ func (c *committer) run() {
 		case <-c.server.StoppingNotify():
 			return
 		case <-time.After(commitEvery):
-			c.commitIfDue(c.server.Backend())
+			c.commitIfDue(c.database())
 		}
 	}
 }
@@ -59,7 +60,7 @@ func (c *committer) commitIfDue(db backend.Backend) {
 	// A snapshot from the leader may replace and close db at any time, after which its methods panic.
 	// KV().Commit is safe from that, but makes all writes wait for the longest read.
 	defer func() {
-		if c.server.Backend() != db {
+		if c.database() != db {
 			_ = recover()
 		}
 	}()
@@ -75,7 +76,7 @@ func (c *committer) due(db backend.Backend) bool {
 		return false
 	}
 	revision := c.server.KV().Rev() // waits while a snapshot is loaded
-	if c.server.Backend() != db {
+	if c.database() != db {
 		return false
 	}
 	tx := db.ReadTx()

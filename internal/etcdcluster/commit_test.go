@@ -2,6 +2,7 @@ package etcdcluster
 
 import (
 	"fmt"
+	"math"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -98,14 +99,36 @@ func TestCommitterSurvivesAReplacedDatabase(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 1)
 	membertest.StartAll(ms)
-	old := backend.NewDefaultBackend(zap.NewNop(), filepath.Join(t.TempDir(), "db"))
-	if err := old.Close(); err != nil {
-		t.Fatal(err)
-	}
-	c := committer{server: ms[0].Server()}
-	c.commitIfDue(old)
-	if c.applied != 0 {
-		t.Errorf("entry %d counts as examined", c.applied)
+	server := ms[0].Server()
+	ms[0].WaitServing() // there are applied entries to examine
+	for name, tc := range map[string]struct {
+		current int // how often the closed database is still reported as the server's
+		panics  bool
+	}{
+		"replaced before the check": {0, false},
+		"replaced after the check":  {1, false},
+		"closed, but not replaced":  {math.MaxInt, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			old := backend.NewDefaultBackend(zap.NewNop(), filepath.Join(t.TempDir(), "db"))
+			if err := old.Close(); err != nil {
+				t.Fatal(err)
+			}
+			c := committer{server: server, database: func() backend.Backend {
+				if tc.current == 0 {
+					return server.Backend()
+				}
+				tc.current--
+				return old
+			}}
+			defer func() {
+				cause := recover()
+				if (cause != nil) != tc.panics || c.applied != 0 {
+					t.Errorf("panic: %v; %d entries count as examined", cause, c.applied)
+				}
+			}()
+			c.commitIfDue(old)
+		})
 	}
 }
 
