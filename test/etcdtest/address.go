@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // claimPort is bound on an address while the address is reserved.
@@ -27,4 +30,18 @@ func Address(tb testing.TB) string {
 	}
 	tb.Fatalf("no free loopback address: %v", last)
 	return ""
+}
+
+// AwaitListener waits until a member accepts connections at its client URL. A client that is refused
+// would pause for a second.
+func AwaitListener(tb testing.TB, clientURL string) {
+	tb.Helper()
+	_, address, _ := strings.Cut(clientURL, "://")
+	testwait.For(tb, "a listener at "+address, patience, func() error {
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			return err
+		}
+		return conn.Close()
+	})
 }

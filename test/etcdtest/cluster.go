@@ -1,6 +1,7 @@
 package etcdtest
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver"
 	"go.uber.org/zap"
 
 	"github.com/hactl/hactl/test/testwait"
@@ -86,7 +88,7 @@ func start(tb testing.TB, n int, opts Options, member func(spec) *Member) *Clust
 	}
 	base := spec{
 		Token: filepath.Base(dir), New: true, Quota: opts.Quota, Fsync: opts.Fsync,
-		Heartbeat: or(opts.Heartbeat, 100*time.Millisecond), Election: or(opts.Election, time.Second),
+		Heartbeat: cmp.Or(opts.Heartbeat, 100*time.Millisecond), Election: cmp.Or(opts.Election, time.Second),
 	}
 	if opts.TLS {
 		base.TLS, c.tls = makeTLS(tb, dir, addrs)
@@ -108,20 +110,18 @@ func start(tb testing.TB, n int, opts Options, member func(spec) *Member) *Clust
 		c.Members = append(c.Members, m)
 	}
 	tb.Cleanup(c.end)
+	var servers []*etcdserver.EtcdServer
 	for _, m := range c.Members {
 		m.do("start", m.run.start)
+		m.WithServer(func(s *etcdserver.EtcdServer) { servers = append(servers, s) })
+	}
+	if len(servers) > 1 { // a sole member elects itself at each start
+		Elect(servers...)
 	}
 	for _, m := range c.Members {
 		m.WaitServing()
 	}
 	return c
-}
-
-func or(d, def time.Duration) time.Duration {
-	if d == 0 {
-		return def
-	}
-	return d
 }
 
 // end kills the remaining members, so a test need not stop them.
@@ -286,6 +286,7 @@ func (m *Member) Restart() {
 // WaitServing waits until the member answers a linearizable read.
 func (m *Member) WaitServing() {
 	m.tb.Helper()
+	AwaitListener(m.tb, m.Endpoint())
 	cl, err := newClient([]string{m.Endpoint()}, m.tls)
 	if err != nil {
 		m.tb.Fatalf("client of member %s: %v", m.Name, err)

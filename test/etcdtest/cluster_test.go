@@ -6,10 +6,32 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
+
+func TestSharedIsolatesTests(t *testing.T) {
+	members := map[string]bool{}
+	for range 3 {
+		t.Run("two at once", func(t *testing.T) {
+			for range 2 {
+				client, ctx := etcdtest.Shared(t).Client(), t.Context()
+				members[client.Endpoints()[0]] = true
+				keys, leases := must.Get(client.Get(ctx, "key"))(t).Kvs, must.Get(client.Leases(ctx))(t).Leases
+				if len(keys)+len(leases) > 0 {
+					t.Errorf("another test's keys %v and leases %v", keys, leases)
+				}
+				must.Get(client.Put(ctx, "key", "value"))(t)
+				must.Get(client.Grant(ctx, 3600))(t)
+			}
+		})
+	}
+	if len(members) != 2 {
+		t.Errorf("%d members were used, want 2", len(members))
+	}
+}
 
 func TestInProcess(t *testing.T) {
 	t.Parallel()

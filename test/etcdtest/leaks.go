@@ -23,7 +23,7 @@ var etcdStays = goleak.IgnoreAnyFunction("go.etcd.io/etcd/server/v3/etcdserver/a
 // and fails if goroutines are left. It does not return.
 func VerifyTestMain(m *testing.M, opts ...goleak.Option) {
 	Main()
-	code := m.Run()
+	code := runWithPool(m)
 	for end := time.Now().Add(leakPatience); code == 0; {
 		err := goleak.Find(append(opts, etcdStays)...)
 		if err == nil {

@@ -130,6 +130,9 @@ func (m *embedded) start() error {
 		cancel()
 		return fmt.Errorf("start member %s: %w", m.spec.Name, err)
 	}
+	if len(e.Server.Cluster().Members()) == 1 {
+		Elect(e.Server)
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.e, m.endStreams = e, cancel

@@ -198,11 +198,8 @@ func StartAll(ms []*Master) {
 	for _, m := range ms {
 		m.TB.Helper()
 		m.WriteIntent(ms)
-		m.Start()
 	}
-	for _, m := range ms {
-		m.WaitSaid("READY=1")
-	}
+	StartEach(ms...)
 }
 
 // LeaderOf waits until one of the running members leads, and returns it.
@@ -290,6 +287,7 @@ func LeaderOfProcesses(t testing.TB, ms []*Master) *Master {
 // WaitServing waits until the member answers, whichever process it runs in.
 func (m *Master) WaitServing() {
 	m.TB.Helper()
+	etcdtest.AwaitListener(m.TB, m.Cfg.ClientURL)
 	cl := m.Client()
 	defer cl.Close()
 	testwait.For(m.TB, m.Cfg.Name+" to serve", Patience, func() error {
@@ -314,8 +312,23 @@ func StartEach(ms ...*Master) {
 	for _, m := range ms {
 		m.Start()
 	}
+	elect(ms)
 	for _, m := range ms {
 		m.WaitSaid("READY=1")
+	}
+}
+
+// elect spares members that start together the wait for an election. It leaves them alone if one holds
+// back, or if they are a minority, because the others may have a leader.
+func elect(ms []*Master) {
+	var servers []*etcdserver.EtcdServer
+	for end := time.Now().Add(time.Second); len(servers) < len(ms) && time.Now().Before(end); time.Sleep(2 * time.Millisecond) {
+		if s := ms[len(servers)].Server(); s != nil {
+			servers = append(servers, s)
+		}
+	}
+	if len(ms) > 0 && len(servers) == len(ms) && 2*len(ms) > len(servers[0].Cluster().Members()) {
+		etcdtest.Elect(servers...)
 	}
 }
 
