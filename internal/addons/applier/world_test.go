@@ -8,17 +8,12 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
-	"net/url"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
-	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/namespace"
@@ -29,13 +24,8 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/programs"
-	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/apiserver"
 )
 
 // server is a real kube-apiserver without controllers: no pod runs, and no finalizer is removed.
@@ -62,43 +52,11 @@ func check(t *testing.T, err error) {
 }
 
 func startServer(t *testing.T) *server {
-	bin, _, err := programs.Find(t.Context(), programs.Kube)
-	check(t, err)
-	etcd, l, c := etcdtest.Start(t, 1, etcdtest.Options{}), layout.Layout{Root: t.TempDir()}, config.Default()
-	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	check(t, l.MkdirAll())
-	must(master.EnsureSecrets(l, c))(t)
-	check(t, must(master.New(c, "m1", l, master.Binaries{}))(t).WriteFiles())
-	s := &server{etcd: etcd.Client(), bin: bin, kubeconfig: l.Kubeconfig("super-admin")}
-	at := must(url.Parse(must(pki.ReadKubeconfig(s.kubeconfig))(t).Server))(t)
-	if at.Hostname() != c.Masters[0].Address {
-		t.Fatalf("the kubeconfig names %s, which this test has not reserved", at)
-	}
-	file := func(name string) string { return filepath.Join(l.PKI(), name) }
-	log := must(os.Create(filepath.Join(l.Root, "log")))(t)
-	cmd := exec.Command(filepath.Join(bin, "kube-apiserver"),
-		"--etcd-servers="+etcd.Endpoints()[0], "--bind-address="+at.Hostname(), "--secure-port="+at.Port(), "--advertise-address="+at.Hostname(),
-		"--endpoint-reconciler-type=none", "--service-cluster-ip-range=10.96.0.0/16", "--enable-priority-and-fairness=false",
-		"--tls-cert-file="+file("apiserver.crt"), "--tls-private-key-file="+file("apiserver.key"), "--client-ca-file="+file("ca.crt"),
-		"--service-account-issuer=test", "--service-account-key-file="+file("sa.pub"), "--service-account-signing-key-file="+file("sa.key"))
-	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		_ = cmd.Wait()
-		_ = log.Close()
-	})
+	started := apiserver.Start(t, "--enable-priority-and-fairness=false")
+	s := &server{etcd: started.Etcd.Client(), bin: started.Bin, kubeconfig: started.Kubeconfig}
 	api := must(Connect(s.kubeconfig))(t)
 	t.Cleanup(api.Close)
 	s.kube = must(api.client(t.Context(), func(*http.Request) error { return nil }))(t)
-	testwait.For(t, "the API server", 3*time.Minute, func() error {
-		live, err := get(t.Context(), s.kube, addons.Ref{Kind: "Namespace", Name: "default"})
-		if live == nil {
-			said, _ := os.ReadFile(log.Name())
-			return fmt.Errorf("%v; its log ends: %s", err, said[max(0, len(said)-500):]) //nolint:errorlint // it may be nil
-		}
-		return nil
-	})
 	return s
 }
 

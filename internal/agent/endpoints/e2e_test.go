@@ -8,22 +8,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"net/url"
-	"os/exec"
-	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/apiserver"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -38,35 +29,13 @@ func TestARealAPIServerAgrees(t *testing.T) {
 		}
 	}
 	ctx := t.Context()
-	bin, _, err := programs.Find(ctx, programs.Kube)
-	ok(err)
-	etcd, l, c := etcdtest.Start(t, 1, etcdtest.Options{}), layout.Layout{Root: t.TempDir()}, config.Default()
-	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	ok(l.MkdirAll())
-	_, err = master.EnsureSecrets(l, c)
-	ok(err)
-	host, err := master.New(c, "m1", l, master.Binaries{})
-	ok(err)
-	ok(host.WriteFiles())
-	kubeconfig, err := pki.ReadKubeconfig(l.Kubeconfig("super-admin"))
-	ok(err)
-	at, err := url.Parse(kubeconfig.Server)
-	ok(err)
-	file := func(name string) string { return filepath.Join(l.PKI(), name) }
-	cmd := exec.Command(filepath.Join(bin, "kube-apiserver"),
-		"--etcd-servers="+etcd.Endpoints()[0], "--bind-address="+at.Hostname(), "--secure-port="+at.Port(), "--advertise-address="+live,
-		"--service-cluster-ip-range=10.96.0.0/16", "--tls-cert-file="+file("apiserver.crt"), "--tls-private-key-file="+file("apiserver.key"),
-		"--client-ca-file="+file("ca.crt"), "--service-account-issuer=test", "--service-account-key-file="+file("sa.pub"),
-		"--service-account-signing-key-file="+file("sa.key"))
-	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	ok(cmd.Start())
-	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
+	server := apiserver.Start(t, "--advertise-address="+live, "--endpoint-reconciler-type=lease")
 
 	leads := true
 	k := &keeper{
 		leads:  func(context.Context) bool { return leads },
-		member: etcd.Client(), prefix: prefix, log: slog.New(slog.DiscardHandler),
-		connect: func() (*apiclient.Client, error) { return kube.API(l.Kubeconfig("super-admin")) },
+		member: server.Etcd.Client(), prefix: prefix, log: slog.New(slog.DiscardHandler),
+		connect: func() (*apiclient.Client, error) { return kube.API(server.Kubeconfig) },
 	}
 	api, err := k.connect()
 	ok(err)

@@ -8,11 +8,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
-	"syscall"
 	"testing"
 	"time"
 
@@ -20,14 +16,10 @@ import (
 	storagev1 "k8s.io/api/storage/v1"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/apiserver"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -143,53 +135,9 @@ func (s storage) serve(node, want string) error {
 }
 
 // startKubernetes starts an API server and the controllers of StatefulSets and volumes, and returns a kubeconfig.
-func startKubernetes(t *testing.T) (kubeconfig string) {
-	ok := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	bin, _, err := programs.Find(t.Context(), programs.Kube)
-	ok(err)
-	etcd, l, c := etcdtest.Start(t, 1, etcdtest.Options{}), layout.Layout{Root: t.TempDir()}, config.Default()
-	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	ok(l.MkdirAll())
-	_, err = master.EnsureSecrets(l, c)
-	ok(err)
-	host, err := master.New(c, "m1", l, master.Binaries{})
-	ok(err)
-	ok(host.WriteFiles())
-	kubeconfig = l.Kubeconfig("super-admin")
-	admin, err := pki.ReadKubeconfig(kubeconfig)
-	ok(err)
-	at, err := url.Parse(admin.Server)
-	ok(err)
-	start := func(program string, args ...string) {
-		log, err := os.Create(filepath.Join(l.Root, program+".log"))
-		ok(err)
-		cmd := exec.Command(filepath.Join(bin, program), args...)
-		cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-		ok(errors.Join(cmd.Start(), log.Close()))
-		t.Cleanup(func() {
-			if _, _ = cmd.Process.Kill(), cmd.Wait(); t.Failed() {
-				text, _ := os.ReadFile(log.Name())
-				t.Logf("%s:\n%s", program, text[max(0, len(text)-8000):])
-			}
-		})
-	}
-	file := func(name string) string { return filepath.Join(l.PKI(), name) }
-	start("kube-apiserver",
-		"--etcd-servers="+etcd.Endpoints()[0], "--bind-address="+at.Hostname(), "--secure-port="+at.Port(), "--advertise-address=192.0.2.1",
-		"--service-cluster-ip-range=10.96.0.0/16", "--tls-cert-file="+file("apiserver.crt"), "--tls-private-key-file="+file("apiserver.key"),
-		"--client-ca-file="+file("ca.crt"), "--service-account-issuer=test", "--service-account-key-file="+file("sa.pub"),
-		"--service-account-signing-key-file="+file("sa.key"), "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition")
-	api, err := kube.API(kubeconfig)
-	ok(err)
-	defer api.Close()
-	// The controller manager would give up after ten seconds.
-	testwait.For(t, "the API server", patience, func() error { return api.Do(t.Context(), http.MethodGet, "/readyz", nil, nil) })
-	start("kube-controller-manager", "--kubeconfig="+kubeconfig, "--leader-elect=false", "--secure-port=0", "--flex-volume-plugin-dir="+filepath.Join(l.Root, "flex"),
+func startKubernetes(t *testing.T) string {
+	s := apiserver.Start(t, "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition")
+	s.Run(t, "kube-controller-manager", "--kubeconfig="+s.Kubeconfig, "--leader-elect=false", "--secure-port=0", "--flex-volume-plugin-dir="+t.TempDir(),
 		"--controllers=statefulset-controller,persistentvolume-binder-controller,persistentvolume-attach-detach-controller")
-	return kubeconfig
+	return s.Kubeconfig
 }

@@ -10,23 +10,15 @@ import (
 	"io"
 	"log"
 	"net/http"
-	"net/url"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
-	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/programs"
+	"github.com/hactl/hactl/test/apiserver"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -81,7 +73,8 @@ func (b deafBody) Read(p []byte) (int, error) {
 // A pod prefers the node x, but may not run beside another one, which the last holder has bound to x. A real
 // scheduler has not seen that when its lease begins.
 func TestARealSchedulerCatchesUp(t *testing.T) {
-	bin, admin := startAPIServer(t)
+	server := apiserver.Start(t, "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition")
+	bin, admin := server.Bin, server.Kubeconfig
 	api := must(kube.API(admin))
 	defer api.Close()
 	create := func(t *testing.T, path, object string) {
@@ -145,31 +138,3 @@ func TestARealSchedulerCatchesUp(t *testing.T) {
 type failing struct{ *testing.T }
 
 func (f failing) Write(p []byte) (int, error) { f.Errorf("%s", p); return len(p), nil }
-
-// startAPIServer returns the directory of Kubernetes' programs, and an administrator's kubeconfig.
-func startAPIServer(t *testing.T) (bin, kubeconfig string) {
-	bin, _, err := programs.Find(t.Context(), programs.Kube)
-	etcd, l, c := etcdtest.Start(t, 1, etcdtest.Options{}), layout.Layout{Root: t.TempDir()}, config.Default()
-	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	if err := errors.Join(err, l.MkdirAll()); err != nil {
-		t.Fatal(err)
-	}
-	must(master.EnsureSecrets(l, c))
-	if err := must(master.New(c, "m1", l, master.Binaries{})).WriteFiles(); err != nil {
-		t.Fatal(err)
-	}
-	kubeconfig = l.Kubeconfig("super-admin")
-	at := must(url.Parse(must(pki.ReadKubeconfig(kubeconfig)).Server))
-	file := func(name string) string { return filepath.Join(l.PKI(), name) }
-	cmd := exec.Command(filepath.Join(bin, "kube-apiserver"),
-		"--etcd-servers="+etcd.Endpoints()[0], "--bind-address="+at.Hostname(), "--secure-port="+at.Port(), "--advertise-address=192.0.2.1",
-		"--service-cluster-ip-range=10.96.0.0/16", "--tls-cert-file="+file("apiserver.crt"), "--tls-private-key-file="+file("apiserver.key"),
-		"--client-ca-file="+file("ca.crt"), "--service-account-issuer=test", "--service-account-key-file="+file("sa.pub"),
-		"--service-account-signing-key-file="+file("sa.key"), "--disable-admission-plugins=ServiceAccount,TaintNodesByCondition")
-	cmd.Stderr, cmd.SysProcAttr = t.Output(), &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
-	return bin, kubeconfig
-}
