@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -75,6 +76,9 @@ func hactl(t *testing.T, stdin string, args ...string) (stdout, stderr string, e
 }
 
 func TestEtcdCommands(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	c, l := etcdTestMaster(t)
 	root := "--root=" + l.Root
 	run := func(code int, args ...string) (string, string) {

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -124,6 +125,9 @@ func startLB(t *testing.T, dir string, args ...string) (stop func()) {
 // continue. A bad file changes nothing, and its line is reported. If there is no valid file at
 // all, the last valid list is used.
 func TestLBFollowsTheMasters(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	dir := t.TempDir()
 	front := filepath.Join(dir, "front.sock")
 	file := filepath.Join(dir, "etc", "hactl", "cluster.yaml")

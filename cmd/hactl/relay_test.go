@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/relay"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/remotetest"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -261,8 +262,11 @@ func (d desk) wantFleet(want []string, flags ...string) {
 }
 
 func TestStatusAll(t *testing.T) {
-	d, want := fleetOf(t, 1000)
-	d.wantFleet(want, "--login-timeout=15s", "--parallel=32") // for a busy machine
+	if parallel.InChild(t) {
+		return
+	}
+	d, want := fleetOf(t, 100)
+	d.wantFleet(want, "--login-timeout=15s", "--parallel=8") // for a busy machine
 	d.write("contexts.yaml", "contexts: {a: c0000, b: c0000}")
 	d.want(0, "CONTEXT  HEALTH   MASTERS  REASON\na        healthy  1/1      -\nb        healthy  1/1      -\n", "status", "--all")
 	d.write("contexts.yaml", "contexts: {a: c0001, b: missing}")

@@ -22,10 +22,14 @@ import (
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestRestoreToAMoment(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	ok := func(err error) {
 		t.Helper()
 		if err != nil {

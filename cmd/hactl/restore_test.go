@@ -34,6 +34,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -105,13 +106,21 @@ func (m onlyMaster) run(do func(*clientv3.Client)) {
 			m.Error(err)
 		}
 	}()
-	testwait.For(m, "the member to serve", 2*time.Minute, func() error {
+	testwait.For(m, "the member to start", 2*time.Minute, func() error {
 		select {
 		case err := <-ended:
 			ended <- err
 			m.Fatalf("the member ended: %v", err)
 		default:
 		}
+		if member.Server() == nil {
+			return errors.New("it has no server")
+		}
+		return nil
+	})
+	etcdtest.Elect(member.Server())
+	client.ActiveConnection().ResetConnectBackoff()
+	testwait.For(m, "the member to serve", 2*time.Minute, func() error {
 		_, err := client.Get(ctx, "x")
 		return err
 	})
@@ -121,6 +130,9 @@ func (m onlyMaster) run(do func(*clientv3.Client)) {
 // With only the backup and its key, an empty machine gets the cluster's data and keys. A machine
 // of another cluster, or one whose cluster still has a running member, is not changed.
 func TestRestoreOnAnEmptyMachine(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	old := newOnlyMaster(t)
 	file, key, plain := filepath.Join(t.TempDir(), "prod.age"), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "snapshot.db")
 	old.run(func(cl *clientv3.Client) {

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 // backedUp returns a backup of the master, and the file with its key. The master then writes /x/later.
@@ -68,6 +69,9 @@ func (m onlyMaster) rotateSecrets() []byte {
 }
 
 func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	m := newOnlyMaster(t)
 	file, key := m.backedUp()
 	retired := m.read(kube.EncryptionFile(m.layout))

@@ -12,9 +12,11 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 func TestMain(m *testing.M) {
+	parallel.AtLeast(4)
 	testscript.Main(m, map[string]func(){"hactl": main})
 }
 

@@ -12,9 +12,13 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 func TestSingletonRm(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
 	if err != nil {
@@ -61,7 +65,8 @@ func TestSingletonRm(t *testing.T) {
 	renewed := make(chan struct{})
 	go func() {
 		defer close(renewed)
-		for alive.Renewal(0)(ctx) == nil { // until the end of the test
+		for tick := time.Tick(20 * time.Millisecond); alive.Renewal(0)(ctx) == nil; { // until the end of the test
+			<-tick
 		}
 	}()
 	defer func() { stop(); <-renewed }()

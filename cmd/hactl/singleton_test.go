@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 // enlist lists a candidate until the test ends. An entry that is not refreshed expires.
@@ -34,6 +35,17 @@ func enlist(t *testing.T, lock *etcdlock.Lock, name string) {
 			t.Error(err)
 		}
 	})
+}
+
+// singletonAt returns a function that runs `hactl singleton ARGS…` for cluster.
+func singletonAt(t *testing.T, cluster *etcdtest.Cluster) func(args ...string) (string, error) {
+	return func(args ...string) (string, error) {
+		var out bytes.Buffer
+		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
+		args = append([]string{"hactl", "singleton", args[0], "--etcd-servers", cluster.Endpoints()[0]}, args[1:]...)
+		err := newApp(e).RunContext(t.Context(), args)
+		return out.String(), err
+	}
 }
 
 func TestSingletonCommands(t *testing.T) {
@@ -60,13 +72,7 @@ func TestSingletonCommands(t *testing.T) {
 			ended <- e.Run(ctx, func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil })
 		}()
 	}
-	run := func(args ...string) (string, error) {
-		var out bytes.Buffer
-		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-		args = append([]string{"hactl", "singleton", args[0], "--etcd-servers", cluster.Endpoints()[0]}, args[1:]...)
-		err := newApp(e).RunContext(t.Context(), args)
-		return out.String(), err
-	}
+	run := singletonAt(t, cluster)
 	must := func(want string, args ...string) string {
 		t.Helper()
 		out, err := run(args...)
@@ -141,6 +147,9 @@ func TestSingletonCommands(t *testing.T) {
 
 // A dead holder's record does not change, so only the missing renewals show that it is dead.
 func TestSingletonWithADeadHolder(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
 	if err != nil {
@@ -162,13 +171,7 @@ func TestSingletonWithADeadHolder(t *testing.T) {
 		}
 		return lock
 	}
-	run := func(args ...string) (string, error) {
-		var out bytes.Buffer
-		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-		args = append([]string{"hactl", "singleton", args[0], "--etcd-servers", cluster.Endpoints()[0]}, args[1:]...)
-		err := newApp(e).RunContext(t.Context(), args)
-		return out.String(), err
-	}
+	run := singletonAt(t, cluster)
 	short := take("short", time.Second)
 	if out, err := run("pause", "--yes", "short"); err != nil || !strings.Contains(out, "short is paused; its last holder d1 has shown no sign of life for ") {
 		t.Errorf("pause: %v\n%s", err, out)

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 // tokenMaster is a master with etcd, on which token commands run.
@@ -168,6 +169,9 @@ func TestTokenExpired(t *testing.T) {
 }
 
 func TestTokenWithoutEtcd(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	m := newTokenMaster(t)
 	m.must("the token is now", "rotate")
 	before := m.file()

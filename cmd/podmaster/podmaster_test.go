@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -35,6 +36,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	etcdtest.Main()
+	parallel.AtLeast(4)
 	os.Exit(m.Run())
 }
 
@@ -472,6 +474,7 @@ func TestOneShotPassesTheStatusOn(t *testing.T) {
 // If podmaster is stopped while a job runs, its exit code is the job's own. If the job never
 // began, that is an error.
 func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
+	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
 	for name, tc := range map[string]struct {
@@ -485,12 +488,11 @@ func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			out := filepath.Join(t.TempDir(), "out")
-			t.Setenv("OUT", out)
 			grace := "1m"
 			if tc.want == 137 {
 				grace = "200ms"
 			}
-			c := startCmd(t, etcd, "--key=half", "--whoami=m1", "--ttl=15s", "--oneshot", "--stop-grace="+grace, "--", "sh", "-c", tc.script)
+			c := startCmd(t, etcd, "--key=half", "--whoami=m1", "--ttl=15s", "--oneshot", "--stop-grace="+grace, "--", "env", "OUT="+out, "sh", "-c", tc.script)
 			testwait.For(t, "the command", 20*time.Second, func() error {
 				if !strings.Contains(c.out.String(), "the command runs") {
 					return errors.New("podmaster does not say so")

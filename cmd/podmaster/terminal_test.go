@@ -133,33 +133,25 @@ func TestTerminal(t *testing.T) {
 		}
 		released(t, "trap")
 	})
-	t.Run("Ctrl-Z stops no descendant", func(t *testing.T) {
-		// The command itself would handle the signal, and never stop.
-		term := start(t, "stop", `trap : TSTP; sh -c 'echo ready; read line; echo "<$line>"; read line'; exit`)
-		term.expect(t, "ready")
-		term.types(t, "\x1a")
-		term.expect(t, "^Z")
-		term.types(t, "on\n")
-		term.expect(t, "<on>")
-		term.types(t, "\x03")
-		if code := term.exit(t); code != 130 {
-			t.Errorf("code %d", code)
-		}
-		released(t, "stop")
-	})
-	t.Run("a command that obeys Ctrl-Z is continued", func(t *testing.T) {
-		term := start(t, "obey", `exec env --default-signal=TSTP sh -c 'echo ready; read line; echo "<$line>"; read line'`)
-		term.expect(t, "ready")
-		term.types(t, "\x1a")
-		term.expect(t, "Ctrl-C ends it")
-		term.types(t, "on\n")
-		term.expect(t, "<on>")
-		term.types(t, "\x03")
-		if code := term.exit(t); code != 130 {
-			t.Errorf("code %d", code)
-		}
-		released(t, "obey")
-	})
+	const echo = `sh -c 'echo ready; read line; echo "<$line>"; read line'`
+	for name, tc := range map[string]struct{ key, script, shown string }{
+		"Ctrl-Z stops no descendant":               {"stop", "trap : TSTP; " + echo + "; exit", "^Z"}, // the command itself handles the signal
+		"a command that obeys Ctrl-Z is continued": {"obey", "exec env --default-signal=TSTP " + echo, "Ctrl-C ends it"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			term := start(t, tc.key, tc.script)
+			term.expect(t, "ready")
+			term.types(t, "\x1a")
+			term.expect(t, tc.shown)
+			term.types(t, "on\n")
+			term.expect(t, "<on>")
+			term.types(t, "\x03")
+			if code := term.exit(t); code != 130 {
+				t.Errorf("code %d", code)
+			}
+			released(t, tc.key)
+		})
+	}
 	t.Run("a command that is restarted has the terminal again", func(t *testing.T) {
 		term := start(t, "again", `echo "ready $$"; read line; echo "<$line>"; exit 1`)
 		term.expect(t, "ready")

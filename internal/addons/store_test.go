@@ -18,6 +18,8 @@ import (
 	"github.com/hactl/hactl/test/etcdtest"
 )
 
+func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
+
 func object(kind, name string, data any) *unstructured.Unstructured {
 	return &unstructured.Unstructured{Object: map[string]any{"apiVersion": "v1", "kind": kind, "metadata": map[string]any{"name": name}, "data": data}}
 }
@@ -65,7 +67,7 @@ func (f fixture) get(name string) Addon {
 }
 
 func TestStore(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	for name, run := range map[string]func(fixture){
 		"generations": generations, "disarm": disarm, "the largest add-on": largest, "count": count, "Secrets": encrypted, "newer and damaged": newerAndDamaged, "fence": fence,
 		"a new gossip key": resealed,

@@ -26,9 +26,7 @@ func TestReadData(t *testing.T) {
 	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	in, err := etcddata.ReadIntent(m.Cfg.StateDir)
 	if err != nil {
 		t.Fatal(err)

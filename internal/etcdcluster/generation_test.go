@@ -78,16 +78,10 @@ func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
 			return []etcddata.ReportedGeneration{{By: "m1", Generation: etcddata.Generation{Number: 2, ClusterID: "b", Began: *at, Cause: etcddata.Recovering, Ancestors: []string{in.ClusterID}}}}
 		}
 	}
-	if err := ms[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[0])
 	restart := func(at time.Time) {
 		t.Helper()
-		for _, m := range others {
-			if err := m.Stop(); err != nil {
-				t.Fatal(err)
-			}
-		}
+		membertest.StopEach(others...)
 		began.Store(&at) // only now, or a member might end by itself before it is stopped
 		for _, m := range others {
 			m.Start()
@@ -111,11 +105,7 @@ func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
 	for _, m := range others {
 		m.WaitSaid("READY=1")
 	}
-	for _, m := range others {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	membertest.StopEach(others...)
 	now := time.Now()
 	for _, m := range others {
 		m.Start()

@@ -9,6 +9,7 @@ import (
 )
 
 func TestANewMemberWaitsForOthersThatAreDown(t *testing.T) {
+	t.Parallel()
 	ms := membertest.NewMasters(t, 2)
 	old, young := ms[0], ms[1]
 	membertest.StartAll(ms[:1])

@@ -138,9 +138,7 @@ func TestStopsWhileWaiting(t *testing.T) {
 	ms[0].WriteIntent(ms)
 	ms[0].Start()
 	ms[0].WaitSaid("STATUS=waiting for a quorum")
-	if err := ms[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[0])
 }
 
 // A member that has lost its quorum stops without waiting for requests that need one.
@@ -150,11 +148,7 @@ func TestStopsWithoutAQuorum(t *testing.T) {
 	last := ms[2]
 	last.Cfg.CloseTimeout = 3 * time.Second // etcd lets a request wait for 5 s and more
 	membertest.StartAll(ms)
-	for _, m := range ms[:2] {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	membertest.StopEach(ms[:2]...)
 	cl := last.Client()
 	testwait.For(t, "a member without a leader", membertest.Patience, func() error {
 		st, err := cl.Status(t.Context(), last.Cfg.ClientURL)
@@ -193,9 +187,7 @@ func TestARestartNeverFoundsASecondCluster(t *testing.T) {
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
 	lost := ms[0]
-	if err := lost.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(lost)
 	membertest.RemoveAll(t, lost.Cfg.DataDir)
 	lost.Start()
 	err := lost.Wait()
@@ -250,9 +242,7 @@ func TestDamagedMemberServesNobody(t *testing.T) {
 		membertest.MustPut(t, m, "some key", "some value")
 	}
 	bad := ms[1]
-	if err := bad.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(bad)
 	damage(t, bad.Cfg.DataDir, "some value", "same value")
 	bad.Start()
 	err := bad.Wait()
@@ -284,9 +274,7 @@ func TestDamagedLog(t *testing.T) {
 	if got, err := bad.Client().Get(t.Context(), "b"); err != nil || len(got.Kvs) != 1 { // it has both entries
 		t.Fatalf("%v, %v", got, err)
 	}
-	if err := bad.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(bad)
 	file, last := inLog(t, bad.Cfg.DataDir, "said at last")
 	_, before := inLog(t, bad.Cfg.DataDir, "said before")
 	whole, err := os.ReadFile(file)

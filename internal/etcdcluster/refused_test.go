@@ -20,6 +20,7 @@ import (
 )
 
 func TestARefusedLearnerIsNotCalledAfterARestart(t *testing.T) {
+	t.Parallel()
 	t.Run("stopped", func(t *testing.T) { refuseAndRestart(t, false) })
 	t.Run("killed before the snapshot", func(t *testing.T) { refuseAndRestart(t, true) })
 }
@@ -64,9 +65,7 @@ func refuseAndRestart(t *testing.T, killed bool) {
 	if err := add(&refused); !errors.Is(err, rpctypes.ErrTooManyLearners) {
 		t.Fatalf("a second learner: %v", err)
 	}
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	if killed {
 		if err := errors.Join(<-copied, os.RemoveAll(m.Cfg.DataDir), os.Rename(disk, m.Cfg.DataDir)); err != nil {
 			t.Fatal(err)

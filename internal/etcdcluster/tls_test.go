@@ -3,7 +3,6 @@ package etcdcluster
 import (
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"net"
 	"net/url"
 	"os"
@@ -23,7 +22,6 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/membertest"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestMutualTLS(t *testing.T) {
@@ -35,15 +33,15 @@ func TestMutualTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	testwait.For(t, "all members to answer the right certificate", membertest.Patience, func() error {
-		all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
-		for _, m := range all {
-			if !m.Reachable || m.LeaderID == "" {
-				return fmt.Errorf("%+v", m)
-			}
+	all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, m := range all {
+		if !m.Reachable || m.LeaderID == "" {
+			t.Errorf("with the right certificate: %+v", m)
 		}
-		return err
-	})
+	}
 
 	// No client without a certificate of etcd's CA, and no version older than TLS 1.3.
 	bare := &tls.Config{RootCAs: client.RootCAs}

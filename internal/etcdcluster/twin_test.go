@@ -23,9 +23,7 @@ func TestTheOriginalStaysOutOnceItsCopyIsTheMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := old.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(old)
 	moved := membertest.NewMaster(t, old.Cfg.Name)
 	if err := os.CopyFS(moved.Cfg.StateDir, os.DirFS(old.Cfg.StateDir)); err != nil {
 		t.Fatal(err)
@@ -64,9 +62,7 @@ func TestACopyReplacesNobody(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
-	if err := ms[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[0])
 	elsewhere := membertest.NewMaster(t, "m1").Cfg
 	elsewhere.PeerURL = "https://192.0.2.9:2380" // an address of no machine; nothing connects to it
 	if err := os.CopyFS(elsewhere.StateDir, os.DirFS(ms[0].Cfg.StateDir)); err != nil {
@@ -86,9 +82,7 @@ func TestACopyDoesNotStart(t *testing.T) {
 	t.Parallel()
 	original := membertest.NewMaster(t, "m1")
 	membertest.StartAll([]*membertest.Master{original})
-	if err := original.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(original)
 	clone := membertest.NewMaster(t, "m1")
 	if err := os.CopyFS(clone.Cfg.StateDir, os.DirFS(original.Cfg.StateDir)); err != nil {
 		t.Fatal(err)
@@ -102,9 +96,7 @@ func TestACopyDoesNotStart(t *testing.T) {
 		t.Errorf("it says %v", err)
 	}
 	// If the original is permanently gone, the copy is the master at a new address.
-	if err := original.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(original)
 	clone.Start()
 	clone.WaitSaid("READY=1")
 }

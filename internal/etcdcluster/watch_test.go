@@ -11,6 +11,7 @@ import (
 
 // Agents make an event of each term that a leader's status names.
 func TestALeaderNamesOnlyItsOwnTerm(t *testing.T) {
+	t.Parallel()
 	ms := membertest.NewMasters(t, 3)
 	for _, m := range ms {
 		m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.NoFsync = membertest.Calm.Heartbeat, membertest.Calm.Election, false

@@ -248,6 +248,7 @@ func TestOnlyOneOfTwoAtOnceRuns(t *testing.T) {
 
 // A balancer that does not answer may still be serving.
 func TestSilentOwnerOfTheAdminSocketIsRespected(t *testing.T) {
+	t.Parallel()
 	path := filepath.Join(t.TempDir(), "lb.sock")
 	ln, err := net.Listen("unix", path)
 	if err != nil {

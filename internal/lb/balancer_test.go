@@ -140,6 +140,7 @@ func TestFrozenBackendIsEjectedAndCut(t *testing.T) {
 // A backend whose etcd hangs answers, but can do nothing for its clients. If that lasts, its
 // connections are reset. Those of a backend that is red for another reason stay.
 func TestConnectionsOfABackendWithoutEtcdAreCutAtLast(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})
 	clients := map[string]*client{}
@@ -165,6 +166,7 @@ func TestConnectionsOfABackendWithoutEtcdAreCutAtLast(t *testing.T) {
 // A backend that is too busy for its probes, but still serves its connections, is drained and
 // not cut.
 func TestBusyBackendIsNotCut(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	check := patient(ca)
 	check.Timeout /= 2 // the test waits for it
@@ -333,6 +335,7 @@ func TestNamesAreResolved(t *testing.T) {
 // A backend that passes its probes, but fails connections, gets no more of them after the first
 // few.
 func TestLiarIsDistrusted(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	log := &lines{}
 	r := newRig(t, ca, Config{
@@ -406,6 +409,7 @@ func (s *told) all() string {
 
 // The balancer tells the service manager that it is ready once it knows which backends are.
 func TestReadyIsToldAfterTheFirstProbes(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	s[1].kill()           // a refused connection is an answer, too
 	s[2].hung.Store(true) // silent for now
@@ -437,6 +441,7 @@ func TestReadyIsToldAfterTheFirstProbes(t *testing.T) {
 // Silent backends and host names without an address do not delay the start for long. A balancer
 // that is stopped before it was ready never says that it is.
 func TestReadyIsToldWithoutAnyBackend(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	s[0].ln.freeze()
 	defer s[0].ln.unfreeze()
@@ -479,6 +484,7 @@ func TestReadyIsToldWithoutAnyBackend(t *testing.T) {
 }
 
 func TestStopFinishesRequests(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	var mu sync.Mutex
 	var states []string

@@ -78,6 +78,7 @@ func TestFilesAreFollowed(t *testing.T) {
 // A bad CA file is noticed even while no handshake needs it, and not only when the certificates
 // have expired.
 func TestBadFileOfTheChecksIsTold(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	path := filepath.Join(t.TempDir(), "token")
 	writeFile(t, path, "secret")

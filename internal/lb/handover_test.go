@@ -136,6 +136,7 @@ func TestSuccessorOfAnOlderVersionAnswersTheWatchdog(t *testing.T) {
 // A balancer that has handed over closes its quiet connections one after the other, before the
 // drain timeout (here the default) is over. None is reset.
 func TestHandedOverConnectionsAreNotReset(t *testing.T) {
+	t.Parallel()
 	var handed atomic.Bool
 	r := newRig(t, nil, Config{
 		Source: Static([]Backend{{Address: echoServer(t)}}), Check: Check{Kind: CheckTCP}, Watchdog: 100 * time.Millisecond,

@@ -84,6 +84,7 @@ func TestLearnsFromAWrongJudgement(t *testing.T) {
 
 // A backend that is judged early loses its old connections, and gets no new ones.
 func TestEarlyJudgementCuts(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
 	r.until("a", "ready")

@@ -26,6 +26,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lb/handover"
 	"github.com/hactl/hactl/internal/lb/listen"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -37,6 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+	parallel.AtLeast(8)
 	goleak.VerifyTestMain(m)
 }
 
@@ -374,16 +376,11 @@ func (r *rig) backend(name string) BackendStatus {
 	return BackendStatus{Name: "missing"}
 }
 
-// until waits until a backend has the given state. If a busy machine has made its first probe time out, and the
-// next one is an hour away, it asks for another.
+// until waits until a backend has the given state.
 func (r *rig) until(name string, want string) {
 	r.tb.Helper()
 	testwait.For(r.tb, name+" to be "+want, patience, func() error {
 		b := r.backend(name)
-		if want == "ready" && r.cfg.Check.Every == time.Hour && b.State.String() == "starting" && b.Probe.Answer == "silent" {
-			_ = r.Suspect(name)
-			time.Sleep(200 * time.Millisecond) // the prober ignores a request that follows another closely
-		}
 		if got := b.State.String(); got != want || b.Name == "missing" {
 			return fmt.Errorf("%s is %s: %s", b.Name, got, b.Why)
 		}

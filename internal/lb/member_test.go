@@ -14,6 +14,7 @@ import (
 // An overloaded backend does not answer new connections, but still sends something on old ones,
 // so it keeps its share. A backend that is completely silent loses it.
 func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
+	t.Parallel()
 	var overloaded atomic.Bool // new connections get no answer
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -128,6 +128,7 @@ func (d *dnsServer) answer(query []byte) []byte {
 // The addresses of a host name change. Connections to those that remain are not affected, and
 // if a look-up fails, the old addresses remain.
 func TestNamesAreResolvedAgain(t *testing.T) {
+	t.Parallel()
 	ca := newCA(t)
 	a := newAPIServer(t, ca, "a")
 	_, port, _ := net.SplitHostPort(a.addr)
@@ -341,6 +342,7 @@ func TestAddressesAreMissedThreeTimes(t *testing.T) {
 // If a list changes from addresses to a host name, there is no gap: the name is looked up
 // first, and the old list stays in use while that fails.
 func TestListThatChangesToANameEmptiesNothing(t *testing.T) {
+	t.Parallel()
 	ca := newCA(t)
 	a := newAPIServer(t, ca, "a")
 	_, port, _ := net.SplitHostPort(a.addr)
@@ -372,6 +374,7 @@ func TestListThatChangesToANameEmptiesNothing(t *testing.T) {
 // If DNS is down at the start, the kept addresses are used. If there are none, the names are
 // soon looked up again, and the failure is logged once.
 func TestStartWithoutDNS(t *testing.T) {
+	t.Parallel()
 	ca := newCA(t)
 	a := newAPIServer(t, ca, "a")
 	_, port, _ := net.SplitHostPort(a.addr)
@@ -435,6 +438,7 @@ func TestLookUpsAreNeverTooMany(t *testing.T) {
 // If one name cannot be looked up, only that one is soon looked up again. SIGHUP looks up all
 // of them.
 func TestOnlyTheFailedNameIsAskedForAgain(t *testing.T) {
+	t.Parallel()
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
 	dns.fails("bad.example.test.")

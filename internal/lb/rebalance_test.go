@@ -58,6 +58,7 @@ func TestRebalancingIsForAPIServers(t *testing.T) {
 }
 
 func TestRebalancesAfterReturn(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Rebalance: 1, SlowStart: -1, Check: patient(ca), Zone: "z1", Source: Static([]Backend{ // the zone matters only with local-first
 		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr},
@@ -76,6 +77,7 @@ func TestRebalancesAfterReturn(t *testing.T) {
 // With local-first, connections return to the own zone when its backend returns, and stay there
 // when one of another zone does.
 func TestRebalancingKeepsToTheZone(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Algorithm: "local-first", Zone: "z1", SlowStart: -1, Rebalance: 1, Check: patient(ca), Source: Static([]Backend{
 		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr, Zone: "z2"},

@@ -52,6 +52,7 @@ next:
 
 // A change of state is logged once, however many probes have the same result.
 func TestOneLogLineAStateChange(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	log := &lines{}
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Logger: slog.New(slog.NewTextHandler(log, nil))})
@@ -77,12 +78,16 @@ func TestOneLogLineAStateChange(t *testing.T) {
 // seldom returns checks so rare that within a test only a signal causes a probe.
 func seldom(ca *testCA) Check {
 	c := quick(ca)
-	c.Every = time.Hour
+	c.Every, c.Timeout = time.Hour, 5*time.Second // the first probe must succeed even on a busy machine
 	return c
 }
 
+// onlySilence is a ReplayAfter that a test can wait for, and that a healthy backend on a busy machine meets.
+const onlySilence = 3 * time.Second
+
 // A refused connection causes a probe of the backend at once.
 func TestTroubleBringsAProbe(t *testing.T) {
+	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
 	r.until("a", "ready")
@@ -94,20 +99,21 @@ func TestTroubleBringsAProbe(t *testing.T) {
 	})
 	// Silence also causes one, although that connection goes to another backend.
 	quickly := Config{Source: sourceOf(s[1], s[2]), Algorithm: "round-robin", Check: seldom(ca)}
-	quickly.Data.ReplayAfter = 50 * time.Millisecond
+	quickly.Data.ReplayAfter = onlySilence
 	r = newRig(t, ca, quickly)
 	r.until("b", "ready")
 	r.until("c", "ready")
 	s[2].ln.freeze()
 	defer s[2].ln.unfreeze()
 	eventually(t, "c to fail a probe", func() bool {
-		_, _ = r.client().name() // it fails if b is slow, and the hello goes on to c
+		r.names(1)
 		return r.backend("c").Probe.Failures > 0
 	})
 }
 
 // Any failure before the first byte causes a probe of the backend at once.
 func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
+	t.Parallel()
 	for name, handle := range map[string]func(*net.TCPConn){
 		"refused": nil,
 		"reset":   func(c *net.TCPConn) { _ = c.SetLinger(0); _ = c.Close() },
@@ -119,7 +125,7 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 				Source:    Static([]Backend{{Name: "bad", Address: badServer(t, handle)}, {Name: "good", Address: echoServer(t)}}),
 				Algorithm: "round-robin", Check: Check{Kind: CheckNone, Every: time.Hour}, ReplayPlain: true,
 			}
-			cfg.Data.ReplayAfter = 50 * time.Millisecond
+			cfg.Data.ReplayAfter = onlySilence
 			r := newRig(t, nil, cfg)
 			r.until("bad", "ready")
 			r.until("good", "ready")
@@ -130,7 +136,7 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 					t.Fatal(err)
 				}
 				defer c.Close()
-				_ = exchange(c, "hello") // it fails if the good one is slow, and the hello goes on to the bad one
+				say(t, c, "hello") // the other backend answers
 				return r.backend("bad").Probe.At.After(first)
 			})
 		})
@@ -324,6 +330,7 @@ func overloadedForAWhile(t *testing.T) {
 // On an overloaded machine no backend seems to answer in time. So one that seems to hang is cut
 // only after another one has answered.
 func TestOverloadCutsNobody(t *testing.T) {
+	t.Parallel()
 	t0 := time.Unix(1000, 0)
 	at := func(ms int) time.Time { return t0.Add(time.Duration(ms) * time.Millisecond) }
 	ready := pool.Health{State: pool.Ready}

@@ -44,13 +44,16 @@ type ending struct {
 func (s story) tell(t *testing.T) (got ending) {
 	t.Helper()
 	ca, servers := three(t)
-	log := &lines{}
+	log, check := &lines{}, seldom(ca)
+	check.Timeout = time.Second // as in answers
 	r := newRig(t, ca, Config{
-		Source: sourceOf(servers[:]...), Algorithm: "round-robin", Check: seldom(ca), Name: "a",
+		Source: sourceOf(servers[:]...), Algorithm: "round-robin", Check: check, Name: "a",
 		Logger: slog.New(slog.NewTextHandler(log, nil)), Master: true, DrainTimeout: time.Millisecond,
 	})
 	var members []*member
 	for _, server := range servers {
+		eventually(t, "the only real probe", func() bool { return !r.backend(server.name).Probe.At.IsZero() })
+		r.observed(r.member(server.name), answers['.']) // each story begins with a good answer
 		r.until(server.name, "ready")
 		members = append(members, r.member(server.name))
 	}

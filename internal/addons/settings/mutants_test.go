@@ -44,7 +44,7 @@ func TestSettingsMutants(t *testing.T) {
 	alone := func(s *Settings, _ *state) {
 		s.members = func(context.Context) ([]string, error) { return []string{s.Master}, nil }
 	}
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	for name, m := range map[string]*mutant{
 		"an old file is a new one": {story: rollOut, tell: func(_ *Settings, st *state) { clear(st.Serials) }},
 		"a file from before the add-ons disables them": {story: rollOut, tell: func(s *Settings, st *state) {

@@ -17,6 +17,8 @@ import (
 	"github.com/hactl/hactl/test/etcdtest"
 )
 
+func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
+
 // Files, by what they enable.
 const (
 	none  = ""
@@ -246,7 +248,7 @@ func newCluster(t *testing.T, client *clientv3.Client) *cluster {
 }
 
 func TestSettings(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	for name, run := range stories {
 		t.Run(name, func(t *testing.T) { run(newCluster(t, client)) })
 	}

@@ -42,7 +42,7 @@ func TestABusyBackupIsNoFailure(t *testing.T) {
 
 // The metrics show what is in the ledger, and nothing until it has been read.
 func TestBackupMetrics(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	book, err := ledger.New(client, make([]byte, 32), "prod")
 	if err != nil {
 		t.Fatal(err)
@@ -87,7 +87,7 @@ func TestBackupMetrics(t *testing.T) {
 // The agent beside etcd's leader lets the others go first. A failed test restore is remembered
 // and reported.
 func TestBackupsAreLookedAfter(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	book, err := ledger.New(client, make([]byte, 32), "prod")
 	if err != nil {
 		t.Fatal(err)
@@ -174,7 +174,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 // than the backup that it came from. Once it has made its own backups, it notices when they are
 // gone.
 func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	book, err := ledger.New(client, make([]byte, 32), "prod")
 	if err != nil {
 		t.Fatal(err)

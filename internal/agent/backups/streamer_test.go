@@ -20,6 +20,8 @@ import (
 	"github.com/hactl/hactl/test/etcdtest"
 )
 
+func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
+
 // What the masters have recorded becomes the same number in hactl status and in the metric.
 func TestWhatWouldBeLost(t *testing.T) {
 	const url = "s3://b"
@@ -110,7 +112,7 @@ func TestAMissingEndFailsTheTestRestore(t *testing.T) {
 
 // A spare waits for a proven backup, so a damaged piece must not hide an intact one.
 func TestADamagedChainLeavesTheBackupProven(t *testing.T) {
-	book, err := ledger.New(etcdtest.Start(t, 1, etcdtest.Options{}).Client(), make([]byte, 32), "prod")
+	book, err := ledger.New(etcdtest.Shared(t).Client(), make([]byte, 32), "prod")
 	if err != nil {
 		t.Fatal(err)
 	}

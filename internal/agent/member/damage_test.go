@@ -94,6 +94,7 @@ func startRejoiners(t *testing.T, n int) []*Rejoiner {
 // However the damage is noticed, and whoever is blamed at first, the agents replace the damaged members
 // and no others.
 func TestAgentsRepairDamage(t *testing.T) {
+	t.Parallel()
 	raise := func(t *testing.T, r *Rejoiner, id uint64) {
 		etcdtest.Raise(t, r.Self, etcdserverpb.AlarmType_CORRUPT, id)
 	}

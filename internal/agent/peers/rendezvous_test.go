@@ -214,6 +214,7 @@ func (mc *rendezvousCluster) order(text string) {
 }
 
 func TestANewMachineFindsTheAgents(t *testing.T) {
+	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
 	mc := newRendezvousCluster(t, text)
 	node, _ := mc.newcomer(text)
@@ -238,6 +239,7 @@ func TestANewMachineFindsTheAgents(t *testing.T) {
 }
 
 func TestARotatedTokenIsInvalid(t *testing.T) {
+	t.Parallel()
 	old := pki.NewToken(time.Now().Add(time.Hour))
 	mc := newRendezvousCluster(t, old)
 	node, stop := mc.newcomer(old)
@@ -282,6 +284,7 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 }
 
 func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
+	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
 	mc := newRendezvousCluster(t, text)
 	node, _ := mc.newcomer(text)
@@ -296,6 +299,7 @@ func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
 }
 
 func TestAnExpiredTokenClosesTheRendezvous(t *testing.T) {
+	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
 	mc := newRendezvousCluster(t, text)
 	node, _ := mc.newcomer(text)
@@ -318,6 +322,7 @@ func TestAnExpiredTokenClosesTheRendezvous(t *testing.T) {
 }
 
 func TestAMasterWithoutATokenWaitsForOne(t *testing.T) {
+	t.Parallel()
 	mc := newRendezvousCluster(t, "")
 	text := pki.NewToken(time.Time{})
 	node, _ := mc.newcomer(text)
@@ -338,6 +343,7 @@ func TestAMasterWithoutATokenWaitsForOne(t *testing.T) {
 // Without etcd, machines can still meet a master and read its configuration. But it cannot know
 // whether the token was rotated.
 func TestWithoutEtcdNoSecrets(t *testing.T) {
+	t.Parallel()
 	text := pki.NewToken(time.Time{})
 	mc := newRendezvousCluster(t, text)
 	node, _ := mc.newcomer(text)

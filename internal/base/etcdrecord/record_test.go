@@ -28,7 +28,7 @@ func check(t *testing.T, err error) {
 }
 
 func TestWritesAreConditional(t *testing.T) {
-	ctx, client := t.Context(), etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	ctx, client := t.Context(), etcdtest.Shared(t).Client()
 	k := counter(client)
 	first, err := k.PutIf(ctx, k.At(0), 1)
 	check(t, err)

@@ -68,9 +68,7 @@ func TestMembersMove(t *testing.T) {
 			t.Fatal(err)
 		}
 		old := m.Cfg.PeerURL
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		membertest.StopEach(m)
 		moveTo(m, etcdtest.Address(t))
 		admin := New(Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
 		if i == 0 {
@@ -112,9 +110,7 @@ func TestMembersMove(t *testing.T) {
 		t.Errorf("%d writes were repeated, though the leader lives", n)
 	}
 	// The masters that moved are a quorum by themselves.
-	if err := ms[2].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[2])
 	membertest.MustPut(t, ms[0], "k", "v")
 }
 
@@ -125,9 +121,7 @@ func TestMostMembersMoveAtOnce(t *testing.T) {
 	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	for _, m := range ms[:2] {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		membertest.StopEach(m)
 		moveTo(m, etcdtest.Address(t))
 	}
 	for _, m := range ms[:2] {

@@ -35,9 +35,7 @@ func TestReplaceALostMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := lost.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(lost)
 	if err := os.RemoveAll(filepath.Join(lost.Cfg.DataDir, "member", "wal")); err != nil {
 		t.Fatal(err)
 	}
@@ -79,17 +77,11 @@ func TestReplaceALostMember(t *testing.T) {
 		t.Errorf("it reads %v, %v", got, err)
 	}
 	// Now it is a voter and counts for the quorum.
-	if err := ms[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[0])
 	membertest.MustPut(t, lost, "k", "after")
 	// It restarts as the new member.
-	if err := ms[1].Stop(); err != nil {
-		t.Fatal(err)
-	}
-	if err := lost.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[1])
+	membertest.StopEach(lost)
 	ms[1].Start()
 	lost.Start()
 	lost.WaitSaid("READY=1")

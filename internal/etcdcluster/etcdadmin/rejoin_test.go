@@ -93,9 +93,7 @@ func TestACopyTakesNobodyOut(t *testing.T) {
 	t.Parallel()
 	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
-	if err := ms[2].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[2])
 	twin := membertest.NewMaster(t, "m3")
 	if err := os.CopyFS(twin.Cfg.StateDir, os.DirFS(ms[2].Cfg.StateDir)); err != nil {
 		t.Fatal(err)
@@ -119,9 +117,7 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 		membertest.MustPut(t, ms[0], fmt.Sprint("kept", i), strings.Repeat("x", 8<<10))
 	}
 	m := ms[2]
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	db := datadir.ToBackendFileName(m.Cfg.DataDir)
 	data, err := os.ReadFile(db)
 	if err != nil {
@@ -201,9 +197,7 @@ func TestTheAlarmGoesWithTheDamagedMember(t *testing.T) {
 	if corrupt, spared := MayRebuild(members, in.MemberID, ms[2].Cfg.PeerURL); !corrupt || !spared {
 		t.Errorf("corrupt %v, spared %v: %+v", corrupt, spared, members)
 	}
-	if err := ms[2].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[2])
 	if _, err := admin.Rejoin(membertest.Within(t), ms[2].Cfg); err != nil {
 		t.Fatal(err)
 	}

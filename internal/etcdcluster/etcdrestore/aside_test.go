@@ -87,9 +87,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	if _, err := adminOf(ms).Save(membertest.Within(t), file, nil); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	own := func() etcddata.Generation {
 		t.Helper()
 		g, err := etcddata.ReadGeneration(m.Cfg.StateDir)

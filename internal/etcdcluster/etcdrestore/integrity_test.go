@@ -28,9 +28,7 @@ func stoppedDatabase(t *testing.T) (*membertest.Master, []byte) {
 	for i := range 30 {
 		membertest.MustPut(t, ms[0], fmt.Sprint("key", i), strings.Repeat("v", 900))
 	}
-	if err := ms[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(ms[0])
 	db, err := os.ReadFile(filepath.Join(ms[0].Cfg.DataDir, etcddata.MemberDir, "snap", "db"))
 	if err != nil {
 		t.Fatal(err)

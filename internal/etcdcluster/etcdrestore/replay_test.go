@@ -65,11 +65,7 @@ func TestReplayKeepsWhatWasNeverHeardToBeCommitted(t *testing.T) {
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "heard", "1")
-	for _, m := range ms {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	membertest.StopEach(ms...)
 	m := ms[0]
 	before := etcddata.ReadHolding(m.Cfg.StateDir, m.Cfg.DataDir)
 	// Such a log also has entries in which another member describes itself.

@@ -94,11 +94,7 @@ func TestRestore(t *testing.T) {
 	if _, err := Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: "prod"}); !errors.Is(err, etcddata.ErrInUse) {
 		t.Fatalf("beside the running member: %v, want ErrInUse", err)
 	}
-	for _, m := range ms {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	membertest.StopEach(ms...)
 	r, err := Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: "prod"})
 	if err != nil {
 		t.Fatal(err)
@@ -143,11 +139,7 @@ func TestRestore(t *testing.T) {
 	})
 
 	// Then undo the restore.
-	for _, m := range ms[:2] {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
-	}
+	membertest.StopEach(ms[:2]...)
 	again, err := PutBack(m.Cfg, r.Aside)
 	if err != nil || again == "" || again == r.Aside {
 		t.Fatalf("put back: %q, %v", again, err)
@@ -187,9 +179,7 @@ func oldMembersComeBack(t *testing.T, ms []*membertest.Master, r Restored) {
 	}
 	for _, m := range ms[1:] {
 		m.WaitSaid("READY=1")
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		membertest.StopEach(m)
 	}
 }
 
@@ -198,9 +188,7 @@ func TestRestoreRefusesWhatIsNotWhole(t *testing.T) {
 	t.Parallel()
 	ms, file, _ := saved(t)
 	m := ms[0]
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	whole, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)

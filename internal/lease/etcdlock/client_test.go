@@ -152,20 +152,10 @@ func TestTLSFiles(t *testing.T) {
 
 // A frozen member delays one call by the hedge time, and later calls not at all.
 func TestFrozenMember(t *testing.T) {
+	t.Parallel()
 	cluster := etcdtest.StartProcesses(t, 3, etcdtest.Options{})
 	c := dial(t, cluster)
-	l, err := c.Lock("frozen")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rec, err := l.Read(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	held, err := l.Take(t.Context(), rec, claim("a"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	_, held := take(t, c, "frozen", "a")
 	frozen := cluster.Follower()
 	for i, m := range cluster.Members {
 		if m == frozen {
@@ -201,7 +191,7 @@ func TestFrozenMember(t *testing.T) {
 }
 
 func TestCandidates(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	c := dial(t, cluster)
 	l, err := c.Lock("cands")
 	if err != nil {
@@ -264,7 +254,7 @@ func TestCandidates(t *testing.T) {
 
 // The number of singletons that a candidate holds is written only when it has changed.
 func TestHeldIsWrittenOnce(t *testing.T) {
-	c := dial(t, etcdtest.Start(t, 1, etcdtest.Options{}))
+	c := dial(t, etcdtest.Shared(t))
 	l, err := c.Lock("cands")
 	if err != nil {
 		t.Fatal(err)
@@ -302,7 +292,7 @@ func TestHeldIsWrittenOnce(t *testing.T) {
 // A candidate that waits for a dead host's entry to expire, as after a power cut of all
 // masters, may have to wait for longer than its own lease lives.
 func TestEnlistOutlivesItsLease(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	l, err := dial(t, cluster).Lock("cands")
 	if err != nil {
 		t.Fatal(err)
@@ -346,7 +336,7 @@ func TestEnlistOutlivesItsLease(t *testing.T) {
 // the first one is.
 func TestTwinOnAnotherHost(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	var said bytes.Buffer
 	c, err := Dial(Config{Endpoints: cluster.Endpoints(), Logger: slog.New(slog.NewTextHandler(&said, nil))})
 	if err != nil {
@@ -384,20 +374,10 @@ func TestTwinOnAnotherHost(t *testing.T) {
 }
 
 func TestListAndParse(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	c := dial(t, cluster)
 	for _, name := range []string{"b", "a"} {
-		l, err := c.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rec, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := l.Take(t.Context(), rec, claim("m-"+name)); err != nil {
-			t.Fatal(err)
-		}
+		l, _ := take(t, c, name, "m-"+name)
 		for _, cand := range []Candidate{{Name: "m-" + name, ID: "1"}, {Name: "x", ID: "2"}, {Name: "y", ID: "3", Priority: 1}} {
 			if _, err := l.Enlist(t.Context(), cand, nil); err != nil {
 				t.Fatal(err)
@@ -422,17 +402,7 @@ func TestListAndParse(t *testing.T) {
 	}
 	// A path as a name, and a path that is the same as a short name.
 	for _, key := range []string{"/my/lock/below", Root + "c", Root + "d/e"} {
-		l, err := c.Lock(key)
-		if err != nil {
-			t.Fatal(err)
-		}
-		rec, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := l.Take(t.Context(), rec, claim("m-"+key)); err != nil {
-			t.Fatal(err)
-		}
+		l, _ := take(t, c, key, "m-"+key)
 		for _, name := range []string{key, key + "/", l.Name()} {
 			if info, err := Get(t.Context(), c, name, false); err != nil || info.Name != l.Name() || info.Holder != "m-"+key {
 				t.Errorf("%q: %+v, %v", name, info, err)

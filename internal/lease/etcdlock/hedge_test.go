@@ -73,19 +73,8 @@ func (b *busy) LeaseRevoke(ctx context.Context, in *etcdserverpb.LeaseRevokeRequ
 
 // A release that a busy etcd refuses is repeated: else the others wait for a TTL.
 func TestReleaseOutlastsABusyEtcd(t *testing.T) {
-	c := dial(t, etcdtest.Start(t, 1, etcdtest.Options{}))
-	l, err := c.Lock("busy")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rec, err := l.Read(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	held, err := l.Take(t.Context(), rec, claim("a"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := dial(t, etcdtest.Shared(t))
+	l, held := take(t, c, "busy", "a")
 	p, err := l.Enlist(t.Context(), Candidate{Name: "a", ID: "a"}, nil)
 	if err != nil {
 		t.Fatal(err)

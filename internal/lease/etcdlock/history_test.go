@@ -25,6 +25,7 @@ func claim(holder string) lease.Claim {
 // Five clients take, renew, release and read while a member is killed. The history must be one
 // that a single lock could have.
 func TestHistoryIsLinearizable(t *testing.T) {
+	t.Parallel()
 	cluster := etcdtest.StartProcesses(t, 3, etcdtest.Options{})
 	file := filepath.Join(t.TempDir(), "history")
 	out, err := history.Open(file)

@@ -3,34 +3,23 @@ package etcdlock
 import (
 	"errors"
 	"fmt"
-	"os"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 )
 
-func TestMain(m *testing.M) {
-	etcdtest.Main()
-	code := m.Run()
-	if code == 0 {
-		if err := goleak.Find(goleak.IgnoreCurrent()); err != nil {
-			fmt.Fprintln(os.Stderr, err)
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
+func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 
 // A move does not end a pause, and replaces an earlier move.
 func TestMoveLiftsNoPause(t *testing.T) {
-	l, err := dial(t, etcdtest.Start(t, 1, etcdtest.Options{})).Lock("paused")
+	l, err := dial(t, etcdtest.Shared(t)).Lock("paused")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -63,6 +52,13 @@ func dial(t *testing.T, cluster *etcdtest.Cluster) *Client {
 	}
 	t.Cleanup(func() { _ = c.Close() })
 	return c
+}
+
+// take returns the named lock, which holder has taken.
+func take(t *testing.T, c *Client, name, holder string) (*Lock, lease.Held) {
+	t.Helper()
+	l := must.Get(c.Lock(name))(t)
+	return l, must.Get(l.Take(t.Context(), must.Get(l.Read(t.Context()))(t), claim(holder)))(t)
 }
 
 func TestLockSuite(t *testing.T) {

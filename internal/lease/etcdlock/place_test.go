@@ -26,7 +26,7 @@ func TestUsable(t *testing.T) {
 
 // An API server's directory is recognised by a key that each API server has.
 func TestCheckPlace(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	if _, err := cluster.Client().Put(t.Context(), "/prod/k8s/namespaces/kube-system", "x"); err != nil {
 		t.Fatal(err)
 	}

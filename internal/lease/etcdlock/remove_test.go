@@ -10,7 +10,7 @@ import (
 
 // Nothing is deleted if any of the keys has changed, and other singletons' keys never are.
 func TestRemoveOnlyWhatWasSeen(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster := etcdtest.Shared(t)
 	c := dial(t, cluster)
 	lock := func(name string) *Lock {
 		l, err := c.Lock(name)

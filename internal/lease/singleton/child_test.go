@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -52,6 +53,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+	parallel.AtLeast(10)
 	etcdtest.VerifyTestMain(m)
 }
 
@@ -259,6 +261,9 @@ func TestLostRecordKillsTheChild(t *testing.T) {
 // A suspended command continues when a deadline arrives that is still ahead. If it is to stop,
 // it is killed, because it may not execute anything.
 func TestSuspendedCommand(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	out := filepath.Join(t.TempDir(), "out")
 	clock := lease.Boottime{}
 	deadline := clock.Now() + shortTTL
@@ -340,6 +345,9 @@ func TestSuspendedCommand(t *testing.T) {
 
 // A suspended command is killed if podmaster hangs.
 func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{
 		Deadline: lease.Boottime{}.Now() + shortTTL,
 		Command:  &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
@@ -497,6 +505,9 @@ func TestGuardKeepsTheDeadline(t *testing.T) {
 // If the supervisor is stopped and podmaster does nothing either, the kernel kills the supervisor soon
 // after the deadline, and the command with it. With each mistake, the command lives on.
 func TestStoppedGuardDiesAtTheDeadline(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	for name, c := range map[string]struct {
 		suspend time.Duration
 		mistake func(*supervisorJob)

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -128,6 +129,9 @@ func mustReset(t *testing.T, conn net.Conn) {
 }
 
 func TestGate(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	g := openGate(t)
 	if _, err := echo(g.Addr().String()); err == nil {
 		t.Error("open without a term")
@@ -155,6 +159,9 @@ func TestGate(t *testing.T) {
 // A stopped gate forwards nothing late, not even what it had read in time, because the kernel
 // kills it.
 func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	g := openGate(t)
 	during(t, shortTTL, func(term *lease.Term) {
 		conn := through(t, g, term)
@@ -176,6 +183,9 @@ func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
 
 // With a later deadline, the gate forwards bytes after the lease. The test above notices that.
 func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	g := openGate(t)
 	g.margin = -time.Hour
 	during(t, shortTTL, func(term *lease.Term) {
@@ -263,6 +273,9 @@ func TestGateThatCannotStart(t *testing.T) {
 // Data that the target has not read yet is dropped at the end of the lease, even if both sides
 // have already closed the connection.
 func TestGateTakesBackWhatIsUnderWay(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

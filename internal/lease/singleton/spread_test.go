@@ -130,7 +130,8 @@ func (c *contest) winner(k int) (who string) {
 // If one master held two singletons, and two other masters wait for both, each of them gets one.
 // That is so whether the holder died, or released them at once or one after the other.
 func TestTwoSingletonsOfOneHolderGoToTwoMasters(t *testing.T) {
-	client := dialEtcd(t, etcdtest.Start(t, 1, etcdtest.Options{}))
+	t.Parallel()
+	client := dialEtcd(t, etcdtest.Shared(t))
 	for how, tc := range map[string]struct {
 		ttl time.Duration
 		end func(c *contest)
@@ -198,7 +199,8 @@ func TestSpreadWithoutAList(t *testing.T) {
 
 // A candidate's entries say how many singletons it holds.
 func TestHeldIsListed(t *testing.T) {
-	client := dialEtcd(t, etcdtest.Start(t, 1, etcdtest.Options{}))
+	t.Parallel()
+	client := dialEtcd(t, etcdtest.Shared(t))
 	ctx, stop := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	defer func() { stop(); wg.Wait() }()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -21,6 +22,9 @@ import (
 const standsBy = `echo $$ >>$OUT; read x <&3 && echo $$ >>$OUT; exec sleep 1000`
 
 func TestAStandbyServesOneLease(t *testing.T) {
+	if parallel.InChild(t) {
+		return
+	}
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	if err != nil {
 		t.Fatal(err)

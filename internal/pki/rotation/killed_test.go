@@ -73,7 +73,7 @@ func (p *process) run(client *clientv3.Client, f func(*clientv3.Client)) (wasKil
 
 // The command is killed before and after each of its writes, and then run again.
 func TestTheCommandIsKilledAtEachStep(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	killAt := 0
 	for wasKilled := true; wasKilled; {
 		killAt++
@@ -99,7 +99,7 @@ func TestTheCommandIsKilledAtEachStep(t *testing.T) {
 
 // A master's agent is killed in the same way, and its supervisor starts it again.
 func TestAnAgentIsKilledAtEachStep(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	killAt := 0
 	for wasKilled := true; wasKilled; {
 		killAt++

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/testwait"
@@ -21,7 +20,7 @@ import (
 
 const patience = 2 * time.Minute
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 
 // cluster is an etcd cluster with the agents of some masters.
 type cluster struct {
@@ -37,7 +36,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T, names ...string) *cluster {
-	return clusterOf(t, etcdtest.Start(t, 1, etcdtest.Options{}).Client(), "test", names...)
+	return clusterOf(t, etcdtest.Shared(t).Client(), "test", names...)
 }
 
 func clusterOf(t *testing.T, client *clientv3.Client, what string, names ...string) *cluster {

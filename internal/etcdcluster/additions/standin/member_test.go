@@ -73,9 +73,7 @@ func TestAnotherMemberStandsIn(t *testing.T) {
 	answeredBy(true, "the own member")
 	write()
 	for range 2 {
-		if err := m.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		membertest.StopEach(m)
 		write()
 		answeredBy(false, "another member")
 		m.Start()
@@ -85,9 +83,7 @@ func TestAnotherMemberStandsIn(t *testing.T) {
 	}
 
 	// hactl's own client may not use the way of the API server.
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	other := localClient(t, m, etcdconf.ClientFiles(ls[0]))
 	if _, err := other.Get(ctx, "/registry/a"); err == nil || !strings.Contains(err.Error(), "only for the master's API server") {
 		t.Errorf("another client: %v", err)
@@ -135,9 +131,7 @@ func TestUnfinishedHandshakesKeepNobodyAway(t *testing.T) {
 		}
 		cancel()
 		if who == "the member" {
-			if err := m.Stop(); err != nil {
-				t.Fatal(err)
-			}
+			membertest.StopEach(m)
 		}
 	}
 }
@@ -159,9 +153,7 @@ func TestASilentClientIsNotWaitedFor(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close() })
 	}
 	connect()
-	if err := m.Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(m)
 	connect()
 }
 
@@ -279,9 +271,7 @@ func TestNobodyOfAnotherClusterStandsIn(t *testing.T) {
 	membertest.StartAll(mine)
 	membertest.StartAll(others)
 	membertest.StandIn(t, mine[0], layout.Layout{}, append(others, mine...))
-	if err := mine[0].Stop(); err != nil {
-		t.Fatal(err)
-	}
+	membertest.StopEach(mine[0])
 	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + mine[0].Cfg.LocalAddress}, Logger: zap.NewNop()})
 	if err != nil {
 		t.Fatal(err)
