@@ -10,7 +10,6 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"sync"
 	"syscall"
@@ -325,10 +324,4 @@ func (c canceler) Write(line []byte) (int, error) {
 		c.cancel()
 	}
 	return len(line), nil
-}
-
-// Overlap is for the TestMain of tests that mostly wait for etcd. It lets at least five run at a time,
-// unless the command line has -parallel.
-func Overlap() {
-	os.Args = slices.Insert(os.Args, 1, fmt.Sprint("-test.parallel=", max(5, runtime.GOMAXPROCS(0))))
 }

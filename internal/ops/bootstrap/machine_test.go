@@ -15,10 +15,11 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 func TestMain(m *testing.M) {
-	hosttest.Overlap()
+	parallel.AtLeast(5)
 	m.Run()
 }
 

@@ -37,7 +37,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -61,7 +61,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "an agent took this program for hactl:", os.Args[1:])
 		os.Exit(1)
 	}
-	hosttest.Overlap()
+	parallel.AtLeast(5)
 	etcdtest.VerifyTestMain(m)
 }
 

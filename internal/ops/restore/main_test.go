@@ -4,11 +4,11 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/etcdcluster"
-	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/parallel"
 )
 
 func TestMain(m *testing.M) {
-	hosttest.Overlap()
+	parallel.AtLeast(5)
 	membertest.Main(m, etcdcluster.New)
 }
