@@ -8,7 +8,7 @@ GOLANGCI ?= v2.15.0
 TOOLS    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)
 KUBEBIN  := $(GO) run ./tools/kubebin
-TAGS     := e2e,upgrade,alerts,lab,vm,cilium,faults,systemd,browser,prometheus
+TAGS     := e2e,upgrade,alerts,lab,matrix,vm,cilium,faults,systemd,browser,prometheus
 
 # One way of compiling for all but the race detector, which needs cgo: what one
 # target has compiled, the others find in the cache.
@@ -117,7 +117,7 @@ year: build kube ## the clock of a cluster moves by more than a year, and certif
 .PHONY: faults
 faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
+	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
 .PHONY: faults-volumes
@@ -200,8 +200,13 @@ LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/teleme
 
 .PHONY: lab
 lab: build kube $(if $(LAB),,e2e-tools) ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
-	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
+	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd next; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite $(LAB) $(LAB_TESTS)
+
+.PHONY: matrix
+matrix: build kube ## the lab's tests with other releases of Kubernetes, hactl and Debian (root); LAB='-run Suites'
+	@for set in before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
+	$(GO) run ./test/suite -tag lab,matrix $(LAB) $(LAB_TESTS)
 
 .PHONY: due
 due: kube ## list what make lab would run, with the time that each test took last
@@ -211,7 +216,8 @@ due: kube ## list what make lab would run, with the time that each test took las
 vm: kube ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
 	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
 	@for set in node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
+	$(GO) run ./test/suite -tag lab,vm $(LAB) ./test/packages ./internal/failover/fencer
+	$(if $(LAB),,$(GO) run ./test/suite -run '^TestARM64$$' ./test/packages)
 
 .PHONY: cilium
 cilium: ## the manual's recipe for Cilium on systemd hosts, without and with kube-proxy, each with a power cut (12 min, and Cilium's build once; root, Debian packages, micromamba)

@@ -55,6 +55,17 @@ func (f *Fixture[C]) Share(t *testing.T) C {
 	return c
 }
 
+// Take is Share for the last test of a row, which may leave the cluster in any state.
+func (f *Fixture[C]) Take(t *testing.T) C {
+	t.Helper()
+	t.Cleanup(func() {
+		if err := endShared(); err != nil {
+			t.Error(err)
+		}
+	})
+	return f.Share(t)
+}
+
 // Copy returns the cluster from a snapshot, for a test that may leave it in any state.
 func (f *Fixture[C]) Copy(t *testing.T) C {
 	t.Helper()

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/hactl/hactl/test/hosts/internal/labdir"
 )
@@ -196,17 +197,24 @@ func makeTree(ctx context.Context, suite string, packages []string, dir string) 
 	return nil
 }
 
+// built has the directories into which this process has built the lab command.
+var built sync.Map
+
 // buildProgram builds the lab command into the cache.
 func buildProgram(ctx context.Context, cfg Config) (string, error) {
+	dir := filepath.Join(cfg.Cache, "bin")
+	if _, ok := built.Load(dir); ok {
+		return filepath.Join(dir, "lab"), nil
+	}
 	lock, err := labdir.LockRoot(cfg.Cache)
 	if err != nil {
 		return "", fmt.Errorf("cache: %w", err)
 	}
 	defer lock.Close()
-	dir := filepath.Join(cfg.Cache, "bin")
 	cmd := exec.CommandContext(ctx, "go", "build", "-o", dir+string(filepath.Separator), "github.com/hactl/hactl/test/hosts/cmd/lab")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the lab command: %w: %s", err, out)
 	}
+	built.Store(dir, true)
 	return filepath.Join(dir, "lab"), nil
 }

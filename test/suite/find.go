@@ -16,9 +16,10 @@ type test struct{ pkg, name string }
 
 func (t test) dir() string { return strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/") }
 
-// find returns the tests that exist only with the tag, package by package. It compiles nothing.
+// find returns the tests that exist only with the tag, package by package. Of a list of tags, the last one
+decides. It compiles nothing.
 func find(ctx context.Context, module, tag string, patterns []string) ([]test, error) {
-	without, err := testFiles(ctx, module, "", patterns)
+	without, err := testFiles(ctx, module, tag[:max(0, strings.LastIndex(tag, ","))], patterns)
 	if err != nil {
 		return nil, err
 	}

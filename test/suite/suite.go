@@ -46,14 +46,14 @@ func (s *suite) ended(t test) bool {
 	return passed || failed
 }
 
-// runPackage runs tests of one package in one process, so that they can share a cluster. At least
+// runPackage runs tests of one package in one process, one at a time, so that they can share a cluster. At least
 // one of them ends, unless ctx does.
 func (s *suite) runPackage(ctx context.Context, tests []test) error {
 	var names []string
 	for _, t := range tests {
 		names = append(names, t.name)
 	}
-	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-vet=off", "-count=1", "-timeout=4h", "-tags", s.tag, "-run", "^("+strings.Join(names, "|")+")$", tests[0].pkg)
+	cmd := exec.CommandContext(ctx, "go", "test", "-json", "-vet=off", "-count=1", "-parallel=1", "-timeout=4h", "-tags", s.tag, "-run", "^("+strings.Join(names, "|")+")$", tests[0].pkg)
 	cmd.Dir, cmd.Stderr, cmd.SysProcAttr = s.module, os.Stderr, &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) } // go does not pass it on
 	events, err := cmd.StdoutPipe()

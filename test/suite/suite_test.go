@@ -148,3 +148,11 @@ func TestDueTestsAreListedWithTheirLastTimes(t *testing.T) {
 	}
 	out.has(t, `^due +a +TestChanged +last took 1m0s\ndue +a +TestNew +no time yet\n2 of 3 tests are due; 1 of them have run before, in 1m0s`)
 }
+
+func TestTheLastTagDecides(t *testing.T) {
+	dir, _ := module(t)
+	write(t, filepath.Join(dir, "a/longer_test.go"), "//go:build long && longer\n\npackage a\n\nfunc TestLonger() {}\n")
+	if got, err := find(t.Context(), dir, "long,longer", []string{"./..."}); err != nil || len(got) != 1 || got[0].name != "TestLonger" {
+		t.Errorf("found %v, %v", got, err)
+	}
+}

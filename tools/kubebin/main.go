@@ -34,7 +34,7 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
-the oldest tested release), between and betweennode (the release before), addons,
+the oldest tested release), between and betweennode (the release before), next (a patch release), addons,
 optional, collector, victorialogs, cilium and cnpg (those in the lab's images),
 conformance (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and
 oldetcd (stock etcd), containerd (version 2) or s3 (an S3 server). It is built
@@ -129,6 +129,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.Kube(root)
 	case "node":
 		return programs.Node(root)
+	case "next":
+		return programs.NextPatch(programs.Kube)(root)
 	case "before":
 		return programs.Before(root)
 	case "between":
@@ -164,6 +166,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, before, between, betweennode, addons, optional, collector, victorialogs, cilium, cnpg, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, next, before, between, betweennode, addons, optional, collector, victorialogs, cilium, cnpg, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
 	}
 }
