@@ -25,31 +25,24 @@ import (
 
 // The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := up(t, 3)
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
-	m.addonsReady(t)
+	m := shared(t)
 	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), EtcdGet: m.etcdGet(t, "m1")}
 	cfg.KWOK, cfg.KWOKStages = kwok(t)
-	for _, n := range all {
+	for _, n := range three {
 		t.Run(n, func(t *testing.T) {
 			through := cfg
 			through.Kubeconfig = m.kubeconfigThrough(t, n)
 			acceptance.Run(t, through)
 		})
 	}
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 }
 
 // kwok builds KWOK unless that was done before.
 func kwok(t *testing.T) (program, stages string) {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), programs.KWOK)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	return filepath.Join(dir, "kwok"), filepath.Join(dir, "kwok-stages")
 }
 
@@ -61,22 +54,16 @@ func (m *masters) kubeconfigThrough(t *testing.T, host string) string {
 	t.Helper()
 	text := serverLine.ReplaceAll(m.read(t, host, "/etc/kubernetes/admin.conf"), []byte("server: https://"+m.forward(t, host+":6443")))
 	file := filepath.Join(t.TempDir(), "admin.conf")
-	if err := os.WriteFile(file, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, os.WriteFile(file, text, 0o600))
 	return file
 }
 
 func (m *masters) read(t *testing.T, host, path string) []byte {
 	t.Helper()
 	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	data, err := h.ReadFile(t.Context(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	return data
 }
 
@@ -84,9 +71,7 @@ func (m *masters) read(t *testing.T, host, path string) []byte {
 func (m *masters) forward(t *testing.T, address string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // cleanup functions use it too
 	var conns sync.WaitGroup
 	conns.Go(func() {
@@ -131,21 +116,16 @@ func (m *masters) carry(ctx context.Context, client net.Conn, address string) {
 	both.Wait()
 }
 
-// etcdGet returns a func that reads from etcd directly, without an API server, with a host's own
-// client certificate.
-func (m *masters) etcdGet(t *testing.T, host string) func(context.Context, string) ([]byte, error) {
+// etcdClient returns a client of a host's member, with that host's certificate.
+func (m *masters) etcdClient(t *testing.T, host string) *clientv3.Client {
 	t.Helper()
 	const dir = "/etc/kubernetes/pki/etcd/"
 	cert, err := tls.X509KeyPair(m.read(t, host, dir+"healthcheck-client.crt"), m.read(t, host, dir+"healthcheck-client.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(m.read(t, host, dir+"ca.crt"))
 	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	cl, err := clientv3.New(clientv3.Config{
 		Endpoints: []string{fmt.Sprintf("https://%s:2379", h.Address())}, Logger: zap.NewNop(),
 		TLS: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13},
@@ -153,10 +133,14 @@ func (m *masters) etcdGet(t *testing.T, host string) func(context.Context, strin
 			return m.DialContext(ctx, "tcp", address)
 		})},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	t.Cleanup(func() { _ = cl.Close() })
+	return cl
+}
+
+// etcdGet returns a func that reads from etcd directly, without an API server.
+func (m *masters) etcdGet(t *testing.T, host string) func(context.Context, string) ([]byte, error) {
+	cl := m.etcdClient(t, host)
 	return func(ctx context.Context, key string) ([]byte, error) {
 		r, err := cl.Get(ctx, key)
 		if err != nil || len(r.Kvs) == 0 {

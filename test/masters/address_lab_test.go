@@ -19,12 +19,12 @@ import (
 // command runs again. Then one master's disk is copied to another machine, where no command may
 // harm the original. This is about etcd's members: API servers do not run.
 func TestMembersMoveAndAreCopied(t *testing.T) {
-	m, at, all := up(t, 4), map[string]string{}, []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.untilVote(t, "bootstrap", all...)
+	m, at := up(t, 4), map[string]string{}
+	m.configure(t, three...)
+	m.untilVote(t, "bootstrap", three...)
 	for _, n := range []string{"m1", "m2"} {
 		at[n] = m.changeAddress(t, n)
-		m.configureAt(t, at, "", all...)
+		m.configureAt(t, at, "", three...)
 		// The new address must not count as a fourth voter. If the leader has moved, the others first elect one.
 		testwait.For(t, "a quorum without "+n, time.Minute, func() error {
 			var list struct{ Quorum bool }
@@ -37,13 +37,13 @@ func TestMembersMoveAndAreCopied(t *testing.T) {
 		if urls := m.peerURLs(t, "m3"); !slices.Contains(urls, "https://"+at[n]+":2380") || len(urls) != 3 {
 			t.Errorf("%s has moved to %s, and the members are at %v", n, at[n], urls)
 		}
-		if v := m.voters(t, n); !slices.Equal(v, all) {
+		if v := m.voters(t, n); !slices.Equal(v, three) {
 			t.Errorf("voters %v after %s has moved", v, n)
 		}
 	}
 
 	m.copyDisk(t, "m3", "m4")
-	m.configureAt(t, at, "", append(all, "m4")...)
+	m.configureAt(t, at, "", append(three, "m4")...)
 	m.shell(t, "m4", "systemctl start --no-block podmaster@kube-scheduler") // as booting the copy would
 	testwait.For(t, "the copy to take no part", 2*time.Minute, func() error {
 		o := m.command(t.Context(), "m4", "systemctl", "show", "-P", "StatusText", "podmaster@kube-scheduler")
@@ -57,11 +57,11 @@ func TestMembersMoveAndAreCopied(t *testing.T) {
 		t.Errorf("join with a copied disk: %v", o)
 	}
 	m.must(t, "m4", "reset", "--yes")
-	if v := m.voters(t, "m1"); !slices.Equal(v, all) {
+	if v := m.voters(t, "m1"); !slices.Equal(v, three) {
 		t.Errorf("voters %v: the original is gone", v)
 	}
 	m.untilVote(t, "join", "m4")
-	if v := m.voters(t, "m1"); !slices.Equal(v, append(all, "m4")) {
+	if v := m.voters(t, "m1"); !slices.Equal(v, append(three, "m4")) {
 		t.Errorf("voters %v after m4 has joined", v)
 	}
 }
@@ -110,7 +110,7 @@ func (m *masters) configureAt(t *testing.T, at map[string]string, more string, n
 	for _, h := range m.Hosts() {
 		if s, err := h.Status(t.Context()); err != nil {
 			t.Fatal(err)
-		} else if s.State == hosts.On {
+		} else if s.State == hosts.On && h.Name() != "w1" {
 			m.write(t, h.Name(), "/etc/hactl/cluster.yaml", text, 0o644)
 		}
 	}
@@ -139,13 +139,9 @@ func (m *masters) copyDisk(t *testing.T, from, to string) {
 	t.Helper()
 	m.shell(t, from, "tar -C / -czf /tmp/disk.tgz etc/hactl etc/kubernetes etc/systemd/system var/lib/hactl; [ $? -le 1 ]") // exit code 1: files changed while tar read them
 	h, err := m.Named(from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	disk, err := h.ReadFile(t.Context(), "/tmp/disk.tgz")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	m.write(t, to, "/tmp/disk.tgz", string(disk), 0o600)
 	m.shell(t, to, "tar -C / -xzf /tmp/disk.tgz && systemctl daemon-reload")
 }

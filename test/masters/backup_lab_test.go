@@ -13,25 +13,26 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The agents make backups on schedule, one for the whole cluster, and restore one as a test, in memory:
 // the folder on the disk has no room for it here. Status reports what would be missing in an emergency.
 func TestBackupsOnSchedule(t *testing.T) {
-	m, all := up(t, 3), []string{"m1", "m2", "m3"}
-	m.configureAt(t, nil, "etcd: {backup: {every: 2m, to: [\"dir:///var/backups/größe x\"]}}\n", all...)
-	m.bootstrap(t, all)
-	for _, n := range all {
-		m.shell(t, n, "mount -t tmpfs -o size=1m,mode=0700 none /var/lib/hactl/rehearsal")
+	m := up(t, 3)
+	m.configureAt(t, nil, "etcd: {backup: {every: 20s, to: [\"dir:///var/backups/größe x\"]}}\n", three...)
+	for _, n := range three {
+		m.shell(t, n, "install -d -m 0700 /var/lib/hactl{,/rehearsal} && mount -t tmpfs -o size=1m,mode=0700 none /var/lib/hactl/rehearsal")
 	}
-	m.healthy(t, all...)
+	m.bootstrap(t, three)
+	m.healthy(t, three...)
 
 	warns := func(r status.Report, code string) bool {
 		return slices.ContainsFunc(r.Reasons, func(x status.Reason) bool { return x.Code == code })
 	}
 	var r status.Report
 	var first time.Time
-	awaitTimers(t, "two backups, one of them restored as a test", 3*patience, func() error {
+	testwait.For(t, "two backups, one of them restored as a test", 3*patience, func() error {
 		r = m.report(t, "m2")
 		switch b := r.Backups; {
 		case b == nil || b.Made.IsZero():
@@ -68,7 +69,7 @@ func TestBackupsOnSchedule(t *testing.T) {
 		}
 	}
 	var stored []backup.Entry
-	for _, n := range all {
+	for _, n := range three {
 		for name := range strings.Lines(m.shell(t, n, "ls '/var/backups/größe x' 2>/dev/null || true").stdout) {
 			e, ok := backup.ParseName(strings.TrimSpace(name), 136)
 			if !ok {
@@ -81,7 +82,7 @@ func TestBackupsOnSchedule(t *testing.T) {
 	}
 	slices.SortFunc(stored, func(a, b backup.Entry) int { return a.Made.Compare(b.Made) })
 	for i := 1; i < len(stored); i++ {
-		if stored[i].Made.Sub(stored[i-1].Made) < time.Minute {
+		if stored[i].Made.Sub(stored[i-1].Made) < 10*time.Second {
 			t.Errorf("two masters made one at the same time: %+v", stored)
 		}
 	}

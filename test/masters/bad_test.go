@@ -31,8 +31,7 @@ func listening(address string) string {
 // half done. The same command succeeds once the fault is repaired.
 func TestBadMachines(t *testing.T) {
 	m := up(t, 4)
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
+	m.configure(t, three...)
 
 	// Three machines, each with a different fault.
 	const full = "mkdir -p /var/lib/hactl; mount -t tmpfs -o size=64k tmpfs /var/lib/hactl; dd if=/dev/zero of=/var/lib/hactl/full 2>/dev/null; true"
@@ -50,8 +49,8 @@ func TestBadMachines(t *testing.T) {
 	skewed := m.skewed(t, "m3")
 	var wg sync.WaitGroup
 	results := make([]outcome, 3)
-	for i, n := range all {
-		argv := []string{hactl, "bootstrap", "--timeout", "60s"}
+	for i, n := range three {
+		argv := []string{hactl, "bootstrap", "--timeout", "15s"}
 		if n == "m3" {
 			argv = append([]string{skewed, "-1h"}, argv...)
 		}
@@ -71,7 +70,7 @@ func TestBadMachines(t *testing.T) {
 	if !told {
 		t.Errorf("nobody else was told of the clock: %v", results)
 	}
-	for _, n := range all {
+	for _, n := range three {
 		m.untouched(t, n)
 	}
 
@@ -81,7 +80,7 @@ func TestBadMachines(t *testing.T) {
 	for i, n := range []string{"m1", "m3"} {
 		wg.Go(func() { results[i] = m.run(t.Context(), n, "bootstrap") })
 	}
-	o := m.run(t.Context(), "m2", "bootstrap", "--ignore-preflight", "DiskSpace", "--timeout", "90s")
+	o := m.run(t.Context(), "m2", "bootstrap", "--ignore-preflight", "DiskSpace", "--timeout", "30s")
 	if o.code == 0 || !strings.Contains(o.stderr, "hactl-etcd.service") || !strings.Contains(o.stderr, "journalctl -u hactl-etcd") {
 		t.Errorf("etcd's disk is full: %v", o)
 	}
@@ -99,11 +98,11 @@ func TestBadMachines(t *testing.T) {
 	if t.Failed() {
 		t.FailNow()
 	}
-	m.healthy(t, all...)
-	m.frontDoors(t, all...)
+	m.healthy(t, three...)
+	m.frontDoors(t, three...)
 
-	t.Run("Duplicates", func(t *testing.T) { m.duplicates(t, all) })
-	t.Run("NoBusBesideACluster", func(t *testing.T) { m.withoutBus(t, all) })
+	t.Run("Duplicates", func(t *testing.T) { m.duplicates(t, three) })
+	t.Run("NoBusBesideACluster", func(t *testing.T) { m.withoutBus(t, three) })
 }
 
 // refuseAll causes the faults, checks that each machine refuses to become a master and is unchanged,
@@ -150,9 +149,7 @@ func (m *masters) skewed(t *testing.T, host string) string {
 	if err == nil {
 		err = h.CopyTo(t.Context(), program, "/opt/skewed")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	return "/opt/skewed"
 }
 
@@ -161,13 +158,9 @@ func (m *masters) duplicates(t *testing.T, all []string) {
 	before := m.pids(t, "m3")
 	good := m.configText(t, all...)
 	h3, err := m.Named("m3")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	h4, err := m.Named("m4")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	theirs, ours := h3.Address().String(), h4.Address().String()
 
 	// The same name, in its own configuration only.

@@ -13,32 +13,23 @@ import (
 // servers and members restart, never two of a kind at the same time, and no client that opens a new
 // connection notices.
 func TestAChangedConfigurationEverywhereAtOnce(t *testing.T) {
-	m := up(t, 3)
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
-	w := m.writer(t, all...)
+	m := controlPlane.Copy(t)
+	w := m.writer(t, three...)
 	w.progress(t, "before the change")
 
 	units := []string{"hactl-etcd", "kube-apiserver"}
 	before := map[string]int{}
-	for _, n := range all {
+	for _, n := range three {
 		for _, u := range units {
 			before[n+u] = m.mainPID(t, n, u)
 		}
 	}
-	text := m.configText(t, all...) + "etcd: {heartbeat: 150ms, election: 1500ms}\napiServer: {extraArgs: {v: \"1\"}}\n"
-	for _, n := range all {
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
-	}
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m.apply(t, "etcd: {heartbeat: 150ms, election: 1500ms}\napiServer: {extraArgs: {v: \"1\"}}\n", three...)
 	w.progress(t, "after the change")
 
 	for _, u := range units {
 		var gaps []gap
-		for _, n := range all {
+		for _, n := range three {
 			if now := m.mainPID(t, n, u); now == before[n+u] || now == 0 {
 				t.Errorf("%s of %s: process %d, before %d: it was not restarted", u, n, now, before[n+u])
 			}

@@ -37,9 +37,7 @@ type stream struct {
 func (m *masters) clients(t *testing.T, door string, interval time.Duration) *clients {
 	t.Helper()
 	h, err := m.Named(door)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	c, conf := &clients{}, m.adminTLS(t)
 	server, began := fmt.Sprintf("https://%s:6443", h.Address()), time.Now().Unix()
 	namespace := server + "/api/v1/namespaces/default"
@@ -65,13 +63,9 @@ func (m *masters) clients(t *testing.T, door string, interval time.Duration) *cl
 		})
 	}
 	const program = "/root/informer"
-	if err := h.CopyTo(t.Context(), informer.Program(t), program); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, h.CopyTo(t.Context(), informer.Program(t), program))
 	cmd, err := h.Command(t.Context(), program, "-strict", "/etc/kubernetes/admin.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	c.informer = informer.Start(t, cmd)
 	var sending context.Context
 	sending, c.stop = context.WithCancel(t.Context())

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // onlyNoCloud makes cloud-init read a directory on the disk and nothing else: no metadata service, and no
@@ -34,10 +35,10 @@ cloud_final_modules: [scripts-user]
 func TestCloudInit(t *testing.T) {
 	settings := filepath.Join(t.TempDir(), "lab.cfg")
 	succeeds(t, os.WriteFile(settings, []byte(onlyNoCloud), 0o644))
-	m := upAndWorker(t, hosts.Config{
+	m := upNodes(t, whole.Options{Workers: 1, Lab: hosts.Config{
 		Packages: []string{"cloud-init"},
 		Binds:    []hosts.Bind{{Source: settings, Target: "/etc/cloud/cloud.cfg.d/99_lab.cfg"}}, // in effect from the first boot
-	})
+	}})
 	t.Cleanup(func() {
 		if t.Failed() {
 			for _, h := range m.Names() {

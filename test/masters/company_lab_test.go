@@ -20,15 +20,12 @@ openssl x509 -req -in $r -CA /root/company/ca.crt -CAkey /root/company/ca.key -d
 // A cluster is created with a company's CA, whose key hactl never sees. When a certificate has to be
 // signed again, the status says so until somebody does it.
 func TestACompanyKeepsTheKeyOfItsCA(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"openssl"}}, controlPlaneOnly) // nodes would need a signer of the company's
+	m := up(t, 3)
+	m.alpha = true // nodes would need a signer of the company's
 	m.configure(t, three...)
-	m.shell(t, "m1", companyCA+"install -D -m 0644 ca.crt /etc/kubernetes/pki/ca.crt")
-	for _, file := range []string{"ca.crt", "ca.key"} {
-		text := m.shell(t, "m1", "cat /root/company/"+file).stdout
-		for _, n := range three[1:] {
-			m.write(t, n, "/root/company/"+file, text, 0o600)
-		}
-	}
+	ca := companyCA(t)
+	succeeds(t, m.Each(three, func(h *hosts.Host) error { return h.CopyTo(t.Context(), ca, "/root/company") }))
+	m.shell(t, "m1", "install -D -m 0644 /root/company/ca.crt /etc/kubernetes/pki/ca.crt")
 	var all sync.WaitGroup
 	for _, n := range three {
 		all.Go(func() {

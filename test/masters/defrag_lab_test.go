@@ -15,14 +15,14 @@ import (
 // Every member is defragmented, as a unit in its sandbox, while clients write through every front
 // door: another member answers for it, and no client is refused.
 func TestDefragmentationUnderClients(t *testing.T) {
-	m, all := shared(t), []string{"m1", "m2", "m3"}
-	w := m.writer(t, all...)
+	m := shared(t)
+	w := m.writer(t, three...)
 	w.fill(t, 150)
 	w.progress(t, "before")
 	since := time.Now().Unix()
 	t.Log(m.must(t, "m1", "etcd", "defrag"))
 	w.progress(t, "afterwards")
-	for _, n := range all {
+	for _, n := range three {
 		log := m.shell(t, n, fmt.Sprintf("journalctl --no-pager -o cat -u hactl-etcd --since @%d", since)).stdout
 		if !strings.Contains(log, "another member served this one's clients while it was defragmented") {
 			t.Errorf("%s: no other member answered its clients:\n%s", n, log)
@@ -41,13 +41,9 @@ func (w *writer) fill(t *testing.T, objects int) {
 	for i := range objects {
 		body, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": fmt.Sprintf("large-%d", i), "labels": map[string]string{"filler": ""}},
 			"data": map[string]string{"text": strings.Repeat("0123456789abcdef", 900<<10/16)}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, w.doors[0]+"/api/v1/namespaces/kube-public/configmaps", bytes.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		req.Header.Set("Content-Type", "application/json")
 		if _, err := w.do(0, req, http.StatusCreated); err != nil {
 			t.Fatal(err)

@@ -1,4 +1,4 @@
-//go:build lab
+//go:build lab && matrix
 
 package masters
 
@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // The units of 0.3.0 are root without capabilities. They work on a master where this release's users have
@@ -17,7 +18,7 @@ import (
 func TestTheThirdReleaseGetsItsFilesBack(t *testing.T) {
 	old, err := programs.Releases()[2].Programs(t.Context())
 	succeeds(t, err)
-	m := upWith(t, hosts.Config{Hosts: 1, Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}})
+	m := upNodes(t, whole.Options{Masters: 1, Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}}})
 	m.shell(t, "m1", "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, "m1")+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
 	install := func(from, mode string) {

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +18,7 @@ import (
 
 // Every drill's failure is repaired while clients go on, even if the command that caused it is
 // killed and the agent that should repair it is gone. Afterwards everything that others need to
-// understand the cluster is still there. `-run '^TestDrills$/^kill'` runs some of the drills.
+// understand the cluster is still there. With HACTL_FAULT_LONG, each action meets each part that it can.
 func TestDrills(t *testing.T) {
 	m := up(t, 3)
 	// One drill fills m2's disk, so m2 gets a small one of its own.
@@ -24,10 +26,9 @@ func TestDrills(t *testing.T) {
 	m.configure(t, three...)
 	m.bootstrap(t, three, "--ignore-preflight", "DiskFsync,DiskSpace") // all hosts share one disk
 	m.healthy(t, three...)
-	m.addonsReady(t)
 
 	t.Run("as in the manual", func(t *testing.T) {
-		o := m.must(t, "m1", "drill", "run", "freeze-etcd-leader", "--yes", "--report", "/root/report.html")
+		o := m.must(t, "m1", "drill", "run", "freeze-etcd-leader", "--yes", "--for=5s", "--report", "/root/report.html")
 		t.Log(o)
 		for _, words := range []string{"LONGEST GAP", "none is lost", "healthy again"} {
 			if !strings.Contains(o.stdout, words) {
@@ -36,7 +37,7 @@ func TestDrills(t *testing.T) {
 		}
 	})
 
-	for _, f := range drill.Faults() {
+	for _, f := range drills() {
 		t.Run(f.Name, func(t *testing.T) {
 			args := []string{"drill", "run", f.Name, "--yes", "--for=5s", "--max-gap=1m", "--report=/root/report.html", "-o=json"}
 			if f.Action == drill.FillDisk {
@@ -71,6 +72,17 @@ func TestDrills(t *testing.T) {
 		if o := m.command(t.Context(), "m1", "sh", "-c", "tar -xzOf /root/support.tar.gz --wildcards '*/m3/log/hactl-etcd.log' | wc -l"); strings.TrimSpace(o.stdout) == "0" {
 			t.Errorf("the journal of m3 is not in it: %v", o)
 		}
+	})
+}
+
+// drills returns faults among which each action and each part occurs, beside the manual's.
+func drills() []drill.Fault {
+	seen := map[string]bool{string(drill.Freeze): true, "etcd-leader": true}
+	return slices.DeleteFunc(drill.Faults(), func(f drill.Fault) bool {
+		_, part, _ := strings.Cut(f.Name, "-")
+		repeats := seen[string(f.Action)] && seen[part]
+		seen[string(f.Action)], seen[part] = true, true
+		return repeats && os.Getenv("HACTL_FAULT_LONG") == ""
 	})
 }
 

@@ -14,36 +14,20 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// Three masters become five, both new ones at the same time. Three of the five are lost, and
-// the cluster goes on from the other two. Then they become three and one again. They are
-// written to all the time, except while three are lost.
+// Three masters become five, both new ones at the same time. The first three are lost, and the cluster goes on
+// from the other two.
 func TestFiveMasters(t *testing.T) {
-	m := up(t, 5)
-	one, three := []string{"m1"}, []string{"m1", "m2", "m3"}
-	five := append(slices.Clone(three), "m4", "m5")
-	m.configure(t, three...)
-	m.bootstrap(t, three)
-	m.healthy(t, three...)
+	m := controlPlane.Copy(t)
+	five := m.Names()
 	w := m.writer(t, three...)
-
 	m.configure(t, five...)
-	m.bootstrap(t, []string{"m4", "m5"})
-	for _, n := range three { // one after the other, as docs/masters.md says
-		m.bootstrap(t, []string{n})
-	}
-	m.stand(t, five)
+	m.bootstrap(t, five[3:])
+	m.bootstrap(t, three)
 	w.progress(t, "with five masters")
-
 	w.stop()
 	<-w.done
-	m.healthy(t, five...) // all have it
-	m.recoverFrom(t, five[3:], five[:3])
-	w.lost(t)
-	w = m.writer(t, three...)
-
-	m.shrink(t, w, []string{"m5", "m4"}, three)
-	m.addonsReady(t) // on a single node, their second pods would wait for another one
-	m.shrink(t, w, []string{"m3", "m2"}, one)
+	m.stand(t, five) // all have what was written
+	m.recoverFrom(t, five[3:], three)
 	w.lost(t)
 }
 
@@ -74,12 +58,7 @@ func (m *masters) recoverFrom(t *testing.T, left, lost []string) {
 	began := time.Now()
 	m.must(t, newest, "recover", "--yes", "--lost", names)
 	for _, n := range left {
-		testwait.For(t, "a write on "+n, patience, func() error {
-			if o := m.admin(t, n, "create", "configmap", "recovered-"+n); o.code != 0 && !strings.Contains(o.stderr, "AlreadyExists") {
-				return errors.New(o.String())
-			}
-			return nil
-		})
+		m.create(t, n, "recovered-"+n)
 	}
 	t.Logf("measure: recover with %d of %d left, until each writes: %.1fs", len(left), len(left)+len(lost), time.Since(began).Seconds())
 	m.frontDoors(t, left...)

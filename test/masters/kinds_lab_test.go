@@ -11,35 +11,8 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
-
-var three = []string{"m1", "m2", "m3"}
-
-// The other tests use one Debian release. This one runs a cluster on each of the others, and reboots a
-// master.
-func TestSuites(t *testing.T) {
-	for _, c := range []struct {
-		suite   string
-		options []option
-	}{
-		{"bullseye", []option{controlPlaneOnly}}, // its containerd is too old for a node
-		{"trixie", nil},
-	} {
-		t.Run(c.suite, func(t *testing.T) {
-			m := upWith(t, hosts.Config{Suite: c.suite}, c.options...)
-			t.Logf("systemd %s", m.shell(t, "m1", "systemctl --version | head -1").stdout)
-			m.configure(t, three...)
-			m.bootstrap(t, three)
-			m.healthy(t, three...)
-			m.frontDoors(t, three...)
-			succeeds(t, m.Host(2).Reboot(t.Context()))
-			m.healthy(t, three...)
-			if m.whole != nil {
-				m.addonsReady(t)
-			}
-		})
-	}
-}
 
 // chains are the lines that a firewall has for incoming and for forwarded packets.
 type chains struct{ input, forward string }
@@ -105,7 +78,7 @@ func (m *masters) everywhere(t *testing.T) []outcome {
 // /tmp and /var mounted noexec. hactl names the ports that a firewall blocks, before the cluster is
 // founded and after, and the rules that preflight prints open them, also for pods.
 func TestHardenedHosts(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 4, Packages: []string{"openssh-client", "openssh-server", "sudo"}})
+	m := upNodes(t, whole.Options{Masters: 4, Lab: hosts.Config{Packages: []string{"openssh-client", "openssh-server", "sudo"}}})
 	m.configure(t, three...)
 	rules := m.recommended(t)
 	for _, n := range three {
@@ -175,7 +148,7 @@ ssh-keygen -q -t ed25519 -N '' -f id_ed25519; echo StrictHostKeyChecking accept-
 // Masters that reach each other over IPv6 only, hosts with a second network card, and host names in
 // capitals.
 func TestOtherNetworks(t *testing.T) {
-	m := up(t, 3)
+	m := upNodes(t, whole.Options{})
 	at := map[string]string{}
 	for i, h := range m.Hosts() {
 		at[h.Name()] = fmt.Sprintf("%q", h.IPv6())

@@ -3,7 +3,6 @@
 package masters
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -45,19 +44,14 @@ stringData:
 // after a reboot.
 func TestKubelet(t *testing.T) {
 	cfg := hosts.Config{Hosts: 1}
-	if err := node.Equip(t.Context(), &cfg); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, node.Equip(t.Context(), &cfg))
 	image, err := node.Image(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := upWith(t, cfg, controlPlaneOnly) // the user installs and configures the kubelet
+	succeeds(t, err)
+	m := upWith(t, cfg)
+	m.alpha = true // the user installs and configures the kubelet
 	// The cluster signs its serving certificate, so that the API server trusts it.
 	options := node.Options{Image: image, Config: "serverTLSBootstrap: true\nauthentication: {x509: {clientCAFile: /etc/kubernetes/pki/ca.crt}}\n"}
-	if err := node.Install(t.Context(), m.Host(1), options); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, node.Install(t.Context(), m.Host(1), options))
 	for _, unit := range []string{node.Runtime, node.Kubelet} {
 		if o := m.command(t.Context(), "m1", "systemctl", "is-enabled", unit); o.stdout != "disabled\n" {
 			t.Fatalf("before: %v", o)
@@ -95,9 +89,7 @@ func TestKubelet(t *testing.T) {
 		t.Errorf("bootstrap, run again, restarted the kubelet: process %d, before %d", after, before)
 	}
 
-	if err := m.Host(1).Reboot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, m.Host(1).Reboot(t.Context()))
 	booted := time.Now()
 	m.nodeUnitsRun(t)
 	m.healthy(t, "m1")
@@ -134,9 +126,8 @@ func (m *masters) nodeUnitsRun(t *testing.T) {
 // after since. The condition alone outlasts a kubelet, and comes back with a backup.
 func (m *masters) nodeReady(t *testing.T, host string, since time.Time) {
 	t.Helper()
-	name := cmp.Or(m.renamed[host], host)
-	testwait.For(t, "the node "+name+" to be ready", patience, func() error {
-		return errors.Join(m.node(t, host, name), m.renewed(t, host, name, since))
+	testwait.For(t, "the node "+host+" to be ready", patience, func() error {
+		return errors.Join(m.node(t, host, host), m.renewed(t, host, host, since))
 	})
 }
 

@@ -18,7 +18,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
@@ -38,89 +37,16 @@ const (
 // masters adds assertions to a cluster.
 type masters struct {
 	*hostcluster.Cluster
-	whole *whole.Cluster // the same hosts; nil with controlPlaneOnly
-	// renamed has the names of the masters that are not called like their hosts, by host.
-	renamed map[string]string
+	whole *whole.Cluster // the same hosts; nil if the masters are no nodes
+	// alpha asks for a cluster.yaml of hactl/v1alpha1.
+	alpha bool
 }
-
-// option asks for another cluster than the default one, whose masters are nodes and run the add-ons.
-type option int
-
-// controlPlaneOnly is a cluster of hactl/v1alpha1, on hosts that have no kubelet unless the test installs one.
-const controlPlaneOnly option = 1
 
 // succeeds ends the test if err is not nil.
 func succeeds(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
-	}
-}
-
-// awaitTimers is testwait.For for what takes the agents minutes. It asks seldom, because the questions
-// would keep the machine busy, and a test restore has the lowest priority.
-func awaitTimers(t *testing.T, what string, timeout time.Duration, f func() error) {
-	t.Helper()
-	testwait.For(t, what, timeout, func() error {
-		err := f()
-		if err != nil {
-			sleep.For(t.Context(), 3*time.Second)
-		}
-		return err
-	})
-}
-
-// up brings up n hosts with hactl, Kubernetes' programs and the same token. The test has yet to
-// configure them.
-func up(t *testing.T, n int, options ...option) *masters {
-	t.Helper()
-	return upWith(t, hosts.Config{Hosts: n}, options...)
-}
-
-// upWith is like up, but with the caller's configuration of the lab.
-func upWith(t *testing.T, cfg hosts.Config, options ...option) *masters {
-	t.Helper()
-	m := start(t, cfg, options...)
-	t.Cleanup(func() { m.end(t) })
-	m.giveToken(t)
-	return m
-}
-
-// start boots hosts that see hactl and Kubernetes' programs. The caller ends them.
-func start(t *testing.T, cfg hosts.Config, options ...option) *masters {
-	t.Helper()
-	if slices.Contains(options, controlPlaneOnly) {
-		c, err := hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg)
-		succeeds(t, err)
-		return &masters{Cluster: c}
-	}
-	c, err := whole.Prepare(t.Context(), whole.Options{Masters: cfg.Hosts, Lab: cfg})
-	succeeds(t, err)
-	return &masters{Cluster: c.Cluster, whole: c}
-}
-
-func (m *masters) giveToken(t *testing.T) {
-	t.Helper()
-	succeeds(t, m.GiveToken(t.Context(), 24*time.Hour, m.Names()...))
-}
-
-func (m *masters) end(t *testing.T) {
-	ctx := context.WithoutCancel(t.Context())
-	if t.Failed() {
-		m.tellAll(t, ctx)
-	}
-	if err := m.Down(ctx); err != nil {
-		t.Error(err)
-	}
-}
-
-// tellAll logs the last messages of all units on all hosts.
-func (m *masters) tellAll(t *testing.T, ctx context.Context) {
-	for _, h := range m.Hosts() {
-		ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-		out, err := h.Exec(ctx, "sh", "-c", "systemctl list-units --no-pager --no-legend 'hactl*' 'kube*' 'podmaster*'; cat /var/lib/hactl/bootstrap.json; journalctl --no-pager -o short-precise -n 60 -u 'hactl*' -u kube-apiserver -u 'podmaster*' -u kubelet -u containerd")
-		cancel()
-		t.Logf("=== %s (%v)\n%s", h.Name(), err, out)
 	}
 }
 
@@ -144,8 +70,11 @@ func (m *masters) configText(t *testing.T, names ...string) string {
 	t.Helper()
 	text, err := m.Config(names...)
 	succeeds(t, err)
-	if m.whole != nil {
-		text = strings.Replace(text, "hactl/v1alpha1\n", fmt.Sprintf("hactl/v1\nimages: {mirror: %q}\n", images.Mirror), 1)
+	switch {
+	case m.whole != nil:
+		return strings.Replace(text, "hactl/v1alpha1\n", fmt.Sprintf("hactl/v1\nimages: {mirror: %q}\n", images.Mirror), 1)
+	case !m.alpha:
+		return strings.Replace(text, "hactl/v1alpha1\n", "hactl/v1\n"+noNodes, 1)
 	}
 	return text
 }
@@ -283,12 +212,6 @@ func (m *masters) addonsReady(t *testing.T) {
 	})
 }
 
-// deleteNode is the last step after a master was replaced by one of another name.
-func (m *masters) deleteNode(t *testing.T, host, name string) {
-	t.Helper()
-	m.kubectlOn(t, host, "delete", "node", name)
-}
-
 // oneOfEach checks that each singleton runs once among all hosts that are on. During a handover
 // there may be none for a moment, which oneOfEach waits for; two are always an error.
 // A suspended process does not count (design/decisions/0023). Warm schedulers run on every master, and
@@ -337,9 +260,7 @@ func (m *masters) frontDoors(t *testing.T, names ...string) {
 	t.Helper()
 	for i, n := range names {
 		h, err := m.Named(names[(i+1)%len(names)])
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		server := fmt.Sprintf("https://%s:6443", h.Address())
 		testwait.For(t, "kubectl through "+server, patience, func() error {
 			o := m.admin(t, n, "--server", server, "get", "namespaces", "-o", "name")
@@ -394,7 +315,5 @@ func (m *masters) powerOn(t *testing.T, names ...string) {
 
 func (m *masters) powerOff(t *testing.T, names ...string) {
 	t.Helper()
-	for _, n := range names {
-		succeeds(t, m.PowerOff(t.Context(), n))
-	}
+	succeeds(t, m.PowerOff(t.Context(), names...))
 }

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"math/rand/v2"
 	"net"
 	"slices"
 	"strings"
@@ -17,11 +16,10 @@ import (
 	"github.com/hactl/hactl/test/whole"
 )
 
-// While clients write, a cluster grows from one master to three. Then a master leaves and returns, one
-// loses its disk, and one is replaced by another machine.
+// While clients write, a cluster grows from one master to three. Then a master leaves and returns, and one
+// is replaced by another machine.
 func TestGrowLeaveReplace(t *testing.T) {
 	m := up(t, 4)
-	all := []string{"m1", "m2", "m3"}
 	m.configure(t, "m1")
 	m.bootstrap(t, []string{"m1"})
 	m.healthy(t, "m1")
@@ -30,10 +28,10 @@ func TestGrowLeaveReplace(t *testing.T) {
 
 	// Grow: the new configuration is copied to all, the new masters join, and the old one applies
 	// it.
-	m.configure(t, all...)
+	m.configure(t, three...)
 	m.bootstrap(t, []string{"m2", "m3"})
 	m.bootstrap(t, []string{"m1"})
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	w.progress(t, "while the cluster has grown")
 
 	// A master leaves, stays out, and comes back as a new one.
@@ -50,12 +48,8 @@ func TestGrowLeaveReplace(t *testing.T) {
 	m.must(t, "m3", "reset", "--yes")
 	m.must(t, "m3", "reset", "--yes") // there is nothing left
 	m.bootstrapJoin(t, "m3")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 
-	// A machine loses its disk and comes back under its old name.
-	m.wipe(t, "m3")
-	m.bootstrapJoin(t, "m3")
-	m.healthy(t, all...)
 	m.refused(t, "m3", 3, "hactl leave first", "reset", "--yes")
 
 	// A dead machine is replaced by another one.
@@ -64,10 +58,9 @@ func TestGrowLeaveReplace(t *testing.T) {
 	m.configure(t, "m1", "m2", "m4")
 	m.bootstrap(t, []string{"m4"})
 	m.bootstrap(t, []string{"m1", "m2"})
-	m.deleteNode(t, "m1", "m3")
 	m.healthy(t, "m1", "m2", "m4")
 	w.lost(t)
-	m.addonsReady(t)
+	t.Run("the replaced master comes back", m.replacedComesBack)
 }
 
 // bootstrapJoin makes one machine join.
@@ -77,25 +70,6 @@ func (m *masters) bootstrapJoin(t *testing.T, host string) {
 	t.Logf("measure: join of %s: %.1fs", host, o.took.Seconds())
 }
 
-// wipe erases a host as if it had a new disk, except for the files that its user would write again.
-func (m *masters) wipe(t *testing.T, host string) {
-	t.Helper()
-	if m.whole != nil {
-		m.replaceDisk(t, host)
-		return
-	}
-	o := m.command(t.Context(), host, "sh", "-c", "rm -rf /etc/systemd/system/*hactl* /etc/systemd/system/kube-apiserver* /etc/systemd/system/podmaster* /etc/kubernetes /var/lib/hactl/*")
-	if o.code != 0 {
-		t.Fatal(o)
-	}
-	m.powerOff(t, host)
-	// Boot, and remove what the dying processes wrote meanwhile.
-	m.powerOn(t, host)
-	if o := m.command(t.Context(), host, "sh", "-c", "rm -rf /etc/kubernetes /var/lib/hactl/*"); o.code != 0 {
-		t.Fatal(o)
-	}
-}
-
 // empty is wipe for a host on which nobody writes cluster.yaml and the token again.
 func (m *masters) empty(t *testing.T, host string) {
 	t.Helper()
@@ -103,8 +77,8 @@ func (m *masters) empty(t *testing.T, host string) {
 	m.shell(t, host, "rm /etc/hactl/cluster.yaml /etc/hactl/token")
 }
 
-// replaceDisk gives a node a new disk, with only cluster.yaml and the token on it.
-func (m *masters) replaceDisk(t *testing.T, host string) {
+// wipe gives a host a new disk, with only cluster.yaml and the token on it.
+func (m *masters) wipe(t *testing.T, host string) {
 	t.Helper()
 	const token = "/etc/hactl/token"
 	text, secret := m.read(t, host, whole.ConfigFile), m.read(t, host, token)
@@ -112,103 +86,11 @@ func (m *masters) replaceDisk(t *testing.T, host string) {
 	succeeds(t, err)
 	succeeds(t, h.Erase(t.Context()))
 	m.powerOn(t, host)
-	succeeds(t, node.Adapt(t.Context(), h))
+	if m.whole != nil {
+		succeeds(t, node.Adapt(t.Context(), h))
+	}
 	m.write(t, host, whole.ConfigFile, string(text), 0o644)
 	m.write(t, host, token, string(secret), 0o600)
-}
-
-// Masters are rebooted one by one, then one loses its power, then all at once; nothing that was
-// acknowledged is lost.
-func TestPower(t *testing.T) {
-	m := shared(t)
-	all := []string{"m1", "m2", "m3"}
-	w := m.writer(t, all...)
-
-	for _, h := range m.Hosts() {
-		if err := h.Reboot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-		m.healthy(t, all...)
-	}
-	m.powerOff(t, "m2")
-	w.progress(t, "with one master off")
-	m.powerOn(t, "m2")
-	m.healthy(t, all...)
-
-	// All at once; they return in random order, and one stays off for a while.
-	m.powerOff(t, all...)
-	order := slices.Clone(all)
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	rand.New(rand.NewPCG(seed, 0)).Shuffle(3, func(i, j int) { order[i], order[j] = order[j], order[i] })
-	began := time.Now()
-	m.powerOn(t, order[:2]...)
-	w.progress(t, "with two of three masters back: "+strings.Join(order[:2], ", "))
-	t.Logf("measure: from power to the first writes: %.1fs", time.Since(began).Seconds())
-	m.oneOfEach(t)
-	m.powerOn(t, order[2])
-	m.healthy(t, all...)
-	t.Logf("measure: all back and healthy: %.1fs", time.Since(began).Seconds())
-	m.frontDoors(t, all...)
-	w.lost(t)
-	m.addonsReady(t)
-}
-
-// Each unit is restarted and the others do not notice; the front door refuses no client. The
-// kubelet runs too, and systemd has no complaint about the units.
-func TestUnits(t *testing.T) {
-	m := up(t, 1)
-	m.configure(t, "m1")
-	m.bootstrap(t, []string{"m1"})
-	m.healthy(t, "m1")
-	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl is-enabled kubelet && systemctl is-active kubelet"); o.code != 0 {
-		t.Errorf("the kubelet: %v", o)
-	}
-	for _, unit := range []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent", "podmaster@kube-scheduler"} {
-		before := m.pids(t, "m1")
-		knocks := m.knock(t, "m1:6443")
-		if o := m.command(t.Context(), "m1", "systemctl", "restart", unit); o.code != 0 {
-			t.Fatal(o)
-		}
-		after := m.pids(t, "m1")
-		knocks()
-		for i, l := range strings.Split(before, "\n\n") {
-			same := l == strings.Split(after, "\n\n")[i]
-			if mine := strings.Contains(l, "Id="+unit+"."); same == mine {
-				t.Errorf("%s was restarted: before %q, after %q", unit, l, strings.Split(after, "\n\n")[i])
-			}
-		}
-		m.healthy(t, "m1")
-	}
-	before := m.pids(t, "m1")
-	if o := m.command(t.Context(), "m1", "systemctl", "restart", "hactl.target"); o.code != 0 {
-		t.Fatal(o)
-	}
-	m.healthy(t, "m1")
-	after := strings.Split(m.pids(t, "m1"), "\n\n")
-	for i, l := range strings.Split(before, "\n\n") {
-		if l == after[i] {
-			t.Errorf("the target's restart left %q alone", l)
-		}
-	}
-	// The node's programs, and a backup that has begun, are not part of the target.
-	const left = "pgrep -a '^(hactl|podmaster|kube-)' | grep -v -e ' lb pods ' -e ' config fetch' -e '/kube-proxy ' -e ' backup save '"
-	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl stop hactl.target && ! "+left+" && systemctl start hactl.target"); o.code != 0 {
-		t.Errorf("left running by the target's stop: %v", o)
-	}
-	m.healthy(t, "m1")
-	if o := m.command(t.Context(), "m1", "sh", "-c", "systemd-analyze verify --man=no /etc/systemd/system/hactl*.service /etc/systemd/system/hactl-lb.socket /etc/systemd/system/hactl.target /etc/systemd/system/kube-apiserver.service /etc/systemd/system/podmaster@*.service"); o.code != 0 || strings.Contains(o.stderr, "/etc/systemd/system/") {
-		t.Errorf("systemd-analyze verify: %v", o)
-	}
-	for _, unit := range []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent", "podmaster@kube-scheduler", "podmaster@kube-controller-manager"} {
-		limit := "--threshold=20"
-		if unit == "hactl-agent" {
-			limit = "--threshold=21" // it is root, and handles the other users' files
-		}
-		if o := m.command(t.Context(), "m1", "systemd-analyze", "security", "--no-pager", limit, unit+".service"); o.code != 0 {
-			t.Errorf("too exposed: %v", o)
-		}
-	}
 }
 
 // knock opens one connection after the other to an address, until the returned func is called,
@@ -267,7 +149,7 @@ func (m *masters) untilStopped(t *testing.T, do func(context.Context) error) (st
 			}
 			select {
 			case <-ctx.Done():
-			case <-time.After(time.Millisecond): // leave some processor time to the hosts
+			case <-time.After(10 * time.Millisecond): // leave some processor time to the hosts
 			}
 		}
 	}()

@@ -16,55 +16,41 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
-// The holder of the virtual IP goes into maintenance, then all masters are patched and rebooted, and no write fails.
-func TestMaintenanceAndReboot(t *testing.T) {
-	m := up(t, 3)
-	text := m.configText(t, three...) + withVIP
-	for _, n := range three {
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
+// maintain takes the holder of the virtual IP into maintenance and back.
+func (m *masters) maintain(t *testing.T, holder string) {
+	others := except(holder)
+	t.Log(m.must(t, holder, "maintenance", "check"))
+	t.Log(m.must(t, others[0], "maintenance", "begin", holder, "--reason=new disk", "--timeout=5m"))
+	if state := m.shell(t, holder, "systemctl show -P ActiveState kube-apiserver").stdout; state != "inactive\n" || m.hasVIP(t, holder) {
+		t.Errorf("its API server is %q; it has the address: %v", state, m.hasVIP(t, holder))
 	}
-	m.bootstrap(t, three)
+	t.Log(m.must(t, holder, "maintenance", "check"))
+	t.Log(m.refused(t, others[0], exitcode.Refused, "new disk", "maintenance", "check"))
+	m.refused(t, others[0], exitcode.Refused, "only one master", "maintenance", "begin", "--force", others[1])
+	t.Log(m.must(t, others[1], "maintenance", "end", holder, "--timeout=5m"))
 	m.healthy(t, three...)
-	m.addonsReady(t)
+}
 
-	t.Run("one master", func(t *testing.T) {
-		holder := m.vipHolder(t, three)
-		others, end := except(holder), m.writeAtVIP(t)
-		t.Log(m.must(t, holder, "maintenance", "check"))
-		t.Log(m.must(t, others[0], "maintenance", "begin", holder, "--reason=new disk", "--timeout=5m"))
-		if state := m.shell(t, holder, "systemctl show -P ActiveState kube-apiserver").stdout; state != "inactive\n" || m.hasVIP(t, holder) {
-			t.Errorf("its API server is %q; it has the address: %v", state, m.hasVIP(t, holder))
-		}
-		t.Log(m.must(t, holder, "maintenance", "check"))
-		t.Log(m.refused(t, others[0], exitcode.Refused, "new disk", "maintenance", "check"))
-		m.refused(t, others[0], exitcode.Refused, "only one master", "maintenance", "begin", "--force", others[1])
-		t.Log(m.must(t, others[1], "maintenance", "end", holder, "--timeout=5m"))
-		end()
-		m.healthy(t, three...)
-		m.addonsReady(t)
+// patchAndReboot does what hactl reboot --all --run does.
+func (m *masters) patchAndReboot(t *testing.T) {
+	text := m.configText(t, three...) + withVIP
+	cluster, err := config.LoadFrom(func(string) ([]byte, error) { return []byte(text), nil }, []string{"cluster.yaml"})
+	succeeds(t, err)
+	boots := map[string]int{}
+	for _, n := range three {
+		boots[n] = m.boots(t, n)
+	}
+	_, err = reboot.Run(t.Context(), reboot.Options{
+		Cluster: cluster, Host: func(c config.Machine) reboot.Host { return console{m, c.Name} },
+		Command: "systemctl show -P ActiveState kube-apiserver >>/var/lib/patched", Timeout: patience, Progress: t.Output(),
 	})
-
-	t.Run("all in turn", func(t *testing.T) {
-		cluster, err := config.LoadFrom(func(string) ([]byte, error) { return []byte(text), nil }, []string{"cluster.yaml"})
-		succeeds(t, err)
-		boots := map[string]int{}
-		for _, n := range three {
-			boots[n] = m.boots(t, n)
+	succeeds(t, err)
+	for _, n := range three {
+		if got := m.shell(t, n, "test ! -e /var/lib/hactl/reboot.json && cat /var/lib/patched").stdout; got != "inactive\n" || m.boots(t, n) != boots[n]+1 {
+			t.Errorf("%s: the command saw %q; %d reboots", n, got, m.boots(t, n)-boots[n])
 		}
-		end := m.writeAtVIP(t)
-		_, err = reboot.Run(t.Context(), reboot.Options{
-			Cluster: cluster, Host: func(c config.Machine) reboot.Host { return console{m, c.Name} },
-			Command: "systemctl show -P ActiveState kube-apiserver >>/var/lib/patched", Timeout: patience, Progress: t.Output(),
-		})
-		succeeds(t, err)
-		end()
-		for _, n := range three {
-			if got := m.shell(t, n, "test ! -e /var/lib/hactl/reboot.json && cat /var/lib/patched").stdout; got != "inactive\n" || m.boots(t, n) != boots[n]+1 {
-				t.Errorf("%s: the command saw %q; %d reboots", n, got, m.boots(t, n)-boots[n])
-			}
-		}
-		m.healthy(t, three...)
-	})
+	}
+	m.healthy(t, three...)
 }
 
 // console takes the place of ssh.

@@ -5,21 +5,14 @@ package masters
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -36,16 +29,12 @@ const (
 
 // A member whose data are damaged is rebuilt by its master's agent, while clients write.
 func TestADamagedMemberIsMadeAnew(t *testing.T) {
-	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3) // not the shared cluster: a member is rebuilt at most once a day
-	m.configure(t, names...)
-	m.bootstrap(t, names)
-	m.healthy(t, names...)
+	m := controlPlane.Copy(t) // a member is rebuilt at most once a day
 	w := m.writer(t, "m1", "m2")
 	began := time.Now()
 	m.shell(t, "m3", damage)
 	m.awaitEvent(t, "m3", "the member to be made anew", began, "hactl-etcd", func(e event.Event) bool { return e.Action == "rejoin" && e.Result == "ok" })
-	m.healthy(t, names...)
+	m.healthy(t, three...)
 	w.progress(t, "with all members again")
 	w.lost(t)
 }
@@ -54,37 +43,21 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 // status and events say so. It reboots only if that is allowed and no other host is rebooting. Once
 // repaired, it is a master like the others again.
 func TestAHostBeyondHelp(t *testing.T) {
-	names := []string{"m1", "m2", "m3"}
-	m := up(t, 3)
-	m.configure(t, names...)
-	m.bootstrap(t, names)
-	m.healthy(t, names...)
+	m := controlPlane.Copy(t)
 	w := m.writer(t, "m1", "m2")
 
+	// It may reboot, but m1 did so a moment ago, and only one host may.
+	m.configureAt(t, nil, "watchdog: {reboot: allowed}\n", three...)
+	m.shell(t, "m3", "systemctl restart hactl-agent")
+	m.healthy(t, three...)
+	etcd := m.etcdClient(t, "m1")
+	m.put(t, etcd, rebootKey, "m1")
+	boots, others := m.boots(t, "m3"), m.boots(t, "m1")+m.boots(t, "m2")
 	began := time.Now()
 	m.giveAll(t, "m3")
 	m.shell(t, "m3", spoil)
 	m.givenUp(t, "m3", began)
 	w.progress(t, "with a host beyond help")
-	m.shell(t, "m3", heal)
-	m.takenBack(t, "m3", began)
-	m.healthy(t, names...)
-	w.progress(t, "with all hosts again")
-
-	// Now it may reboot, but m1 did so a moment ago, and only one host may.
-	for _, n := range names {
-		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, names...)+"watchdog: {reboot: allowed}\n", 0o644)
-	}
-	m.write(t, "m3", "/etc/systemd/system/hactl-agent.service.d/test.conf", "[Service]\nEnvironment=HACTL_TEST_REBOOT_AFTER=10s\n", 0o644)
-	m.shell(t, "m3", "systemctl daemon-reload; systemctl restart hactl-agent")
-	m.healthy(t, names...)
-	etcd := m.etcdClient(t, "m1", "m2")
-	m.put(t, etcd, rebootKey, "m1")
-	boots, others := m.boots(t, "m3"), m.boots(t, "m1")+m.boots(t, "m2")
-	began = time.Now()
-	m.giveAll(t, "m3")
-	m.shell(t, "m3", spoil)
-	m.givenUp(t, "m3", began)
 	refused := m.awaitEvent(t, "m1", "a reboot that is refused", began, "host", func(e event.Event) bool { return e.Master == "m3" && e.Action == "reboot" })
 	if !strings.Contains(refused.Result, "m1 rebooted less than") || m.boots(t, "m3") != boots {
 		t.Errorf("while m1 reboots: %+v, %d boots, before %d", refused, m.boots(t, "m3"), boots)
@@ -110,7 +83,7 @@ func TestAHostBeyondHelp(t *testing.T) {
 	// starting any more.
 	m.shell(t, "m3", heal)
 	m.takenBack(t, "m3", began)
-	m.healthy(t, names...)
+	m.healthy(t, three...)
 	w.lost(t)
 }
 
@@ -179,59 +152,10 @@ func (m *masters) drained(t *testing.T, host, backend string, want bool) error {
 func (m *masters) boots(t *testing.T, host string) int {
 	t.Helper()
 	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	s, err := h.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	return s.Boots
-}
-
-// etcdClient returns a client of the named members, with the first one's certificate.
-func (m *masters) etcdClient(t *testing.T, names ...string) *clientv3.Client {
-	t.Helper()
-	dir := t.TempDir()
-	h, err := m.Named(names[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := map[string]string{"ca": "ca.crt", "cert": "healthcheck-client.crt", "key": "healthcheck-client.key"}
-	for what, name := range files {
-		text, err := h.ReadFile(t.Context(), "/etc/kubernetes/pki/etcd/"+name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files[what] = writeFile(t, dir, name, text)
-	}
-	conf, err := pki.ClientTLS(pki.Files{CA: files["ca"], Cert: files["cert"], Key: files["key"]})
-	if err != nil {
-		t.Fatal(err)
-	}
-	var endpoints []string
-	for _, n := range names {
-		h, err := m.Named(n)
-		if err != nil {
-			t.Fatal(err)
-		}
-		endpoints = append(endpoints, "https://"+net.JoinHostPort(h.Address().String(), "2379"))
-	}
-	c, err := clientv3.New(clientv3.Config{
-		Endpoints: endpoints, TLS: conf, Logger: zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			return m.DialContext(ctx, "tcp", strings.TrimPrefix(address, "https://"))
-		})},
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Close(); err != nil && !errors.Is(err, context.Canceled) {
-			t.Error(err)
-		}
-	})
-	return c
 }
 
 func (m *masters) put(t *testing.T, c *clientv3.Client, key, value string) {
@@ -241,13 +165,4 @@ func (m *masters) put(t *testing.T, c *clientv3.Client, key, value string) {
 	if _, err := c.Put(ctx, key, value); err != nil {
 		t.Fatal(err)
 	}
-}
-
-func writeFile(t *testing.T, dir, name string, text []byte) string {
-	t.Helper()
-	path := filepath.Join(dir, name)
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return path
 }

@@ -9,24 +9,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// A master is replaced while it is off, and then switched on again. It runs no singleton and serves
+// replacedComesBack switches on m3, which m4 has replaced. It runs no singleton and serves
 // no requests, and both it and the others say why. When the master that runs a singleton dies,
 // another current master takes over.
-func TestAReplacedMasterComesBack(t *testing.T) {
-	m := up(t, 4)
-	m.configure(t, "m1", "m2", "m3")
-	m.bootstrap(t, []string{"m1", "m2", "m3"})
-	m.healthy(t, "m1", "m2", "m3")
-	m.powerOff(t, "m3")
-	m.configure(t, "m1", "m2", "m4")
-	m.bootstrap(t, []string{"m4"})
-	m.bootstrap(t, []string{"m1", "m2"})
-	m.healthy(t, "m1", "m2", "m4")
-
+func (m *masters) replacedComesBack(t *testing.T) {
 	m.powerOn(t, "m3")
 	for _, host := range []string{"m3", "m1"} {
 		testwait.For(t, host+" to say that m3 is no member", patience, func() error {
@@ -47,7 +38,7 @@ func TestAReplacedMasterComesBack(t *testing.T) {
 		return nil
 	})
 
-	dead := m.holder(t, "m1", "m1", "m2", "m4")
+	dead := m.holder(t, config.KubeControllerManager, "m1", "m2", "m4")
 	m.powerOff(t, dead)
 	var left []string
 	for _, n := range []string{"m1", "m2", "m4"} {
@@ -70,13 +61,13 @@ func TestAReplacedMasterComesBack(t *testing.T) {
 	m.must(t, "m3", "reset", "--yes")
 }
 
-// holder returns the master, one of names, that runs kube-controller-manager.
-func (m *masters) holder(t *testing.T, host string, names ...string) string {
+// holder returns the master, one of names, that runs a singleton.
+func (m *masters) holder(t *testing.T, singleton string, names ...string) string {
 	t.Helper()
 	var holder string
-	testwait.For(t, "a holder of kube-controller-manager", patience, func() error {
-		for _, s := range m.report(t, host).Singletons {
-			if s.Name == "kube-controller-manager" && slices.Contains(names, s.Holder) {
+	testwait.For(t, "a holder of "+singleton, patience, func() error {
+		for _, s := range m.report(t, names[0]).Singletons {
+			if s.Name == singleton && slices.Contains(names, s.Holder) {
 				holder = s.Holder
 				return nil
 			}

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -19,26 +18,22 @@ const (
 )
 
 // Three running masters are set back to a backup. The one that restores the data, and one that joins
-// it, are killed at each entry of their journals. Then all are lost: two come back empty, the third is
+// it, are killed twice each. Then all are lost: two come back empty, the third is
 // another machine at another address, and they have only the backup's file and its key. The old third
 // master returns and is kept out. In the end the first one restores without the others, which then
 // return together, as a quorum of the old cluster.
 func TestRestore(t *testing.T) {
-	m := up(t, 4)
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m := controlPlane.Copy(t)
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "kept", "--from-literal=word=before")
 	backup, key := m.save(t, "m1", "m2", "m3")
 	m.kubectlOn(t, "m1", "create", "configmap", "lost")
 
 	began := time.Now()
 	var together sync.WaitGroup
-	for _, n := range all {
+	for _, n := range three {
 		together.Go(func() {
 			if n != "m3" {
-				for _, at := range entries(restore.Steps()) {
+				for _, at := range []string{"quiet:done", "intent:done"} {
 					if !m.killedAt(t, n, at, "restore", "--yes", "--identity", savedKey, savedAs) {
 						return
 					}
@@ -50,8 +45,8 @@ func TestRestore(t *testing.T) {
 		})
 	}
 	together.Wait()
-	t.Logf("measure: restore on three running masters, two killed %d times each: %.1fs", len(entries(restore.Steps())), time.Since(began).Seconds())
-	m.isAsBefore(t, all...)
+	t.Logf("measure: restore on three running masters, two of them killed: %.1fs", time.Since(began).Seconds())
+	m.isAsBefore(t, three...)
 	if o := m.command(t.Context(), "m2", "sh", "-c", "ls -d /var/lib/hactl/etcd.before-restore-*"); o.code != 0 {
 		t.Errorf("its old data: %v", o)
 	}
@@ -64,7 +59,6 @@ func TestRestore(t *testing.T) {
 
 	// Only two files are left: the backup and its key.
 	m.sleep(t, "m3")
-	m.renamed = map[string]string{"m4": "m3"}
 	text := strings.ReplaceAll(m.configText(t, "m1", "m2", "m4"), "name: m4", "name: m3")
 	for _, n := range []string{"m1", "m2", "m4"} {
 		m.empty(t, n)
@@ -86,8 +80,8 @@ func TestRestore(t *testing.T) {
 	m.wake(t, "m3")
 	m.keptOut(t, "m3")
 	m.isAsBefore(t, "m1", "m2", "m4")
-	if at := m.kubectlOn(t, "m1", "get", "node", "m3", "-o", `jsonpath={.status.addresses[?(@.type=="InternalIP")].address}`); at != m.Host(4).Address().String() {
-		t.Errorf("node m3 is at %s: the old master's kubelet reaches the restored cluster", at)
+	if o := m.admin(t, "m3", "--request-timeout=2s", "get", "--raw", "/api/v1/namespaces/default/secrets/kept"); o.code == 0 {
+		t.Error("the old master's balancer would lead its kubelet to the restored cluster")
 	}
 	m.powerOff(t, "m3")
 
@@ -104,7 +98,6 @@ func TestRestore(t *testing.T) {
 		}
 	}
 	m.isAsBefore(t, "m1", "m2", "m4")
-	m.addonsReady(t)
 }
 
 // sleep stops all units on the hosts but leaves them enabled, which comes close to switching the
@@ -114,7 +107,7 @@ func (m *masters) sleep(t *testing.T, hosts ...string) {
 	var all sync.WaitGroup
 	for _, n := range hosts {
 		all.Go(func() {
-			if o := m.command(t.Context(), n, "systemctl", "stop", "kubelet", "hactl.target", "hactl-*", "podmaster@*", "kube-apiserver"); o.code != 0 {
+			if o := m.command(t.Context(), n, "systemctl", "stop", "hactl.target", "hactl-*", "podmaster@*", "kube-apiserver"); o.code != 0 {
 				t.Error(o)
 			}
 		})
@@ -137,13 +130,9 @@ func (m *masters) save(t *testing.T, host string, to ...string) (backup, key str
 	m.must(t, host, "backup", "save", savedAs)
 	key = m.must(t, host, "backup", "key").stdout
 	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	data, err := h.ReadFile(t.Context(), savedAs)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	for _, n := range append(to, host) {
 		m.write(t, n, savedAs, string(data), 0o600)
 		m.write(t, n, savedKey, key, 0o600)

@@ -17,11 +17,9 @@ import (
 // Every master has the changes in its own directory. The cluster is taken back to a moment, and the first master's
 // command, whose moment is relative, is killed on the way.
 func TestRollBackToAMoment(t *testing.T) {
-	m, all := up(t, 3), []string{"m1", "m2", "m3"}
-	for _, n := range all {
-		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+"etcd: {backup: {continuous: true}}\n", 0o644)
-	}
-	m.bootstrap(t, all)
+	m := up(t, 3)
+	m.configureAt(t, nil, "etcd: {backup: {continuous: true}}\n", three...)
+	m.bootstrap(t, three)
 	// Whichever way an agent ends, exactly one process goes on.
 	m.shell(t, "m2", "systemctl restart hactl-agent")
 	m.shell(t, "m3", "systemctl kill --signal KILL hactl-agent")
@@ -39,15 +37,15 @@ func TestRollBackToAMoment(t *testing.T) {
 		o := m.admin(t, "m1", "create", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}")
 		revision, err := strconv.ParseInt(o.stdout, 10, 64)
 		succeeds(t, err)
-		for _, n := range all {
+		for _, n := range three {
 			stored(n, revision)
 		}
 	}
-	for _, n := range all {
+	for _, n := range three {
 		stored(n, 1)
 	}
 	create("wanted")
-	for _, n := range all {
+	for _, n := range three {
 		m.awaitScript(t, n, "test $(pgrep -c -f '^[^ ]*hactl backup stream') = 1")
 	}
 	create("a-second-later")
@@ -59,9 +57,9 @@ func TestRollBackToAMoment(t *testing.T) {
 		t.Fatal(o)
 	}
 
-	outcomes := make([]outcome, len(all))
+	outcomes := make([]outcome, len(three))
 	var each sync.WaitGroup
-	for i, n := range all {
+	for i, n := range three {
 		args := []string{"restore", "--yes", "--to", journal.Restore.Moment}
 		if n == "m1" {
 			args = relative
@@ -75,13 +73,12 @@ func TestRollBackToAMoment(t *testing.T) {
 		}
 	}
 	t.Log(outcomes[0])
-	for _, n := range all {
+	for _, n := range three {
 		if got := m.admin(t, n, "get", "configmaps", "-o", "name").stdout; !strings.Contains(got, "/wanted") || strings.Contains(got, "too-late") {
 			t.Errorf("%s has %s", n, got)
 		}
 	}
 	create("after-the-restore")
 	t.Log(m.must(t, "m1", "backup", "verify", "--restore", "--to", "latest"))
-	m.healthy(t, all...)
-	m.addonsReady(t)
+	m.healthy(t, three...)
 }

@@ -19,36 +19,32 @@ import (
 
 // Backups are in a bucket, and all masters are lost with everything on them. The bucket, its
 // credentials and the recovery key bring the cluster back. Then two of its masters are lost, and it
-// is recovered from the third. Clients write and read through the API all the time, and the answers
-// they got must fit one order of events.
+// is recovered from the third, by a command that is killed and continues. The two return with their old data.
+// Clients write and read through the API all the time, and the answers they got must fit one order of events.
 func TestRestoreFromABucket(t *testing.T) {
 	m := upWith(t, hosts.Config{Hosts: 4, Binds: []hosts.Bind{bucket.Program(t)}})
-	all, s3 := []string{"m1", "m2", "m3"}, bucket.Serve(t, m.Lab, m.Host(4))
-	for i, n := range all {
+	s3 := bucket.Serve(t, m.Lab, m.Host(4))
+	for i, n := range three {
 		s3.Equip(t, m.Host(i+1))
-		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, all...)+s3.Setting(), 0o644)
+		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+s3.Setting(), 0o644)
 	}
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m.bootstrap(t, three)
+	m.healthy(t, three...)
 
-	past := m.remember(t, all...)
+	past := m.remember(t, three...)
 	past.progress(t, "before the backup")
 	key, name := m.must(t, "m1", "backup", "key").stdout, ""
 	backup, err := past.Saved(func() error { name = m.saved(t, "m2"); return nil })
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	past.progress(t, "after the backup")
-	for _, n := range all {
+	for _, n := range three {
 		m.empty(t, n)
 		m.write(t, n, savedKey, key, 0o600)
 	}
 	began := time.Now()
-	if err := past.Restored(backup, func() (int64, error) { return m.restoreAll(t, s3, name, all...) }); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, past.Restored(backup, func() (int64, error) { return m.restoreAll(t, s3, name, three...) }))
 	t.Logf("measure: restore from a bucket on three empty hosts: %.1fs", time.Since(began).Seconds())
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	past.progress(t, "after the restore")
 	m.saved(t, "m3") // with the credentials that were restored
 
@@ -56,8 +52,11 @@ func TestRestoreFromABucket(t *testing.T) {
 	past.progress(t, "without m1")
 	m.powerOff(t, "m2")
 	kept := m.holds(t, "m3", "m1,m2")
+	m.refused(t, "m3", 3, "may come back", "recover", "--dry-run")
+	m.refused(t, "m3", 3, "is not lost", "recover", "--yes", "--lost", "m1,m2,m3")
 	began = time.Now()
 	if err := past.Recovered(kept, func() (int64, error) {
+		m.killAt(t, "m3", "stop:done", "recover", "--yes", "--lost", "m1,m2")
 		var r struct{ Recovered struct{ RaisedTo int64 } }
 		err := json.Unmarshal([]byte(m.must(t, "m3", "recover", "--yes", "--lost", "m1,m2", "-o", "json").stdout), &r)
 		return r.Recovered.RaisedTo, err
@@ -67,10 +66,10 @@ func TestRestoreFromABucket(t *testing.T) {
 	t.Logf("measure: recover with 1 of 3 left: %.1fs", time.Since(began).Seconds())
 	past.progress(t, "after the recovery")
 	m.powerOn(t, "m1", "m2")
-	m.healthy(t, all...)
+	m.stand(t, three)
+	m.shell(t, "m1", "ls -d /var/lib/hactl/etcd.replaced-*")
 	past.progress(t, "with all masters back")
 	past.judge(t)
-	m.addonsReady(t)
 }
 
 // saved makes a backup in the configured place, once no other is being made, and returns its name.

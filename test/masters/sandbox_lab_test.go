@@ -9,24 +9,36 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/whole"
 )
+
+// oneNode is a single master that is a node.
+var oneNode = hostcluster.Fixture[*masters]{
+	Boot: func(t *testing.T, disks string) *masters {
+		return bootNodes(t, whole.Options{Masters: 1, Lab: hosts.Config{Disks: disks}})
+	},
+	Create: func(m *masters, t *testing.T) {
+		// A singleton that the user added, and another one for which the user has opened everything.
+		m.write(t, "m1", "/etc/hactl/cluster.yaml.d/own.yaml", "singletons:\n- {name: kube-scheduler}\n- {name: kube-controller-manager}\n"+
+			"- {name: own, command: [/usr/bin/sleep, infinity]}\n- {name: opened, command: [/usr/bin/sleep, infinity]}\n", 0o644)
+		m.shell(t, "m1", "mkdir -p /etc/systemd/system/podmaster@opened.service.d")
+		m.write(t, "m1", "/etc/systemd/system/podmaster@opened.service.d/keys.conf", "[Service]\nInaccessiblePaths=\n", 0o644)
+		// containerd starts after the units, as it may at a boot. Another runtime has its socket directly in /run.
+		m.shell(t, "m1", "systemctl stop containerd && rm -r /run/containerd && "+
+			"systemd-run --unit runtime --socket-property=ListenStream=/run/docker.sock /usr/bin/true")
+		m.bootstrap(t, three[:1])
+	},
+	Await: func(m *masters, t *testing.T) { m.healthy(t, "m1") },
+}
 
 // Each unit on a real host sees exactly the keys that docs/security.md lists, even after these were
 // renewed while it runs. Only the API server and the agent can write to the
 // folder of the audit log. The balancer keeps its settings.
 func TestSandboxes(t *testing.T) {
-	m := up(t, 1)
-	m.configure(t, "m1")
-	// A singleton that the user added, and another one for which the user has opened everything.
-	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/own.yaml", "singletons:\n- {name: kube-scheduler}\n- {name: kube-controller-manager}\n"+
-		"- {name: own, command: [/usr/bin/sleep, infinity]}\n- {name: opened, command: [/usr/bin/sleep, infinity]}\n", 0o644)
-	m.shell(t, "m1", "mkdir -p /etc/systemd/system/podmaster@opened.service.d")
-	m.write(t, "m1", "/etc/systemd/system/podmaster@opened.service.d/keys.conf", "[Service]\nInaccessiblePaths=\n", 0o644)
-	// containerd starts after the units, as it may at a boot. Another runtime has its socket directly in /run.
-	m.shell(t, "m1", "systemctl stop containerd && rm -r /run/containerd && "+
-		"systemd-run --unit runtime --socket-property=ListenStream=/run/docker.sock /usr/bin/true")
-	m.bootstrap(t, []string{"m1"})
-	m.healthy(t, "m1")
+	m := oneNode.Share(t)
 	m.powersAreHidden(t)
 	m.drainOutlivesTheBalancer(t)
 	const pki = "/etc/kubernetes/pki/"

@@ -8,12 +8,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // The units that hactl writes for SELinux serve, hide the sockets, and make backups. The lab's kernel has
 // no SELinux, so the host only gets the file that says so.
 func TestUnitsForSELinux(t *testing.T) {
-	m := up(t, 1)
+	m := upNodes(t, whole.Options{Masters: 1})
 	m.configure(t, "m1")
 	m.shell(t, "m1", "mkdir /run/cgroup && mount --rbind /sys/fs/cgroup /run/cgroup && mount --make-rprivate /run/cgroup && "+
 		"mkdir /run/fs && mount -t tmpfs tmpfs /run/fs && mkdir /run/fs/cgroup /run/fs/selinux && echo 0 >/run/fs/selinux/enforce && "+

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -23,17 +22,11 @@ func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal fu
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	h, err := m.Named(host)
-	if err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
 	cmd, err := h.Command(ctx, "strace", "-f", "-qq", "-o", "/run/strace", "-p", strconv.Itoa(m.mainPID(t, host, "hactl-etcd")),
 		"-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dms", by.Milliseconds()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, err)
+	succeeds(t, cmd.Start())
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = cmd.Wait() }()
 	heal = func() {
@@ -59,14 +52,9 @@ func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal fu
 // A slow disk under etcd is a fault of etcd: no API server is restarted for it, and no host gives
 // up.
 func TestWatchdogSlowDisk(t *testing.T) {
-	names := []string{"m1", "m2", "m3"}
-	m := upWith(t, hosts.Config{Hosts: 3, Packages: []string{"strace"}})
-	m.configure(t, names...)
-	m.bootstrap(t, names)
-	m.healthy(t, names...)
-	m.addonsReady(t)
-	w := m.writer(t, names...)
-	pids, began := m.apiServers(t, names), time.Now()
+	m := shared(t)
+	w := m.writer(t, three...)
+	pids, began := m.apiServers(t, three), time.Now()
 
 	// Only the leader, by less than an election timeout: it stays leader, and every write waits for
 	// it.
@@ -76,11 +64,11 @@ func TestWatchdogSlowDisk(t *testing.T) {
 	w.progress(t, "with a slow disk under the leader")
 	t.Logf("measure: with 600 ms a sync under the leader: %v", summary(m.report(t, "m2")))
 	heal()
-	m.healthy(t, names...)
+	m.healthy(t, three...)
 
 	// All members, by more than a request's deadline: no write is agreed on in time.
 	var heals []func()
-	for _, n := range names {
+	for _, n := range three {
 		heals = append(heals, m.slowDisk(t, n, 4*time.Second))
 	}
 	testwait.For(t, "hactl status to tell that etcd is ill", patience, func() error {
@@ -102,8 +90,8 @@ func TestWatchdogSlowDisk(t *testing.T) {
 	for _, heal := range heals {
 		heal()
 	}
-	m.healthy(t, names...)
-	if after := m.apiServers(t, names); !slices.Equal(pids, after) {
+	m.healthy(t, three...)
+	if after := m.apiServers(t, three); !slices.Equal(pids, after) {
 		t.Errorf("API servers were restarted: main processes %v, before %v", after, pids)
 	}
 	for _, e := range m.restarts(t, "m1", began) {

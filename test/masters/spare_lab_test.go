@@ -8,14 +8,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a
-// test, and nothing that was written is lost. The lost master comes back as the next spare.
+// test, and nothing that was written is lost. The lost master comes back as the next spare, and is told to
+// take a place at once, but not that of a master that is still available.
 func TestASpareReplacesALostMaster(t *testing.T) {
 	m := m4StandsReady(t)
 	m.powerOff(t, "m4")
@@ -26,7 +26,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	w := m.writer(t, "m3", "m1")
 	w.progress(t, "before the loss")
 	m.powerOff(t, "m2")
-	awaitTimers(t, "the spare to tell of the loss", patience, func() error {
+	testwait.For(t, "the spare to tell of the loss", patience, func() error {
 		r := m.report(t, "m1")
 		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool {
 			return r.Object == "m4" && strings.Contains(r.Hint, "on m4: hactl join --in-place-of m2")
@@ -35,15 +35,14 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 		}
 		return nil
 	})
-	// Five minutes must pass, and a backup that is not on m2 must be made and tested.
-	awaitTimers(t, "the spare to take the place", 4*patience, func() error {
+	// replaceAfter must pass, and a backup that is not on m2 must be made and tested.
+	testwait.For(t, "the spare to take the place", 4*patience, func() error {
 		if v := m.voters(t, "m1"); !slices.Equal(v, []string{"m1", "m3", "m4"}) {
 			return fmt.Errorf("voters %v, reasons %+v", v, m.report(t, "m1").Reasons)
 		}
 		return nil
 	})
 	m.wellAgain(t, "m1")
-	m.nodeReady(t, "m4", time.Now())
 	m.frontDoors(t, "m1", "m3", "m4")
 	w.progress(t, "with the spare in the place of the lost master")
 	o := m.must(t, "m4", "events", "--unit", "hactl-etcd")
@@ -64,31 +63,18 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	m.must(t, "m2", append([]string{"join"}, oneDisk...)...)
 	m.standsReady(t, "m2")
 	m.oneOfEach(t)
-	w.lost(t)
-	m.addonsReady(t)
-}
 
-// An administrator can tell the spare to take a lost master's place at once, but not the place of a
-// master that is still available.
-func TestASpareIsToldToTakeAPlace(t *testing.T) {
-	m := m4StandsReady(t)
-	m.refused(t, "m4", 3, "it is not lost", "join", "--in-place-of", "m1")
-	w := m.writer(t, "m3", "m2")
-	w.progress(t, "before the loss")
+	m.refused(t, "m2", 3, "it is not lost", "join", "--in-place-of", "m1")
 	m.powerOff(t, "m1")
-	m.refused(t, "m4", 3, "without --lost-for, only its etcd member must be unreachable", "join", "--in-place-of", "m1", "--lost-for", "30m")
-	m.must(t, "m4", "join", "--in-place-of", "m1")
+	m.refused(t, "m2", 3, "without --lost-for, only its etcd member must be unreachable", "join", "--in-place-of", "m1", "--lost-for", "30m")
+	m.must(t, "m2", "join", "--in-place-of", "m1")
 	if v := m.voters(t, "m3"); !slices.Equal(v, []string{"m2", "m3", "m4"}) {
-		t.Errorf("voters %v after m4 was told to take the place of m1", v)
+		t.Errorf("voters %v after m2 was told to take the place of m1", v)
 	}
 	m.wellAgain(t, "m3")
-	m.nodeReady(t, "m4", time.Now())
 	m.frontDoors(t, "m2", "m3", "m4")
 	m.oneOfEach(t)
-	w.progress(t, "with the spare in the place of the lost master")
 	w.lost(t)
-	m.deleteNode(t, "m3", "m1")
-	m.addonsReady(t)
 }
 
 // oneDisk are the flags that bootstrap needs where all hosts share one disk; a spare remembers
@@ -100,7 +86,7 @@ func m4StandsReady(t *testing.T) *masters {
 	t.Helper()
 	m := up(t, 4)
 	text := strings.Replace(m.configText(t, "m1", "m2", "m3", "m4"), "name: m4,", "name: m4, spare: true,", 1) +
-		"etcd: {replaceAfter: 5m, backup: {every: 2m, keep: 5}}\n"
+		"etcd: {replaceAfter: 5m, backup: {every: 30s, keep: 5}}\n"
 	for _, h := range m.Hosts() {
 		m.write(t, h.Name(), "/etc/hactl/cluster.yaml", text, 0o644)
 	}

@@ -13,52 +13,9 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// A master that is only cut off is recovered, and the cut heals. Each front door stays in its cluster.
-// After the command that status prints, all API servers serve the one that was kept.
-func TestTwoClustersDoNotMix(t *testing.T) {
-	all := []string{"m1", "m2", "m3"}
-	m := shared(t)
-	if err := m.Partition(t.Context(), all[:1], all[1:]); err != nil {
-		t.Fatal(err)
-	}
-	m.eventually(t, "m1", "recover", "--yes", "--lost", "m2,m3")
-	m.create(t, "m1", "discarded")
-	if err := m.Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	m.awaitReason(t, "m2", status.CodeEtcdTwoClusters, "hactl recover --keep m2")
-	for host, foreign := range map[string]int{"m1": 2, "m2": 1} {
-		testwait.For(t, "the balancer of "+host+" to see the other cluster", patience, func() error {
-			if o := m.run(t.Context(), host, "lb", "status"); strings.Count(o.stdout, "foreign") != foreign {
-				return errors.New(o.String())
-			}
-			return nil
-		})
-	}
-	var want []string
-	for i := range 6 {
-		want = append(want, fmt.Sprint("kept-", i))
-		m.create(t, "m2", want[i])
-	}
-	m.must(t, "m1", "recover", "--keep", "m2", "--yes")
-	m.create(t, "m2", "later")
-	m.healthy(t, all...)
-	m.allServe(t, append(want, "later"), "discarded")
-	m.nodesHearOfChanges(t)
-}
-
-// nodesHearOfChanges replaces the pods of kube-proxy. Only a kubelet whose watch works ends the old pod, and starts the new one.
-func (m *masters) nodesHearOfChanges(t *testing.T) {
-	t.Helper()
-	m.kubectlOn(t, "m1", "-n", "kube-system", "rollout", "restart", "daemonset/kube-proxy")
-	m.kubectlOn(t, "m1", "-n", "kube-system", "rollout", "status", "daemonset/kube-proxy", "--timeout", patience.String())
-	m.addonsReady(t)
-}
-
 // Masters return with older images of their disks: one, which is rebuilt; then two, which go on while the
 // third is off. That one keeps the writes that they lack, and one command makes them the cluster's again.
 func TestOlderDiskImages(t *testing.T) {
-	all := []string{"m1", "m2", "m3"}
 	m := shared(t)
 	stopped := func(script string, hosts ...string) {
 		t.Helper()
@@ -82,15 +39,15 @@ func TestOlderDiskImages(t *testing.T) {
 	)
 	stopped(save, "m3")
 	start("m3")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	m.create(t, "m1", "one")
 	stopped(back, "m3")
 	start("m3")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 
 	stopped(save, "m1", "m2")
 	start("m1", "m2")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	m.create(t, "m3", "only-on-m3")
 	stopped("", "m3")
 	stopped(back+"; systemctl kill -s KILL kube-apiserver", "m1", "m2")
@@ -99,19 +56,8 @@ func TestOlderDiskImages(t *testing.T) {
 	start("m3")
 	m.awaitReason(t, "m1", status.CodeEtcdDiverged, "on m3: hactl recover --keep m3")
 	m.must(t, "m3", "recover", "--keep", "m3", "--yes")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	m.allServe(t, []string{"one", "only-on-m3"}, "on-old-data")
-}
-
-// eventually runs a hactl command until it succeeds.
-func (m *masters) eventually(t *testing.T, host string, args ...string) {
-	t.Helper()
-	testwait.For(t, strings.Join(args, " ")+" on "+host, patience, func() error {
-		if o := m.run(t.Context(), host, args...); o.code != 0 {
-			return errors.New(o.String())
-		}
-		return nil
-	})
 }
 
 // create creates a ConfigMap through the front door of host.

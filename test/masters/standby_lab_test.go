@@ -5,7 +5,6 @@ package masters
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -14,9 +13,9 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// Warm schedulers work in their units' sandbox, and one takes over when the holder loses its power.
-func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
-	m := shared(t)
+// schedulerLosesPower checks that warm schedulers work in their units' sandbox, and that one takes over when the
+// holder loses its power. That master stays off.
+func (m *masters) schedulerLosesPower(t *testing.T) {
 	says := func(host, want, script string) {
 		t.Helper()
 		testwait.For(t, fmt.Sprintf("%q on %s", want, host), patience, func() error {
@@ -36,24 +35,9 @@ func TestWarmSchedulersOnSystemdHosts(t *testing.T) {
 	}
 	binds("m1", "before")
 
-	holder := ""
-	testwait.For(t, "the scheduler's holder", patience, func() error {
-		r, err := m.Report(t.Context(), "m1")
-		if err != nil {
-			return err
-		}
-		for _, s := range r.Singletons {
-			if s.Name == config.KubeScheduler && s.Holder != "" {
-				holder = s.Holder
-				return nil
-			}
-		}
-		return errors.New("there is none")
-	})
+	holder := m.holder(t, config.KubeScheduler, three...)
 	m.powerOff(t, holder)
-	binds(three[(slices.Index(three, holder)+1)%len(three)], "after")
-
-	m.powerOn(t, holder)
-	m.healthy(t, three...)
-	m.kubectlOn(t, "m1", "delete", "pod", "before", "after", "--wait=false")
+	other := except(holder)[0]
+	binds(other, "after")
+	m.kubectlOn(t, other, "delete", "pod", "before", "after", "--wait=false")
 }

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // The key of the Secrets is in a file that only extraArgs names. The agent's test restore, in its
@@ -23,7 +24,7 @@ func TestOwnEncryptionKeyComesBack(t *testing.T) {
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "kept", "--from-literal=word=before")
 	m.saved(t, "m1") // so that the agent has one to test at its next check
 	backup, key := m.save(t, "m1")
-	awaitTimers(t, "the scheduled test restore", 3*patience, func() error {
+	testwait.For(t, "the scheduled test restore", 3*patience, func() error {
 		var r status.Report
 		if o := m.run(t.Context(), "m1", "status", "-o", "json"); json.Unmarshal([]byte(o.stdout), &r) != nil || r.Backups == nil || r.Backups.TestRestore == nil {
 			return errors.New("there was none")

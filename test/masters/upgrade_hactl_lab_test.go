@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -20,36 +19,29 @@ import (
 const installed = "/usr/local/bin/hactl"
 
 // One command brings hactl on three masters, and etcd with it, to the version of the program that
-// was called, and another one brings it back, while clients write and one master loses its power.
+// was called, while one master loses its power. Another one brings it back, and no write at the virtual IP fails.
 func TestHactlIsUpgradedByOneCommand(t *testing.T) {
 	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}})
-	all := []string{"m1", "m2", "m3"}
-	text := m.configText(t, all...) + "kubernetes: {binDir: " + kubeDir + "}\n"
-	for _, n := range all {
+	for _, n := range three {
 		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir+" && cp /opt/hactl/before/hactl /opt/hactl/bin/podmaster /usr/local/bin")
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
+		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+withVIP+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
 	}
-	var first sync.WaitGroup
-	for _, n := range all {
-		first.Go(func() {
-			if o := m.command(t.Context(), n, installed, "bootstrap"); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	first.Wait()
-	m.healthy(t, all...)
+	succeeds(t, m.Each(three, func(h *hosts.Host) error {
+		_, err := h.Exec(t.Context(), installed, "bootstrap", "--ignore-preflight", "DiskFsync")
+		return err
+	}))
+	m.healthy(t, three...)
 	old, young := m.hactls(t, "m1"), m.versionOf(t, "m1", hactl)
 	if strings.Contains(old, young) || !strings.Contains(old, "0000000000aa") {
 		t.Fatalf("it runs %s, and the new one is %s", old, young)
 	}
-	w := m.writer(t, all...)
+	w := m.writer(t, three...)
 	w.progress(t, "before the upgrade")
 	t.Log(m.must(t, "m1", "upgrade", "plan", "--hactl", "--ignore", "Backup"))
 	began := time.Now()
 	applied := make(chan outcome, 1)
 	go func() {
-		applied <- m.run(t.Context(), "m1", "upgrade", "apply", "--hactl", "--canary", "5s", "--ignore", "Backup")
+		applied <- m.run(t.Context(), "m1", "upgrade", "apply", "--hactl", "--canary", "1s", "--ignore", "Backup")
 	}()
 	cut := m.upgraded(t, "m1", "a master without the command in the middle of its turn", func(r upgrade.Record) bool {
 		return r.Doing != nil && r.Doing.Part == upgrade.Hactl && r.Doing.Master != "m1"
@@ -62,23 +54,23 @@ func TestHactlIsUpgradedByOneCommand(t *testing.T) {
 		t.Log(o)
 	}
 	t.Logf("measure: hactl of three masters with a power cut of %s: %.0f s", cut, time.Since(began).Seconds())
-	for _, n := range all {
+	for _, n := range three {
 		if got := m.hactls(t, n); strings.Contains(got, "0000000000aa") {
 			t.Errorf("%s runs\n%s", n, got)
 		}
 	}
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	w.progress(t, "after the upgrade")
 
 	began = time.Now()
-	t.Log(m.must(t, "m2", "upgrade", "rollback", "--yes"))
+	m.movesVIP(t, func(string) { t.Log(m.must(t, "m2", "upgrade", "rollback", "--yes")) })
 	t.Logf("measure: back: %.0f s", time.Since(began).Seconds())
-	for _, n := range all {
+	for _, n := range three {
 		if got := m.hactls(t, n); strings.Contains(got, young) {
 			t.Errorf("%s runs\n%s", n, got)
 		}
 	}
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	w.progress(t, "after the way back")
 	w.lost(t)
 }
@@ -87,7 +79,7 @@ func TestHactlIsUpgradedByOneCommand(t *testing.T) {
 func (m *masters) hactls(t *testing.T, host string) string {
 	t.Helper()
 	var all []string
-	for _, unit := range []string{"hactl-etcd", "hactl-lb", "hactl-agent"} {
+	for _, unit := range []string{"hactl-etcd", "hactl-lb", "hactl-agent", "hactl-vip"} {
 		pid := strings.TrimSpace(m.shell(t, host, "systemctl show -P MainPID "+unit).stdout)
 		all = append(all, unit+" "+m.versionOf(t, host, "/proc/"+pid+"/exe"))
 	}

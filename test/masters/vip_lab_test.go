@@ -21,7 +21,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,24 +33,15 @@ const (
 // failures, and IPv6.
 func TestVirtualIP(t *testing.T) {
 	m := up(t, 3)
-	apply := func(more string) {
-		t.Helper()
-		for _, n := range three {
-			m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+more, 0o644)
-		}
-		m.bootstrap(t, three)
-		m.healthy(t, three...)
-		m.addonsReady(t)
-	}
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, three...)+"frontDoor: {vip: 10.245.1.1}\n", 0o644) // the test's own
 	if o := m.run(t.Context(), "m1", "preflight"); o.code == 0 || !strings.Contains(o.stdout+o.stderr, "another machine has frontDoor.vip 10.245.1.1: ") {
 		t.Errorf("a foreign owner is not named: %v", o)
 	}
-	apply("")
+	m.apply(t, "", three...)
 	if o := m.must(t, "m1", "kubeconfig"); !strings.Contains(o.stderr, "depends on one master") {
 		t.Errorf("without a virtual IP: %s", o.stderr)
 	}
-	apply(withVIP)
+	m.apply(t, withVIP, three...)
 	m.vipHolder(t, three)
 
 	t.Run("an ordered move", func(t *testing.T) {
@@ -98,11 +88,10 @@ func TestVirtualIP(t *testing.T) {
 		})
 		m.powerOn(t, first, second)
 		m.healthy(t, three...)
-		m.addonsReady(t)
 		m.vipHolder(t, three)
 	})
 
-	apply("")
+	m.apply(t, "", three...)
 	for _, n := range three {
 		m.shell(t, n, "test ! -e /etc/systemd/system/hactl-vip.service")
 		if m.hasVIP(t, n) {
@@ -112,30 +101,12 @@ func TestVirtualIP(t *testing.T) {
 	m.must(t, "m1", "singleton", "rm", "--yes", "vip")
 }
 
-// A cluster has a virtual IP from the start. Its holder reboots, is upgraded and leaves, and no write fails.
+// The holder of the virtual IP restarts, reboots, goes into maintenance and leaves, and no write fails.
 func TestVirtualIPDuringPlannedWork(t *testing.T) {
-	m := upWith(t, hosts.Config{Hosts: 3, Binds: []hosts.Bind{{Source: hactlOf(t, "0000000000aa"), Target: "/opt/hactl/before"}}})
-	for _, n := range three {
-		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir+" && cp /opt/hactl/before/hactl /opt/hactl/bin/podmaster /usr/local/bin")
-		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+withVIP+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
-	}
-	succeeds(t, m.Each(three, func(h *hosts.Host) error {
-		_, err := h.Exec(t.Context(), installed, "bootstrap", "--ignore-preflight", "DiskFsync")
-		return err
-	}))
-	m.healthy(t, three...)
+	m := controlPlane.Copy(t)
+	m.apply(t, withVIP, three...)
 	during := func(name string, work func(t *testing.T, holder string)) {
-		t.Run(name, func(t *testing.T) {
-			m.addonsReady(t)
-			holder := m.vipHolder(t, three)
-			token := m.report(t, holder).VIP.Token
-			end := m.writeAtVIP(t)
-			work(t, holder)
-			end()
-			if m.report(t, except(holder)[0]).VIP.Token == token {
-				t.Error("the address has not moved")
-			}
-		})
+		t.Run(name, func(t *testing.T) { m.movesVIP(t, func(holder string) { work(t, holder) }) })
 	}
 	during("a restart of both units", func(t *testing.T, holder string) {
 		m.shell(t, holder, "systemctl restart hactl-vip kube-apiserver")
@@ -150,17 +121,8 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 		succeeds(t, h.Reboot(t.Context()))
 		m.healthy(t, three...)
 	})
-	during("an upgrade", func(t *testing.T, _ string) {
-		m.must(t, "m1", "upgrade", "apply", "--hactl", "--canary", "5s", "--ignore", "Backup")
-		t.Log(m.must(t, "m1", "upgrade", "status"))
-		for _, n := range three {
-			pid := strings.TrimSpace(m.shell(t, n, "systemctl show -P MainPID hactl-vip").stdout)
-			if runs := m.versionOf(t, n, "/proc/"+pid+"/exe"); strings.Contains(runs, "0000000000aa") {
-				t.Errorf("%s runs %s", n, runs)
-			}
-		}
-		m.healthy(t, three...)
-	})
+	during("maintenance", m.maintain)
+	during("all reboot in turn", func(t *testing.T, _ string) { m.patchAndReboot(t) })
 	during("leave and reset", func(t *testing.T, holder string) {
 		m.must(t, holder, "leave")
 		m.must(t, holder, "reset", "--yes")
@@ -170,6 +132,19 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 		}
 		m.vipHolder(t, except(holder))
 	})
+}
+
+// movesVIP checks that the work moves the virtual IP, and that no write at it fails.
+func (m *masters) movesVIP(t *testing.T, work func(holder string)) {
+	t.Helper()
+	holder := m.vipHolder(t, three)
+	token := m.report(t, holder).VIP.Token
+	end := m.writeAtVIP(t)
+	work(holder)
+	end()
+	if m.report(t, except(holder)[0]).VIP.Token == token {
+		t.Error("the address has not moved")
+	}
 }
 
 func except(names ...string) []string {
@@ -258,14 +233,14 @@ func (m *masters) writeAtVIP(t *testing.T) (end func()) {
 		}}
 	}
 	shared := client(true)
-	writers.Go(func() { write(shared, 20*time.Millisecond) })
-	writers.Go(func() { write(shared, 70*time.Millisecond) })
+	writers.Go(func() { write(shared, 50*time.Millisecond) })
+	writers.Go(func() { write(shared, 170*time.Millisecond) })
 	writers.Go(func() { write(client(false), 200*time.Millisecond) })
 	halt := func() { stop(); writers.Wait() }
 	t.Cleanup(halt)
 	more := func() {
 		t.Helper()
-		want := written.Load() + 50
+		want := written.Load() + 20
 		testwait.For(t, "more writes", patience, func() error {
 			if n := written.Load(); n < want {
 				return fmt.Errorf("%d of %d", n, want)

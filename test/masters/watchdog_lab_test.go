@@ -90,7 +90,6 @@ func (m *masters) restarts(t *testing.T, host string, after time.Time) []event.E
 // systemd restarts a process that ends, and the watchdog one that hangs, each once. Nothing is
 // restarted while the fault is etcd's. The times are printed.
 func TestWatchdogOnSystemdHosts(t *testing.T) {
-	names := []string{"m1", "m2", "m3"}
 	m := shared(t)
 
 	t.Run("Killed", func(t *testing.T) {
@@ -103,9 +102,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 			t.Errorf("ended: %+v, then %+v", ended, active)
 		}
 		began, err := strconv.ParseFloat(strings.TrimSpace(m.shell(t, "m2", `date -d "$(systemctl show --timestamp=us+utc -P ExecMainStartTimestamp kube-apiserver)" +%s.%N`).stdout), 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		t.Logf("measure: killed: end noticed after %.3fs, next process begun after %.3fs, active after %.1fs",
 			ended.Time.Sub(killed).Seconds(), began-float64(killed.UnixNano())/1e9, active.Time.Sub(killed).Seconds())
 		m.ready(t, "m2")
@@ -166,9 +163,9 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 	})
 
 	t.Run("SickEtcd", func(t *testing.T) {
-		m.healthy(t, names...)
+		m.healthy(t, three...)
 		pids := map[string]int{}
-		for _, n := range names {
+		for _, n := range three {
 			pids[n] = m.mainPID(t, n, "kube-apiserver")
 		}
 		sick := time.Now()
@@ -188,14 +185,8 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 			return nil
 		})
 		// Long enough for several restarts, if the watchdog blamed the API servers.
-		since := time.Now()
-		testwait.For(t, "half a minute without quorum", patience, func() error {
-			if time.Since(since) < 30*time.Second {
-				return errors.New("not yet")
-			}
-			return nil
-		})
-		for _, n := range names {
+		m.lookFor(t, "without quorum", 30*time.Second, nil)
+		for _, n := range three {
 			if now := m.mainPID(t, n, "kube-apiserver"); now != pids[n] {
 				t.Errorf("%s: the API server was restarted while etcd had no quorum", n)
 			}
@@ -205,7 +196,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 		}
 		m.shell(t, "m1", "systemctl start hactl-etcd")
 		m.shell(t, "m2", "systemctl start hactl-etcd")
-		m.healthy(t, names...)
+		m.healthy(t, three...)
 	})
 
 	t.Run("PauseOutlivesTheAgent", func(t *testing.T) {

@@ -31,22 +31,16 @@ const network = "/etc/cni/net.d/10-lab.conflist"
 // answer, whichever master is lost. Two commands remove it again.
 func TestWorker(t *testing.T) {
 	cfg := hosts.Config{Names: []string{"m1", "m2", "m3", "w1"}}
-	if err := node.Equip(t.Context(), &cfg); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, node.Equip(t.Context(), &cfg))
 	image, err := node.Image(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	m := upWith(t, cfg, controlPlaneOnly) // the user installs the kubelet and the network, and makes a master a node by hand
-	all := []string{"m1", "m2", "m3"}
-	m.configure(t, all...)
+	succeeds(t, err)
+	m := upWith(t, cfg)
+	m.alpha = true // the user installs the kubelet and the network, and makes a master a node by hand
+	m.configure(t, three...)
 	m.shell(t, "w1", "rm -r /etc/hactl") // no configuration and no master's token
-	if err := node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}))
 	m.shell(t, "w1", "mv "+network+" /root")
-	m.bootstrap(t, all)
+	m.bootstrap(t, three)
 
 	began := time.Now()
 	token := strings.TrimSpace(m.must(t, "m2", "token", "create", "--worker").stdout)
@@ -84,8 +78,8 @@ func TestWorker(t *testing.T) {
 	m.podAnswers(t, "m1")
 
 	// Whichever master dies, the kubelet renews its lease, and the pod, its logs and exec still work.
-	for i, lost := range all {
-		other := all[(i+1)%3]
+	for i, lost := range three {
+		other := three[(i+1)%3]
 		m.powerOff(t, lost)
 		off := time.Now()
 		testwait.For(t, "the kubelet to renew its lease without "+lost, patience, func() error {
@@ -94,12 +88,10 @@ func TestWorker(t *testing.T) {
 		t.Logf("measure: the kubelet's lease was renewed %.1fs after %s was lost", time.Since(off).Seconds(), lost)
 		m.podAnswers(t, other)
 		m.powerOn(t, lost)
-		m.healthy(t, all...)
+		m.healthy(t, three...)
 	}
 
-	if err := m.Host(4).Reboot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, m.Host(4).Reboot(t.Context()))
 	m.podAnswers(t, "m1")
 
 	// The service that the timer starts fetches the list of masters, even if the current one is wrong.
@@ -125,14 +117,12 @@ func TestWorker(t *testing.T) {
 	}
 
 	// A master becomes a node with its own token, and its own agent finds its kubelet.
-	if err := node.Install(t.Context(), m.Host(1), node.Options{Image: image, Worker: true}); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, node.Install(t.Context(), m.Host(1), node.Options{Image: image, Worker: true}))
 	o = m.run(t.Context(), "m1", "join", "--worker", "--label", "disk=hdd", "--ignore-preflight", "Forwarding")
 	if o.code != 0 || !strings.HasSuffix(o.stderr, "node m1 is ready\n") {
 		t.Fatal(o)
 	}
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 }
 
 // tokenOf returns the ID of the only worker token.

@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -18,7 +17,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -53,9 +51,7 @@ func (m *masters) doors(t *testing.T, names ...string) *writer {
 	w := &writer{done: make(chan struct{})}
 	for _, n := range names {
 		h, err := m.Named(n)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		w.doors = append(w.doors, fmt.Sprintf("https://%s:6443", h.Address()))
 		w.clients = append(w.clients, &http.Client{
 			Timeout: 5 * time.Second,
@@ -71,21 +67,9 @@ func (m *masters) doors(t *testing.T, names ...string) *writer {
 // adminTLS returns the CA and the client certificate of the current admin.conf.
 func (m *masters) adminTLS(t *testing.T) *tls.Config {
 	t.Helper()
-	text, err := m.Host(1).ReadFile(t.Context(), "/etc/kubernetes/admin.conf")
-	if err != nil {
-		t.Fatal(err)
-	}
-	k, err := pki.ParseKubeconfig(text)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := tls.X509KeyPair(k.Cert, k.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(k.CA)
-	return &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}, ServerName: pki.APIServerName, MinVersion: tls.VersionTLS13}
+	conf, err := m.TLS(t.Context(), "admin.conf")
+	succeeds(t, err)
+	return conf
 }
 
 func (w *writer) run(ctx context.Context) {
@@ -102,7 +86,7 @@ func (w *writer) run(ctx context.Context) {
 			}
 		}
 		w.mu.Unlock()
-		sleep.For(ctx, 20*time.Millisecond) // without a pause, the writes would take all processors from the hosts
+		sleep.For(ctx, 100*time.Millisecond) // without a pause, the writes would take all processors from the hosts
 	}
 }
 

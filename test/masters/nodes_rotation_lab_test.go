@@ -6,32 +6,27 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
-	"github.com/hactl/hactl/test/whole"
 )
 
-// companyCA creates a company's intermediate CA in /root/company.
-const companyCA = `mkdir /root/company && cd /root/company
+// companyCA returns a directory with ca.crt and ca.key of a company's intermediate CA.
+func companyCA(t *testing.T) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `
 printf 'basicConstraints = critical,CA:TRUE\nkeyUsage = critical,keyCertSign,cRLSign\n' > usages
 openssl req -x509 -newkey rsa:2048 -nodes -subj '/CN=Company Root' -days 3650 -keyout root.key -out root.crt
 openssl req -newkey rsa:2048 -nodes -subj '/CN=Company Kubernetes' -keyout ca.key -out ca.csr
-openssl x509 -req -in ca.csr -CA root.crt -CAkey root.key -days 3650 -extfile usages -out ca.crt
-`
-
-// upAndWorker brings up the default cluster's hosts and w1, which cluster.yaml names. The masters have that
-// file and a token.
-func upAndWorker(t *testing.T, cfg hosts.Config) *masters {
-	t.Helper()
-	c, err := whole.Prepare(t.Context(), whole.Options{Workers: 1, Lab: cfg})
-	succeeds(t, err)
-	m := &masters{Cluster: c.Cluster, whole: c}
-	t.Cleanup(func() { m.end(t) })
-	return m
+openssl x509 -req -in ca.csr -CA root.crt -CAkey root.key -days 3650 -extfile usages -out ca.crt`)
+	cmd.Dir = t.TempDir()
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return cmd.Dir
 }
 
 // The Kubernetes CA, at first a company's intermediate one, is replaced while a worker runs, and no
@@ -39,9 +34,7 @@ func upAndWorker(t *testing.T, cfg hosts.Config) *masters {
 // in the end nothing of the old CA is left on them. API servers forward requests to each other before
 // and after.
 func TestANodeGetsANewCA(t *testing.T) {
-	m := upAndWorker(t, hosts.Config{Packages: []string{"openssl"}})
-	m.shell(t, "m1", companyCA+"install -D -m 0644 ca.crt /etc/kubernetes/pki/ca.crt && install -m 0600 ca.key /etc/kubernetes/pki/ca.key")
-	m.bootstrap(t, three)
+	m := nodes.Take(t)
 	m.worker(t)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/alone.yaml", "apiServer: {extraArgs: {runtime-config: "+onlyM1+"=true}}\n", 0o644)
 	m.must(t, "m1", "bootstrap")
@@ -103,9 +96,7 @@ func (m *masters) forwarded(t *testing.T, others ...string) {
 	t.Helper()
 	for _, n := range others {
 		h, err := m.Named(n)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		testwait.For(t, n+" to forward a request to m1", patience, func() error {
 			o := m.admin(t, n, "--server", "https://"+h.Address().String()+":6444", "get", "--raw", "/apis/"+onlyM1+"/mutatingadmissionpolicies")
 			if o.code != 0 || !strings.Contains(o.stdout, "MutatingAdmissionPolicyList") {
@@ -139,9 +130,23 @@ func (m *masters) certificates(t *testing.T, host, path string) (all []*x509.Cer
 			continue
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			t.Fatal(err)
-		}
+		succeeds(t, err)
 		all = append(all, cert)
 	}
+}
+
+// worker makes w1 a node of the cluster, on which a pod answers.
+func (m *masters) worker(t *testing.T) {
+	t.Helper()
+	token := strings.TrimSpace(m.must(t, "m1", "token", "create", "--worker").stdout)
+	m.must(t, "w1", "join", "--worker", token, "--label", "disk=ssd", "--ignore-preflight", "Forwarding")
+	m.write(t, "m1", "/root/web.yaml", servingPod, 0o600)
+	m.kubectlOn(t, "m1", "apply", "-f", "/root/web.yaml")
+	m.podAnswers(t, "m1")
+}
+
+// pod is the process of w1's pod.
+func (m *masters) pod(t *testing.T) string {
+	t.Helper()
+	return m.shell(t, "w1", "pgrep -f '^/podwork serve'").stdout
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // With default settings every master has the backup, so one command line restores it everywhere.
@@ -18,10 +19,10 @@ import (
 // next one. What was written after the backup is there again, although the keys were rotated in between.
 // Kubelets and informers that have followed the restored cluster follow the old one again, without a restart.
 func TestUndoARestore(t *testing.T) {
-	m, all := shared(t), []string{"m1", "m2", "m3"}
+	m := nodes.Share(t)
 	name := m.saved(t, "m1")
-	awaitTimers(t, "the agents to copy the backup", 3*patience, func() error {
-		for _, n := range all {
+	testwait.For(t, "the agents to copy the backup", 3*patience, func() error {
+		for _, n := range three {
 			if o := m.run(t.Context(), n, "backup", "ls"); !strings.Contains(o.stdout, name) {
 				return errors.New(o.String())
 			}
@@ -33,7 +34,7 @@ func TestUndoARestore(t *testing.T) {
 	next := newTokenKeys(t)
 	next["sa.pub"] += m.checked(t, "m1", "cat", signer) // the pods keep their tokens
 	rotated := next["sa.pub"]
-	for _, n := range all {
+	for _, n := range three {
 		for file, text := range next {
 			m.write(t, n, "/etc/kubernetes/pki/"+file, text, 0o600)
 		}
@@ -42,7 +43,7 @@ func TestUndoARestore(t *testing.T) {
 	everywhere := func(do func(host string)) {
 		t.Helper()
 		var together sync.WaitGroup
-		for _, n := range all {
+		for _, n := range three {
 			together.Go(func() { do(n) })
 		}
 		together.Wait()
@@ -57,7 +58,7 @@ func TestUndoARestore(t *testing.T) {
 		}
 	})
 	m.shell(t, "m2", "! systemctl is-active hactl-upgrade")
-	m.healthy(t, all...)
+	m.healthy(t, three...)
 	if got := m.kubectlOn(t, "m1", "get", "secret", "-o", "name"); strings.Contains(got, "later") {
 		t.Fatalf("the restored cluster has what was written after the backup: %s", got)
 	}
@@ -69,13 +70,13 @@ func TestUndoARestore(t *testing.T) {
 			t.Error(o)
 		}
 	})
-	m.bootstrap(t, all)
-	m.healthy(t, all...)
+	m.bootstrap(t, three)
+	m.healthy(t, three...)
 	if got := m.kubectlOn(t, "m1", "get", "--raw", "/api/v1/configmaps?watch=1&timeoutSeconds=30&resourceVersion="+seen); !strings.Contains(got, `"code":410`) {
 		t.Errorf("a watcher that has seen revision %s is not told to list again: %q", seen, got)
 	}
 	m.nodesHearOfChanges(t)
-	for _, n := range all {
+	for _, n := range three {
 		if o := m.run(t.Context(), n, "restore", "--undo", "--yes"); !strings.Contains(o.stderr, "already been undone") {
 			t.Fatal(o)
 		}
@@ -96,9 +97,7 @@ func newTokenKeys(t *testing.T) map[string]string {
 	}
 	key, err2 := os.ReadFile(filepath.Join(dir, "sa.key"))
 	public, err3 := os.ReadFile(filepath.Join(dir, "sa.pub"))
-	if err := errors.Join(err, err2, err3); err != nil {
-		t.Fatal(err)
-	}
+	succeeds(t, errors.Join(err, err2, err3))
 	return map[string]string{"sa.key": string(key), "sa.pub": string(public)}
 }
 
