@@ -25,7 +25,7 @@ import (
 
 // The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := shared(t)
+	m := controlPlane.Copy(t) // its steps are parallel subtests
 	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), EtcdGet: m.etcdGet(t, "m1")}
 	cfg.KWOK, cfg.KWOKStages = kwok(t)
 	for _, n := range three {

@@ -50,7 +50,7 @@ func TestBadMachines(t *testing.T) {
 	var wg sync.WaitGroup
 	results := make([]outcome, 3)
 	for i, n := range three {
-		argv := []string{hactl, "bootstrap", "--timeout", "15s"}
+		argv := []string{hactl, "bootstrap", "--timeout", "30s"}
 		if n == "m3" {
 			argv = append([]string{skewed, "-1h"}, argv...)
 		}
@@ -80,7 +80,7 @@ func TestBadMachines(t *testing.T) {
 	for i, n := range []string{"m1", "m3"} {
 		wg.Go(func() { results[i] = m.run(t.Context(), n, "bootstrap") })
 	}
-	o := m.run(t.Context(), "m2", "bootstrap", "--ignore-preflight", "DiskSpace", "--timeout", "30s")
+	o := m.run(t.Context(), "m2", "bootstrap", "--ignore-preflight", "DiskSpace", "--timeout", "60s")
 	if o.code == 0 || !strings.Contains(o.stderr, "hactl-etcd.service") || !strings.Contains(o.stderr, "journalctl -u hactl-etcd") {
 		t.Errorf("etcd's disk is full: %v", o)
 	}

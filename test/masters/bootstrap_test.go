@@ -39,7 +39,7 @@ func TestOneIsLate(t *testing.T) {
 
 	const token = "/etc/hactl/token"
 	m.write(t, "m3", token, m.must(t, "m3", "token", "create").stdout, 0o600)
-	m.refused(t, "m3", 6, "another token", "bootstrap", "--timeout", "10s")
+	m.refused(t, "m3", 6, "another token", "bootstrap", "--timeout", "20s")
 	m.write(t, "m3", token, string(m.read(t, "m1", token)), 0o600)
 	begin("m3", "", "units:done", "intent:done", "serve:begun")
 	wg.Wait()

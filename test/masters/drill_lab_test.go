@@ -75,14 +75,15 @@ func TestDrills(t *testing.T) {
 	})
 }
 
-// drills returns faults among which each action and each part occurs, beside the manual's.
+// drills returns faults among which each action and each part occurs, beside the manual's. A podmaster is
+// frozen in a way of its own.
 func drills() []drill.Fault {
-	seen := map[string]bool{string(drill.Freeze): true, "etcd-leader": true}
+	seen := map[string]bool{string(drill.Freeze): true}
 	return slices.DeleteFunc(drill.Faults(), func(f drill.Fault) bool {
 		_, part, _ := strings.Cut(f.Name, "-")
 		repeats := seen[string(f.Action)] && seen[part]
 		seen[string(f.Action)], seen[part] = true, true
-		return repeats && os.Getenv("HACTL_FAULT_LONG") == ""
+		return repeats && f.Name != "freeze-podmaster" && os.Getenv("HACTL_FAULT_LONG") == ""
 	})
 }
 

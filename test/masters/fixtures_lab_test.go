@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/whole"
@@ -24,9 +25,12 @@ addons: {network: {enabled: false}, kube-proxy: {enabled: false}, dns: {enabled:
 
 // controlPlane is three masters that are no nodes. The hosts m4 and m5 have only its cluster.yaml and token.
 var controlPlane = hostcluster.Fixture[*masters]{
-	Boot:   func(t *testing.T, disks string) *masters { return boot(t, hosts.Config{Hosts: 5, Disks: disks}) },
-	Create: func(m *masters, t *testing.T) { m.apply(t, "", three...) },
-	Await:  func(m *masters, t *testing.T) { m.healthy(t, three...) },
+	Boot: func(t *testing.T, disks string) *masters { return boot(t, hosts.Config{Hosts: 5, Disks: disks}) },
+	Create: func(m *masters, t *testing.T) {
+		m.apply(t, "", three...)
+		m.awaitEvent(t, "m1", "the first test restore, which each copy would repeat", time.Time{}, "backup", func(e event.Event) bool { return e.Action == "rehearse" })
+	},
+	Await: func(m *masters, t *testing.T) { m.healthy(t, three...) },
 }
 
 // shared returns the running controlPlane. The test must have no parallel subtests: while it waits for them, go

@@ -36,6 +36,10 @@ openssl x509 -req -in ca.csr -CA root.crt -CAkey root.key -days 3650 -extfile us
 func TestANodeGetsANewCA(t *testing.T) {
 	m := nodes.Take(t)
 	m.worker(t)
+	for _, n := range m.Names() { // systemd has this timer, so it cannot be injected
+		m.write(t, n, "/etc/systemd/system/hactl-config.timer.d/soon.conf", "[Timer]\nOnUnitInactiveSec=10s\nAccuracySec=1s\n", 0o644)
+		m.shell(t, n, "systemctl daemon-reload")
+	}
 	m.write(t, "m1", "/etc/hactl/cluster.yaml.d/alone.yaml", "apiServer: {extraArgs: {runtime-config: "+onlyM1+"=true}}\n", 0o644)
 	m.must(t, "m1", "bootstrap")
 	m.forwarded(t, "m2", "m3")
@@ -65,7 +69,7 @@ func TestANodeGetsANewCA(t *testing.T) {
 	if now.Equal(old) {
 		t.Error("it is the old CA")
 	}
-	// The masters drop the old CA first; the node checks every minute.
+	// The masters drop the old CA first.
 	testwait.For(t, "the node to know the new CA alone", patience, func() error {
 		if n := strings.Count(m.shell(t, "w1", "cat /etc/kubernetes/pki/ca.crt").stdout, "BEGIN"); n != 1 {
 			return fmt.Errorf("it knows %d", n)

@@ -41,8 +41,8 @@ func TestUnits(t *testing.T) {
 			t.Errorf("the target's restart left %q alone", l)
 		}
 	}
-	// The node's programs, and a backup that has begun, are not part of the target.
-	const left = "pgrep -a '^(hactl|podmaster|kube-)' | grep -v -e ' lb pods ' -e ' config fetch' -e '/kube-proxy ' -e ' backup save '"
+	// The node's programs, and a backup or test restore that has begun, are not part of the target.
+	const left = "pgrep -a '^(hactl|podmaster|kube-)' | grep -v -e ' lb pods ' -e ' config fetch' -e '/kube-proxy ' -e ' backup ' -e '=unix:'"
 	if o := m.command(t.Context(), "m1", "sh", "-c", "systemctl stop hactl.target && ! "+left+" && systemctl start hactl.target"); o.code != 0 {
 		t.Errorf("left running by the target's stop: %v", o)
 	}

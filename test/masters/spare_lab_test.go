@@ -8,9 +8,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/testwait"
+	"github.com/hactl/hactl/test/whole"
 )
 
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a
@@ -25,6 +27,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 
 	w := m.writer(t, "m3", "m1")
 	w.progress(t, "before the loss")
+	m.saved(t, "m1")
 	m.powerOff(t, "m2")
 	testwait.For(t, "the spare to tell of the loss", patience, func() error {
 		r := m.report(t, "m1")
@@ -35,7 +38,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 		}
 		return nil
 	})
-	// replaceAfter must pass, and a backup that is not on m2 must be made and tested.
+	// replaceAfter must pass, and a backup that is not on m2 must be tested.
 	testwait.For(t, "the spare to take the place", 4*patience, func() error {
 		if v := m.voters(t, "m1"); !slices.Equal(v, []string{"m1", "m3", "m4"}) {
 			return fmt.Errorf("voters %v, reasons %+v", v, m.report(t, "m1").Reasons)
@@ -43,6 +46,7 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 		return nil
 	})
 	m.wellAgain(t, "m1")
+	m.nodeReady(t, "m4", time.Now())
 	m.frontDoors(t, "m1", "m3", "m4")
 	w.progress(t, "with the spare in the place of the lost master")
 	o := m.must(t, "m4", "events", "--unit", "hactl-etcd")
@@ -84,9 +88,9 @@ var oneDisk = []string{"--ignore-preflight", "DiskFsync"}
 // m4StandsReady brings up three masters, and a fourth host as their spare.
 func m4StandsReady(t *testing.T) *masters {
 	t.Helper()
-	m := up(t, 4)
+	m := upNodes(t, whole.Options{Masters: 4})
 	text := strings.Replace(m.configText(t, "m1", "m2", "m3", "m4"), "name: m4,", "name: m4, spare: true,", 1) +
-		"etcd: {replaceAfter: 5m, backup: {every: 30s, keep: 5}}\n"
+		"etcd: {replaceAfter: 5m}\naddons: {dns: {enabled: false}, metrics: {enabled: false}}\n"
 	for _, h := range m.Hosts() {
 		m.write(t, h.Name(), "/etc/hactl/cluster.yaml", text, 0o644)
 	}

@@ -10,13 +10,15 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // The key of the Secrets is in a file that only extraArgs names. The agent's test restore, in its
 // sandbox, starts an API server with it. Then the backup alone brings the Secret back on an empty machine.
 func TestOwnEncryptionKeyComesBack(t *testing.T) {
-	m := up(t, 1)
+	m := upWith(t, hosts.Config{Hosts: 1, Environment: []string{hostcluster.RealTimers}}) // the Secret is there before the first check
 	m.write(t, "m1", "/root/key.yaml", "---\n{apiVersion: apiserver.config.k8s.io/v1, kind: EncryptionConfiguration, resources: [{resources: [secrets], "+
 		"providers: [aescbc: {keys: [{name: mine, secret: "+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))+"}]}]}]}", 0o600)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, "m1")+"apiServer: {extraArgs: {encryption-provider-config: /root/key.yaml}}\n", 0o644)

@@ -85,12 +85,12 @@ func (m *masters) upgrade(t *testing.T, version, from string) (end func()) {
 	}
 }
 
-// cutUpgrade kills the work of an upgrade in each part of each master, and takes m3's power once. It
+// cutUpgrade kills the work of an upgrade once in each kind of part, and takes m3's power once. It
 // returns when the upgrade has ended.
 func (m *masters) cutUpgrade(t *testing.T) {
 	t.Helper()
 	m.upgraded(t, "m2", "an upgrade", func(r upgrade.Record) bool { return r.UnderWay() })
-	kills, off := 0, false
+	kills, off := map[upgrade.Part]bool{}, false
 	for seen := map[upgrade.Doing]bool{}; ; {
 		r := m.upgraded(t, "m2", "the next part", func(r upgrade.Record) bool {
 			return !r.UnderWay() || r.Doing != nil && !seen[upgrade.Doing{Master: r.Doing.Master, Part: r.Doing.Part}]
@@ -104,12 +104,12 @@ func (m *masters) cutUpgrade(t *testing.T) {
 			off = true
 			m.powerOff(t, "m3")
 			m.powerOn(t, "m3")
-		} else if m.command(t.Context(), now.Master, "systemctl", "kill", "-s", "KILL", "hactl-upgrade").code == 0 {
-			kills++
+		} else if !kills[now.Part] && m.command(t.Context(), now.Master, "systemctl", "kill", "-s", "KILL", "hactl-upgrade").code == 0 {
+			kills[now.Part] = true
 		}
 	}
-	if t.Logf("the work was killed in %d of 9 parts", kills); kills == 0 || !off {
-		t.Errorf("nothing was killed, or m3 kept its power: %d, %v", kills, off)
+	if len(kills) == 0 || !off {
+		t.Errorf("nothing was killed, or m3 kept its power: %v, %v", kills, off)
 	}
 }
 

@@ -17,7 +17,7 @@ type test struct{ pkg, name string }
 func (t test) dir() string { return strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/") }
 
 // find returns the tests that exist only with the tag, package by package. Of a list of tags, the last one
-decides. It compiles nothing.
+// decides. It compiles nothing.
 func find(ctx context.Context, module, tag string, patterns []string) ([]test, error) {
 	without, err := testFiles(ctx, module, tag[:max(0, strings.LastIndex(tag, ","))], patterns)
 	if err != nil {

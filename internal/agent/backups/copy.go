@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/ledger"
+	"github.com/hactl/hactl/internal/base/inject"
 )
 
 // copying is the state of this master's copies of backups that only masters' own disks have.
@@ -26,7 +27,7 @@ func copyDue(s ledger.State, last *copyAttempt, now time.Time) bool {
 	if len(s.OnlyOnOwnDisks()) == 0 {
 		return false
 	}
-	return last == nil || last.newest != s.Newest().Newest || last.failed && now.Sub(last.at) >= copyRetryAfter
+	return last == nil || last.newest != s.Newest().Newest || last.failed && now.Sub(last.at) >= inject.Timer(copyRetryAfter)
 }
 
 // copyRetryAfter is the pause after a failed copy. The usual cause is a master that restarts.
