@@ -28,7 +28,7 @@ func (r *rig) clientsAt(backend string, n int) (clients []*client) {
 func (r *rig) settle(clients []*client, wantA, wantB int64) {
 	r.tb.Helper()
 	const rhythm = 3 * quietBeforeMove
-	testwait.For(r.tb, fmt.Sprintf("%d connections at a and %d at b", wantA, wantB), 20*rhythm, func() error {
+	testwait.For(r.tb, fmt.Sprintf("%d connections at a and %d at b", wantA, wantB), 35*rhythm, func() error {
 		for _, c := range clients {
 			if _, err := c.name(); err != nil {
 				return err

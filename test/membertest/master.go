@@ -301,6 +301,7 @@ func (m *Master) WaitServing() {
 // StopEach stops the members one by one, and ends the test if one fails.
 func StopEach(ms ...*Master) {
 	for _, m := range ms {
+		m.TB.Helper()
 		if err := m.Stop(); err != nil {
 			m.TB.Fatal(err)
 		}

@@ -265,6 +265,7 @@ func (j *journey) powerCut(s site) {
 	other := j.masters[(slices.Index(j.masters, lost)+1)%len(j.masters)]
 	s.healthy(lost.Name())
 	s.must(lost.Name(), "hactl singleton move --yes --timeout 5m --to "+lost.Name()+" kube-scheduler")
+	s.says(lost.Name(), "systemctl show -p StatusText podmaster@kube-scheduler", "=holding")
 	j.ledgerOn(s, lost)
 	j.visitDuring(s, lost, other)
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")

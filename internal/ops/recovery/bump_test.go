@@ -84,7 +84,6 @@ func listsAgain(t *testing.T, cl *clientv3.Client, seen int64) {
 
 // As after an undo, every master asks for it at the same time. Clients write meanwhile.
 func TestBumpLosesNoWrite(t *testing.T) {
-	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	on := withAgents(t, c, hosts)
 	seen := time.Now().UnixMicro() // what a restored cluster would have served

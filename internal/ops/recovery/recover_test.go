@@ -61,7 +61,7 @@ func TestMain(m *testing.M) {
 		fmt.Fprintln(os.Stderr, "an agent took this program for hactl:", os.Args[1:])
 		os.Exit(1)
 	}
-	parallel.AtLeast(5)
+	parallel.AtLeast(3)
 	etcdtest.VerifyTestMain(m)
 }
 
