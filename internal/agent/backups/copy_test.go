@@ -20,8 +20,8 @@ func TestCopyDue(t *testing.T) {
 		"after a start":       {[]ledger.Destination{own}, nil, true},
 		"a new backup":        {[]ledger.Destination{own}, &copyAttempt{"old", now, false}, true},
 		"copied":              {[]ledger.Destination{own}, &copyAttempt{"new", now.Add(-time.Hour), false}, false},
-		"just failed":         {[]ledger.Destination{own}, &copyAttempt{"new", now, true}, false},
-		"failed a while ago":  {[]ledger.Destination{own}, &copyAttempt{"new", now.Add(-copyRetryAfter), true}, true},
+		"just failed":         {[]ledger.Destination{own}, &copyAttempt{"new", now.Add(-179 * time.Second), true}, false},
+		"failed a while ago":  {[]ledger.Destination{own}, &copyAttempt{"new", now.Add(-3 * time.Minute), true}, true},
 		"a bucket has it":     {[]ledger.Destination{own, bucket}, nil, false},
 		"the bucket lacks it": {[]ledger.Destination{own, failing}, nil, true},
 	} {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"log/slog"
 	"maps"
 	"os"
 	"os/exec"
@@ -11,9 +12,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -26,6 +29,7 @@ import (
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A backup that another master makes is no failure. Only the reason says so, not the message.
@@ -114,11 +118,11 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 		}
 		b.background.Wait()
 	}
-	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - time.Second) })
+	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - 90*time.Second) })
 	if len(ran) != 0 {
 		t.Errorf("the leader's agent did not wait: %v", ran)
 	}
-	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - headStart - time.Second) })
+	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - 2*time.Minute) })
 	busy := errors.New("the API server is not ready")
 	b.Calm.Busy, b.Calm.Logger = func(context.Context) error { return busy }, b.Logger
 	check(func(s *ledger.State) {
@@ -152,6 +156,21 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	}
 	if want := []string{"warn backup-broken", "end backup-broken"}; !slices.Equal(changes, want) {
 		t.Errorf("events %v, want %v, each once", changes, want)
+	}
+	// The master with the newest backup has a head start of two minutes, also if a spare waits.
+	for age, want := range map[time.Duration]int{90 * time.Second: 0, 2 * time.Minute: 1} {
+		for _, lost := range [][]string{nil, {"m3"}} {
+			ran, b.neededSince, b.Lost = nil, time.Now().Add(-age), func(context.Context) []string { return lost }
+			check(func(s *ledger.State) {
+				s.Destinations, s.TestRestore = []ledger.Destination{{URL: b.Plan.To[0], Newest: "newer", Made: b.neededSince, Master: "m2"}}, nil
+				if lost != nil {
+					s.TestRestore = &ledger.TestRestore{At: time.Now()} // no regular one is due
+				}
+			})
+			if len(ran) != want {
+				t.Errorf("after %v, with %v lost: ran %v, want %d test restores", age, lost, ran, want)
+			}
+		}
 	}
 	if err := atomicfile.MkdirWrite(collect.OutsideFile(b.Layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700); err != nil {
 		t.Fatal(err)
@@ -232,4 +251,27 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 			t.Errorf("%s: %+v, %v; want the error %q", name, s.TestRestore, err, c.want)
 		}
 	}
+}
+
+type etcdDown struct{ clientv3.KV }
+
+func (etcdDown) Get(context.Context, string, ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	return nil, errors.New("etcd is down")
+}
+
+// The pause varies by a twentieth. Without etcd, the check only logs a line.
+func TestBackupsAreCheckedAfterAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		book := must.Get(ledger.New(&clientv3.Client{KV: etcdDown{}}, make([]byte, 32), "prod"))(t)
+		for d, want := range map[time.Duration]int{56 * time.Second: 0, 64 * time.Second: 1} {
+			var log strings.Builder
+			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			err := (&Scheduler{Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}).Run(ctx)
+			cancel()
+			if got := strings.Count(log.String(), "etcd is down"); err != nil || got != want {
+				t.Errorf("%d checks in %v, want %d; %v", got, d, want, err)
+			}
+		}
+	})
 }

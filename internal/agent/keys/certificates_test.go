@@ -112,9 +112,12 @@ func TestCertificatesThatCannotBeRenewedAreReported(t *testing.T) {
 			t.Errorf("they are %s, and told is %v", status, c.Check(t.Context()))
 		}
 		c.issue = issue
-		c.Ensure()
-		if err := c.Check(t.Context()); err != nil {
-			t.Errorf("it works again: %v", err)
+		go func() { _ = c.Run(t.Context()) }()
+		time.Sleep(59 * time.Second)
+		early := c.Check(t.Context())
+		time.Sleep(2 * time.Second)
+		if err := c.Check(t.Context()); early == nil || err != nil {
+			t.Errorf("%v, and then %v; want it to work again after a minute", early, err)
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -11,10 +12,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -80,4 +84,20 @@ func TestServiceCheck(t *testing.T) {
 	round(fails, down)
 	s.Cluster.APIServer.PodAccess = config.PodsBalancer
 	round(fails, down, "pod-access hactl-pods: w1, w2")
+}
+
+// The pause varies by a twentieth. Without a kubeconfig, the check only logs a line.
+func TestServicesAreCheckedAfterHalfAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for d, want := range map[time.Duration]int{28 * time.Second: 0, 32 * time.Second: 1} {
+			var log strings.Builder
+			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
+			ctx, cancel := context.WithTimeout(t.Context(), d)
+			err := (&ServiceCheck{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}).Run(ctx)
+			cancel()
+			if got := strings.Count(log.String(), "not checked"); err != nil || got != want {
+				t.Errorf("%d checks in %v, want %d; %v", got, d, want, err)
+			}
+		}
+	})
 }

@@ -203,11 +203,11 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	}
 	now = reborn.state.Mark.WellSince
 	steps(59, reborn, m2)
-	if got := strings.Join(h1.log, ", "); got != "stop podmaster@kube-scheduler" {
-		t.Errorf("well for less than a minute: did %q", got)
+	if got := strings.Join(h1.log, ", "); got != "stop podmaster@kube-scheduler" || !h1.drained["m1"] || !h2.drained["m1"] {
+		t.Errorf("well for less than a minute: did %q, drained %v %v", got, h1.drained, h2.drained)
 	}
 	settled(reborn, false)
-	steps(3, reborn, m2)
+	steps(1, reborn, m2)
 	if len(h1.drained)+len(h2.drained) > 0 {
 		t.Errorf("well for a minute: drained %v %v", h1.drained, h2.drained)
 	}
@@ -377,8 +377,11 @@ func TestReboot(t *testing.T) {
 	if steps(120 + 299); reboots != 0 {
 		t.Errorf("%d reboots before it was marked for 5 minutes", reboots)
 	}
-	if steps(63); reboots != 2 {
-		t.Errorf("%d tries within a minute of a refusal, want one, and one more after it", reboots)
+	steps(2 + 59)
+	early := reboots
+	steps(1)
+	if early != 1 || reboots != 2 {
+		t.Errorf("%d tries until 59s after a refusal, and %d a second later; want 1 and 2", early, reboots)
 	}
 	refuse = nil
 	if steps(60); reboots != 3 {

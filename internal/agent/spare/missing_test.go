@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/config"
 )
 
@@ -81,7 +83,14 @@ func TestHowLongAMasterHasBeenMissing(t *testing.T) {
 	}
 }
 
-// It checks repeatedly.
+// noMembers is an etcd in which no master has been replaced.
+type noMembers struct{ clientv3.Cluster }
+
+func (noMembers) MemberList(context.Context, ...clientv3.OpOption) (*clientv3.MemberListResponse, error) {
+	return &clientv3.MemberListResponse{}, nil
+}
+
+// It checks every 30 seconds, and names a master half of replaceAfter after the first check.
 func TestMissingMastersAreChecked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -91,10 +100,14 @@ func TestMissingMastersAreChecked(t *testing.T) {
 			isOn:  func(context.Context, string) bool { return false },
 			gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "x"}, []string{"master"}),
 		}
+		m.cfg.Cluster = &config.Cluster{Masters: []config.Master{{}, {Spare: true}}, Etcd: config.Etcd{ReplaceAfter: 2 * time.Hour}}
+		m.cfg.Etcd = &etcdconn.Conn{Cluster: &clientv3.Client{Cluster: noMembers{}}}
 		go func() { _ = m.Run(ctx) }()
-		time.Sleep(time.Hour + time.Second)
-		if got := m.longerThan(time.Hour - missingEvery); len(got) != 1 || len(m.longerThan(time.Hour)) != 0 {
-			t.Errorf("after an hour: %v", m.gone)
+		time.Sleep(time.Hour + 29*time.Second)
+		early := m.ToReplace(ctx)
+		time.Sleep(2 * time.Second)
+		if got := m.ToReplace(ctx); len(early) != 0 || len(got) != 1 {
+			t.Errorf("to replace: %v, and then %v; want none, and then m2", early, got)
 		}
 		cancel()
 		synctest.Wait()

@@ -98,9 +98,10 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 		t.Error("a place that was not taken is still being taken")
 	}
 	broken = nil
-	time.Sleep(2 * time.Minute)
-	if !s.check(t.Context()) || replacing(l) != "" || StandsBy(c, l) {
-		t.Errorf("it has taken the place, and tells %+v", *s.reported.Load())
+	time.Sleep(min(time.Until(s.pausedUntil), 2*time.Minute) - time.Millisecond) // the first check is just too early
+	began := time.Now()
+	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) || time.Since(began) != 15*time.Second || replacing(l) != "" || StandsBy(c, l) {
+		t.Errorf("Run = %v after %v, and it reports %+v; want a member after 15s", err, time.Since(began), *s.reported.Load())
 	}
 	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) {
 		t.Errorf("as a member, Run = %v, want that the agent exits", err)

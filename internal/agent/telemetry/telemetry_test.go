@@ -17,10 +17,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestATaskRunsWhileItsAddonIsEnabled(t *testing.T) {
@@ -65,6 +69,27 @@ func TestATaskRunsWhileItsAddonIsEnabled(t *testing.T) {
 		cancel()
 		after("stopped", 0, 0, 0)
 	})
+}
+
+func TestObjectsAreCheckedEveryMinute(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureKubeconfigs(filepath.Dir(l.Kubeconfig("admin")), "https://unused.invalid:6443"))(t)
+	for name, run := range map[string]func(context.Context, func(error)){
+		"an object in order":           periodic(l, time.Second, func(context.Context, *apiclient.Client) error { return nil }),
+		"a guard without a kubeconfig": (&Telemetry{Layout: layout.Layout{Root: t.TempDir()}}).guard(builtin.LogStore(), config.Storage{}),
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
+			defer cancel()
+			began, at := time.Now(), []time.Duration{}
+			run(ctx, func(error) { at = append(at, time.Since(began)) })
+			if !slices.Equal(at, []time.Duration{0, time.Minute}) {
+				t.Errorf("%s: checks at %v", name, at)
+			}
+		})
+	}
 }
 
 // secretServer is an API server with one Secret.
