@@ -59,7 +59,7 @@ func joinsProveTheNetwork(s site) {
 	})
 
 	s.sh("w2", `nft 'add table inet firewall; add chain inet firewall in { type filter hook input priority 0; }; add rule inet firewall in udp dport 8472 drop'`)
-	said := s.helped("w2", join, "UDP port 8472 (VXLAN) is blocked", "nft delete table inet firewall")
+	said := s.helped("w2", join, "UDP port 8472 (VXLAN) is blocked", "nft flush table inet firewall")
 	if !strings.Contains(said, "a pod reaches a pod on w1") {
 		s.t.Fatalf("the join has not proved the network:\n%s", said)
 	}

@@ -67,11 +67,15 @@ func (s site) opensAll(host, dir string) {
 // theKeysAreStolen gives s1 what a stolen master has: all keys, a kubelet, and the timer that asks for certificates of a new CA.
 func theKeysAreStolen(s site) {
 	s.ok(s.Join(s.t.Context(), "s1"))
+	// The rotation waits for that timer, and for an API server that only reads its keys every minute, or when it starts.
+	s.on(s.Names(), `mkdir -p /etc/systemd/system/hactl-config.timer.d; cd $_
+		printf '[Timer]\nOnUnitInactiveSec=4\nRandomizedDelaySec=0\nAccuracySec=1\n' >often.conf
+		systemctl daemon-reload; systemctl restart hactl-config.timer`)
 	s.sh("m1", "cp -rL /etc/kubernetes/pki /shared/stolen")
 	s.told("m1", "cert revoke-node s1 --yes")
 	s.opensAll("s1", "/shared/stolen")
 
-	s.told("m1", "cert rotate-all --yes --at-once --timeout 20m")
+	s.t.Log(s.helped("m1", "cert rotate-all --yes --at-once --timeout 20m", "older encryption file", "systemctl restart kube-apiserver"))
 	s.opensAll("m1", "/etc/kubernetes/pki")
 	if open, _ := s.opens("s1", "/shared/stolen"); len(open) > 0 {
 		s.t.Errorf("the stolen keys are still accepted at %q", open)

@@ -108,11 +108,11 @@ func (s site) edit(script string) {
 	s.ok(s.Bootstrap(s.t.Context(), s.Masters...))
 }
 
-// helped runs hactl, which must succeed, and runs the cure when hactl prints the words. It returns all that hactl printed.
+// helped runs hactl, which must print the words and succeed. It runs the cure each time, and returns all that hactl printed.
 func (s site) helped(host, args, words, cure string) string {
 	s.t.Helper()
 	return s.sh(host, fmt.Sprintf(`set -o pipefail; HACTL_IGNORE_PREFLIGHT=DiskFsync %s %s 2>&1 |
-		{ while read -r line; do echo "$line"; if [[ $line = *%q* ]]; then %s; exec cat; fi; done; false; }`, hostcluster.Hactl, args, words, cure))
+		{ seen=false; while read -r line; do echo "$line"; if [[ $line = *%q* ]]; then %s; seen=true; fi; done; $seen; }`, hostcluster.Hactl, args, words, cure))
 }
 
 // prints waits until a script prints the words.

@@ -64,7 +64,7 @@ func breakAPIServer(s site) {
 	runs("/etc/passwd")
 	s.ends("HACTL_IGNORE_PREFLIGHT=DiskFsync hactl bootstrap --timeout 3m", "kube-apiserver.service keeps failing", "Permission denied", "exit 4")
 	runs("/bin/cat /missing")
-	said := s.helped("m1", "bootstrap", "warning: kube-apiserver.service keeps failing", "rm "+dropIn+"; systemctl daemon-reload")
+	said := s.helped("m1", "bootstrap", "warning: kube-apiserver.service keeps failing", "rm -f "+dropIn+"; systemctl daemon-reload")
 	if !strings.Contains(said, "/missing: No such file") {
 		s.t.Errorf("the warning lacks the cause:\n%s", said)
 	}
