@@ -123,6 +123,9 @@ func summarize[T any](all []T) string {
 func stillServes(r *status.Report, name string) string {
 	var held []string
 	for _, m := range r.Masters {
+		if m.Name == name && m.Agent.Reachable && m.Processes == nil { // an API server closes its port before it ends
+			return "the agent of " + name + " has not reported its units"
+		}
 		for _, p := range m.Processes {
 			if m.Name == name && status.Withdraws(p.Name) && p.Active != "inactive" && p.Active != "failed" {
 				held = append(held, p.Name)

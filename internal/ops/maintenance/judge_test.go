@@ -82,6 +82,16 @@ func TestObstaclesAndTheirMutants(t *testing.T) {
 	}
 }
 
+func TestUnitsThatAreNotReportedMayStillRun(t *testing.T) {
+	for _, up := range []bool{true, false} {
+		r := healthy()
+		r.Masters[0].Agent.Reachable, r.Masters[0].Processes, r.APIServers[0].Ready = up, nil, status.No
+		if waits := stillServes(r, "m1"); (waits != "") != up {
+			t.Errorf("the master is up: %v; the command waits for %q", up, waits)
+		}
+	}
+}
+
 func TestWhatIsAwaited(t *testing.T) {
 	if got := stillServes(healthy(), "m2"); !strings.HasSuffix(got, "kube-apiserver, the lease of kube-scheduler, etcd's leadership") {
 		t.Errorf("m2: %s", got)
