@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { hostcluster.Main(m) }
 // threeNodes has three masters that are nodes. Kubernetes gives none of them up, so only hactl reacts to a loss.
 var threeNodes = declare(site.start, Options{Spares: 1, Config: `addons: {metrics: {enabled: false}, monitoring: {withoutGrafana: true}}
 singletons: [{name: kube-scheduler}, {name: kube-controller-manager, extraArgs: {node-monitor-grace-period: 1h}}]
-apiServer: {extraArgs: {shutdown-watch-termination-grace-period: 2s}}
+apiServer: {extraArgs: {shutdown-watch-termination-grace-period: 2s, request-timeout: 20s}} # the latter limits a stop
 `})
 
 func TestGuestbook(t *testing.T)                          { followGuestbook(threeNodes.share(t)) }
