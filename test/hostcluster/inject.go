@@ -5,7 +5,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 )
 
-// RealTimers, in a lab's Environment, injects nothing but the CPU pressure. The hosts share a kernel, so the
+// RealTimers is for a lab's Environment, and injects only the CPU pressure. The hosts share a kernel, so the
 // real pressure is that of the whole test.
 const RealTimers = inject.Variable + "=pressure=0"
 
