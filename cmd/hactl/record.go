@@ -104,7 +104,11 @@ func wordsOf(c *cli.Context, name string) string {
 			continue
 		}
 		word := "--" + flag
-		if _, yes := f.(*cli.BoolFlag); !yes {
+		switch f.(type) {
+		case *cli.BoolFlag:
+		case *cli.StringSliceFlag:
+			word += "=" + strings.Join(c.StringSlice(flag), ",")
+		default:
 			word += "=" + fmt.Sprint(c.Value(flag))
 		}
 		words = append(words, word)

@@ -122,3 +122,14 @@ func TestRecordedCommandsContainNoToken(t *testing.T) {
 		}
 	}
 }
+
+func TestAListIsRecordedAsItIsTyped(t *testing.T) {
+	var got string
+	app := &cli.App{Flags: []cli.Flag{&cli.StringSliceFlag{Name: "lost"}}, Action: func(c *cli.Context) error {
+		got = wordsOf(c, "recover")
+		return nil
+	}}
+	if err := app.Run([]string{"recover", "--lost", "m1", "--lost", "m2"}); err != nil || got != "--lost=m1,m2" {
+		t.Errorf("recorded %q, %v", got, err)
+	}
+}
