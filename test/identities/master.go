@@ -12,14 +12,12 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"encoding/pem"
-	"net"
 	"net/http"
 	"regexp"
 	"strings"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/rest"
@@ -173,9 +171,6 @@ func (c *cluster) etcd(cert, key []byte) *clientv3.Client {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(c.read(keys + "etcd/ca.crt"))
 	cfg := etcdclient.Config{Endpoints: settings.EtcdClientURLs(), TLS: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS13}}
-	if dial := c.admin.Dial; dial != nil { // it leads into a lab's network
-		cfg.DialOptions = []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return dial(ctx, "tcp", address) })}
-	}
 	client, err := etcdclient.New(cfg)
 	c.check(err)
 	c.Cleanup(func() { c.check(client.Close()) })
