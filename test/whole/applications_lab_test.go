@@ -83,6 +83,7 @@ func reachApplications(s site) {
 			s.t.Log(s.Logs(s.t.Context(), "local-path-storage", "metallb-system", "traefik"))
 		}
 	}()
+	s.kubectl("delete", "pods", "--all", "--now") // those of earlier tests would block a drain
 	s.offer(storageAndIngress + ", loadBalancer: {addresses: [10.0.0.50]}")
 	s.edit(`$a\  storage: {enabled: true, path: /srv/volumes}\n  ingress: {enabled: true}\n  loadBalancer: {}`)
 	s.until("the Gateway API", func() error { return s.Apply(s.t.Context(), shop) })
