@@ -206,7 +206,7 @@ lab: build kube $(if $(LAB),,e2e-tools) ## for a change to what runs on hosts: t
 .PHONY: matrix
 matrix: build kube ## the lab's tests with other releases of Kubernetes, hactl and Debian (root); LAB='-run Suites'
 	@for set in before between betweennode; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite -tag lab,matrix $(LAB) $(LAB_TESTS)
+	$(GO) run ./test/suite -tag lab,matrix -beyond lab $(LAB) $(LAB_TESTS)
 
 .PHONY: due
 due: kube ## list what make lab would run, with the time that each test took last
@@ -216,8 +216,7 @@ due: kube ## list what make lab would run, with the time that each test took las
 vm: kube ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
 	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
 	@for set in node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) run ./test/suite -tag lab,vm $(LAB) ./test/packages ./internal/failover/fencer
-	$(if $(LAB),,$(GO) run ./test/suite -run '^TestARM64$$' ./test/packages)
+	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
 
 .PHONY: cilium
 cilium: ## the manual's recipe for Cilium on systemd hosts, without and with kube-proxy, each with a power cut (12 min, and Cilium's build once; root, Debian packages, micromamba)

@@ -16,10 +16,9 @@ type test struct{ pkg, name string }
 
 func (t test) dir() string { return strings.TrimPrefix(t.pkg, "github.com/hactl/hactl/") }
 
-// find returns the tests that exist only with the tag, package by package. Of a list of tags, the last one
-// decides. It compiles nothing.
-func find(ctx context.Context, module, tag string, patterns []string) ([]test, error) {
-	without, err := testFiles(ctx, module, tag[:max(0, strings.LastIndex(tag, ","))], patterns)
+// find returns the tests that exist with tag, but not with base alone, package by package. It compiles nothing.
+func find(ctx context.Context, module, tag, base string, patterns []string) ([]test, error) {
+	without, err := testFiles(ctx, module, base, patterns)
 	if err != nil {
 		return nil, err
 	}

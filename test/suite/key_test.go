@@ -20,7 +20,7 @@ func TestWhatAChangeDiscards(t *testing.T) {
 		write(t, filepath.Join(dir, name), text)
 	}
 	must.Get(output(exec.Command("git", "init", dir)))(t)
-	tests := must.Get(find(t.Context(), dir, "long", []string{"./..."}))(t)
+	tests := must.Get(find(t.Context(), dir, "long", "", []string{"./..."}))(t)
 	read := func() (map[test]string, string) {
 		tree := must.Get(readTree(t.Context(), dir, "long"))(t)
 		return must.Get(tree.keys(t.Context(), tests))(t), must.Get(tree.key(t.Context(), []string{"./test/a"}))(t)

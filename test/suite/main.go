@@ -21,13 +21,14 @@ import (
 )
 
 type options struct {
-	tag, only        string
+	tag, base, only  string
 	again, list, key bool
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.tag, "tag", "lab", "run the tests that exist only with this build `TAG`")
+	flag.StringVar(&o.base, "beyond", "", "leave out the tests that need only this build `TAG`")
 	flag.StringVar(&o.only, "run", "", "only the tests whose names match `REGEXP`")
 	flag.BoolVar(&o.again, "again", false, "also run those that have passed")
 	flag.BoolVar(&o.list, "list", false, "only list the tests that are due")
@@ -56,7 +57,7 @@ func run(ctx context.Context, o options, patterns []string) error {
 	if err != nil {
 		return fmt.Errorf("-run: %w", err)
 	}
-	tests, err := find(ctx, ".", o.tag, patterns)
+	tests, err := find(ctx, ".", o.tag, o.base, patterns)
 	if err != nil {
 		return err
 	}

@@ -57,7 +57,7 @@ func module(t *testing.T) (dir string, tests []test) {
 	} {
 		write(t, filepath.Join(dir, name), text)
 	}
-	tests, err := find(t.Context(), dir, "long", []string{"./..."})
+	tests, err := find(t.Context(), dir, "long", "", []string{"./..."})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -149,10 +149,10 @@ func TestDueTestsAreListedWithTheirLastTimes(t *testing.T) {
 	out.has(t, `^due +a +TestChanged +last took 1m0s\ndue +a +TestNew +no time yet\n2 of 3 tests are due; 1 of them have run before, in 1m0s`)
 }
 
-func TestTheLastTagDecides(t *testing.T) {
+func TestTheBaseTagsTestsAreLeftOut(t *testing.T) {
 	dir, _ := module(t)
 	write(t, filepath.Join(dir, "a/longer_test.go"), "//go:build long && longer\n\npackage a\n\nfunc TestLonger() {}\n")
-	if got, err := find(t.Context(), dir, "long,longer", []string{"./..."}); err != nil || len(got) != 1 || got[0].name != "TestLonger" {
+	if got, err := find(t.Context(), dir, "long,longer", "long", []string{"./..."}); err != nil || len(got) != 1 || got[0].name != "TestLonger" {
 		t.Errorf("found %v, %v", got, err)
 	}
 }
