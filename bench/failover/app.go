@@ -122,7 +122,7 @@ func (p *appPlane) visitDuring(ctx context.Context, f failure, host string) (sam
 	s := sample{Failure: f.name, Host: host, Time: time.Now()}
 	if f.what == pressed {
 		api := apiclient.Over(&http.Client{Transport: p.admin.transport(true)}, p.admin.server)
-		wg.Go(func() { api.Follow(running, string(apiclient.Nodes), alarms.listed, alarms.changed) })
+		wg.Go(func() { apiclient.Follow(running, api, apiclient.Nodes, alarms.listed, alarms.changed) })
 		err = p.press(ctx, cmp.Or(p.Pressure, usualPressure))
 	} else {
 		p.harmed = host

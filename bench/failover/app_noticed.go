@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/failover"
 )
@@ -114,18 +114,14 @@ type alarms struct {
 	count int
 }
 
-func (a *alarms) listed(_ string, nodes []json.RawMessage) {
+func (a *alarms) listed(_ string, nodes []*corev1.Node) {
 	for _, n := range nodes {
 		a.changed("", n)
 	}
 }
 
-func (a *alarms) changed(_ string, object json.RawMessage) {
-	var n corev1.Node
-	if json.Unmarshal(object, &n) != nil {
-		return
-	}
-	lost := takenForLost(n)
+func (a *alarms) changed(_ watch.EventType, n *corev1.Node) {
+	lost := takenForLost(*n)
 	if a.lost == nil {
 		a.lost = map[string]bool{}
 	}

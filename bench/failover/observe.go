@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
@@ -147,7 +146,7 @@ func crowd(ctx context.Context, c *client, n int) (stop func()) {
 		wg.Go(func() {
 			kubelet := apiclient.Over(&http.Client{Transport: c.transport(true)}, c.server).As("system:node:"+worker, "system:nodes")
 			defer kubelet.Close()
-			kubelet.Follow(ctx, "/api/v1/services", func(string, []json.RawMessage) {}, func(string, json.RawMessage) {})
+			apiclient.Follow(ctx, kubelet, apiclient.Services, func(string, []*corev1.Service) {}, func(watch.EventType, *corev1.Service) {})
 		})
 	}
 	return func() { cancel(); wg.Wait() }

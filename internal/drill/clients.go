@@ -17,11 +17,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/history/configmaps"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 const (
@@ -200,12 +202,14 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 		s.Every = cmp.Or(s.Every, beat)
 		wg.Go(func() { results[i] = load.Run(ctx, s) })
 	}
-	wg.Go(func() { c.follow(ctx, "/configmaps", func(json.RawMessage) { news = append(news, time.Now()) }) })
+	wg.Go(func() {
+		follow(ctx, c, apiclient.ConfigMaps, func(*corev1.ConfigMap) { news = append(news, time.Now()) })
+	})
 	wg.Go(func() {
 		known := map[string]bool{}
-		c.follow(ctx, "/pods", func(o json.RawMessage) {
-			if name := judged(o); name != "" && !known[name] {
-				known[name] = true
+		follow(ctx, c, apiclient.Pods, func(p *corev1.Pod) {
+			if conditions.OfPod(p, corev1.PodScheduled).Type != "" && !known[p.Name] { // the scheduler has handled it
+				known[p.Name] = true
 				placed = append(placed, time.Now())
 			}
 		})
@@ -273,27 +277,13 @@ func pod(i int) any {
 	}}
 }
 
-// judged returns the name of a pod if the scheduler has handled it.
-func judged(o json.RawMessage) string {
-	var p corev1.Pod
-	if json.Unmarshal(o, &p) != nil {
-		return ""
-	}
-	for _, c := range p.Status.Conditions {
-		if c.Type == corev1.PodScheduled {
-			return p.Name
-		}
-	}
-	return ""
-}
-
-// follow calls each for every object below path, and whenever it changes.
-func (c *Clients) follow(ctx context.Context, path string, each func(json.RawMessage)) {
+// follow calls each for every object of r in the drill's namespace, and whenever it changes.
+func follow[T any, P apiclient.Object[T]](ctx context.Context, c *Clients, r apiclient.Resource, each func(*T)) {
 	api := apiclient.Over(c.http(), c.Server)
 	defer api.Close()
-	api.Follow(ctx, c.path+path, func(_ string, all []json.RawMessage) {
+	apiclient.Follow[T, P](ctx, api, r.In(c.namespace), func(_ string, all []*T) {
 		for _, o := range all {
 			each(o)
 		}
-	}, func(_ string, o json.RawMessage) { each(o) })
+	}, func(_ watch.EventType, o *T) { each(o) })
 }

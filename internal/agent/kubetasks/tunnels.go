@@ -1,15 +1,15 @@
 package kubetasks
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"log/slog"
 	"maps"
-	"net/http"
 	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -43,45 +43,37 @@ func (t TunnelNodes) Run(ctx context.Context) error {
 	return nil
 }
 
-// follow returns when its watch ends.
+// follow returns when the Nodes must be listed again, or a write has failed.
 func (t TunnelNodes) follow(ctx context.Context, api *apiclient.Client) error {
-	var before metav1.PartialObjectMetadataList // the watch begins before the list, so it misses no change
-	if err := api.Do(ctx, http.MethodGet, apiclient.Nodes.With("limit=1"), nil, &before); err != nil {
-		return err
-	}
-	listed, err := apiclient.List[metav1.PartialObjectMetadata](ctx, api, apiclient.Nodes, nil)
-	if err != nil {
-		return err
-	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
 	nodes := map[string]bool{}
-	for _, n := range listed {
-		nodes[n.Name] = n.DeletionTimestamp == nil
-	}
-	if err := t.write(ctx, api, nodes); err != nil {
-		return err
-	}
-	return api.Watch(ctx, apiclient.Nodes.With("watch=1&resourceVersion="+before.ResourceVersion), func(kind string, object json.RawMessage) error {
-		var n metav1.PartialObjectMetadata
-		if err := json.Unmarshal(object, &n); err != nil {
-			return err
+	write := func() {
+		if err := t.write(ctx, api, nodes); err != nil {
+			fail(err)
 		}
-		exists := kind != "DELETED" && n.DeletionTimestamp == nil
-		if nodes[n.Name] == exists {
-			return nil
+	}
+	err := apiclient.ListAndWatch(ctx, api, apiclient.Nodes, func(_ string, all []*metav1.PartialObjectMetadata) {
+		for _, n := range all {
+			nodes[n.Name] = n.DeletionTimestamp == nil
 		}
-		nodes[n.Name] = exists
-		return t.write(ctx, api, nodes)
+		write()
+	}, func(kind watch.EventType, n *metav1.PartialObjectMetadata) {
+		if exists := kind != watch.Deleted && n.DeletionTimestamp == nil; nodes[n.Name] != exists {
+			nodes[n.Name] = exists
+			write()
+		}
 	})
+	return cmp.Or(context.Cause(ctx), err)
 }
 
 // write needs no watch of the revocations, because each one ends with the deletion of its Node.
 func (t TunnelNodes) write(ctx context.Context, api *apiclient.Client, exists map[string]bool) error {
-	policies, err := apiclient.List[metav1.PartialObjectMetadata](ctx, api, apiclient.AdmissionPolicies, nil)
-	if apiclient.Ignore(err, http.StatusNotFound) != nil { // without that API no node can be revoked
+	revoked, err := revoke.List(ctx, api)
+	if err != nil {
 		return err
 	}
 	return egress.WriteNodes(t.Layout.TunnelNodesFile(), slices.DeleteFunc(slices.Sorted(maps.Keys(exists)), func(node string) bool {
-		revoked := revoke.PolicyName(node)
-		return !exists[node] || slices.ContainsFunc(policies, func(p metav1.PartialObjectMetadata) bool { return p.Name == revoked })
+		return !exists[node] || revoke.Among(revoked, node)
 	}))
 }

@@ -2,7 +2,6 @@ package nodefailover
 
 import (
 	"encoding/json"
-	"fmt"
 	"testing"
 	"time"
 
@@ -16,7 +15,7 @@ func TestTheReportNamesMarkedAndUnfencedNodes(t *testing.T) {
 	c := newCluster(t, "fence")
 	c.prober, c.nodes = &probe.Prober{}, map[string]node{}
 	add := func(name, annotation, value, taints string) {
-		c.changed("ADDED", fmt.Appendf(nil, `{"metadata": {"name": %q, "annotations": {%q: %q}}, "spec": {"taints": [%s]}}`, name, annotation, value, taints))
+		c.changed("ADDED", nodeOf(t, `{"metadata": {"name": %q, "annotations": {%q: %q}}, "spec": {"taints": [%s]}}`, name, annotation, value, taints))
 	}
 	expect := func(want string) {
 		t.Helper()
@@ -54,7 +53,7 @@ func TestANodeInMaintenanceIsNotMissed(t *testing.T) {
 		want     float64
 	}{{false, time.Minute, 1}, {true, time.Minute, 0}, {true, 2 * time.Hour, 1}} {
 		const node = `{"metadata": {"name": "a"}, "spec": {"unschedulable": %v, "taints": [{"key": "hactl/silent", "value": "traffic", "timeAdded": %q}]}}`
-		c.changed("MODIFIED", fmt.Appendf(nil, node, tc.cordoned, c.time.Add(-tc.silent).Format(time.RFC3339)))
+		c.changed("MODIFIED", nodeOf(t, node, tc.cordoned, c.time.Add(-tc.silent).Format(time.RFC3339)))
 		all, err := registry.Gather()
 		if err != nil || all[0].GetName() != "hactl_nodes_marked" || all[0].GetMetric()[0].GetGauge().GetValue() != tc.want {
 			t.Errorf("%+v: %v (%v)", tc, all, err)

@@ -78,7 +78,7 @@ func newCluster(t *testing.T, level string) *cluster {
 		now:     func() time.Time { return c.time },
 	}
 	ctl.prober, ctl.nodes = &probe.Prober{}, map[string]node{}
-	ctl.changed("ADDED", []byte(`{"metadata": {"name": "n2"}, "status": {"allocatable": {"pods": "1"}}}`))
+	ctl.changed("ADDED", nodeOf(t, `{"metadata": {"name": "n2"}, "status": {"allocatable": {"pods": "1"}}}`))
 	ctl.register(prometheus.NewRegistry())
 	c.leader = &leader{Controller: ctl, incidents: map[string]*incident{}}
 	return c

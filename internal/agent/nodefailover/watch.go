@@ -2,7 +2,6 @@ package nodefailover
 
 import (
 	"context"
-	"encoding/json"
 	"log/slog"
 	"net"
 	"strconv"
@@ -12,8 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -113,10 +114,7 @@ func (c *Controller) Run(ctx context.Context) error {
 		c.prober.Round(ctx)
 		if h, _ := c.prober.Hearing(); before != [2]int{len(h.Silent), len(h.Heard)} {
 			before = [2]int{len(h.Silent), len(h.Heard)}
-			select {
-			case wake <- struct{}{}:
-			default:
-			}
+			latest.Wake(wake)
 		}
 	}
 	return nil
@@ -129,17 +127,18 @@ func (c *Controller) follow(ctx context.Context) {
 		if err != nil {
 			continue // other parts report a missing kubeconfig
 		}
-		watch, cancel := context.WithTimeout(ctx, relistEvery)
-		api.Follow(watch, string(apiclient.Nodes), c.listed, func(kind string, object json.RawMessage) { c.changed(kind, object) })
+		term, cancel := context.WithTimeout(ctx, relistEvery)
+		apiclient.Follow(term, api, apiclient.Nodes, c.listed, c.changed)
 		cancel()
 		api.Close()
 	}
 }
 
-func (c *Controller) listed(_ string, objects []json.RawMessage) {
+func (c *Controller) listed(_ string, all []*corev1.Node) {
 	names := map[string]bool{}
-	for _, o := range objects {
-		names[c.changed("ADDED", o)] = true
+	for _, n := range all {
+		c.changed(watch.Added, n)
+		names[n.Name] = true
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -151,21 +150,17 @@ func (c *Controller) listed(_ string, objects []json.RawMessage) {
 	c.complete = true
 }
 
-func (c *Controller) changed(kind string, object json.RawMessage) (name string) {
-	var n corev1.Node
-	if json.Unmarshal(object, &n) != nil {
-		return ""
-	}
+func (c *Controller) changed(kind watch.EventType, n *corev1.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if kind == "DELETED" {
+	if kind == watch.Deleted {
 		c.forget(n.Name)
-		return n.Name
+		return
 	}
 	_, fencer := n.Annotations[failover.NonceAnnotation]
 	scheduling := &corev1.Node{Spec: n.Spec, Status: corev1.NodeStatus{Allocatable: n.Status.Allocatable}}
 	scheduling.Name, scheduling.Labels = n.Name, n.Labels
-	now := node{addressOf(&n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, failover.PoolOf(n.Spec.Taints), scheduling, factsOf(&n)}
+	now := node{addressOf(n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, failover.PoolOf(n.Spec.Taints), scheduling, factsOf(n)}
 	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer || old.pool != now.pool {
 		c.rings = nil
 	}
@@ -175,7 +170,6 @@ func (c *Controller) changed(kind string, object json.RawMessage) (name string) 
 		target.Address = net.JoinHostPort(now.address, strconv.Itoa(int(port)))
 	}
 	c.prober.Set(n.Name, target)
-	return n.Name
 }
 
 func (c *Controller) forget(name string) {

@@ -5,16 +5,26 @@ import (
 	"fmt"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
 )
 
+func nodeOf(t *testing.T, format string, args ...any) (n *corev1.Node) {
+	t.Helper()
+	if err := json.Unmarshal(fmt.Appendf(nil, format, args...), &n); err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
 // A revocation ends with the deletion of the Node.
 func TestADeletedNodeIsGoneAndNobodysWitness(t *testing.T) {
 	c := &Controller{Config: Config{Voters: func() []config.Master { return nil }}, nodes: map[string]node{}, prober: &probe.Prober{}}
-	object := func(i int) json.RawMessage {
-		return fmt.Appendf(nil, `{"metadata": {"name": "n%d", "annotations": {%q: "a"}}, "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.%[1]d"}]}}`,
+	object := func(i int) *corev1.Node {
+		return nodeOf(t, `{"metadata": {"name": "n%d", "annotations": {%q: "a"}}, "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.%[1]d"}]}}`,
 			i, failover.NonceAnnotation)
 	}
 	want := func(when string, gone bool, peers int) {
@@ -24,14 +34,16 @@ func TestADeletedNodeIsGoneAndNobodysWitness(t *testing.T) {
 		}
 	}
 	want("while the API has not answered", false, 0)
-	c.listed("", []json.RawMessage{object(1), object(2), object(3)})
+	c.listed("", []*corev1.Node{object(1), object(2), object(3)})
 	want("with three nodes", false, 2)
 	c.changed("DELETED", object(2))
 	want("after the deletion", true, 1)
 	c.changed("ADDED", object(2))
 	want("after it has registered again", false, 2)
-	c.listed("", []json.RawMessage{object(1), object(3)})
+	c.listed("", []*corev1.Node{object(1), object(3)})
 	want("after a deletion that the watch has missed", true, 1)
-	c.changed("MODIFIED", append([]byte(`{"spec": {"taints": [{"key": "node-role.kubernetes.io/control-plane", "effect": "NoSchedule"}]},`), object(3)[1:]...))
+	master := object(3)
+	master.Spec.Taints = []corev1.Taint{{Key: "node-role.kubernetes.io/control-plane", Effect: "NoSchedule"}}
+	c.changed("MODIFIED", master)
 	want("beside a tainted master", true, 0)
 }

@@ -3,7 +3,6 @@ package storage
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"net/http"
@@ -11,6 +10,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -87,7 +89,7 @@ func (c *Controller) watch(ctx context.Context, wake func()) {
 			continue
 		}
 		term, cancel := context.WithTimeout(ctx, reconnectEvery)
-		_ = api.Watch(term, apiclient.Volumes.With("watch=1"), func(string, json.RawMessage) error { wake(); return nil })
+		_ = apiclient.Watch(term, api, apiclient.Volumes, nil, func(watch.EventType, *metav1.PartialObjectMetadata) error { wake(); return nil })
 		cancel()
 		api.Close()
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"syscall"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -14,7 +13,6 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/transport"
 )
@@ -96,7 +94,7 @@ func newClient(server string, connections *http.Client, via http.RoundTripper) *
 // Close closes the client's idle connections.
 func (c *Client) Close() { c.connections.CloseIdleConnections() }
 
-// Do sends a request with in as its JSON body, and decodes the answer into out. Either can be nil.
+// Do sends a request with in as its JSON body, and decodes the response into out. Either can be nil.
 // A PATCH is a merge patch.
 func (c *Client) Do(ctx context.Context, method, path string, in, out any) error {
 	return c.within(ctx, timeout, method, path, in, out)
@@ -105,12 +103,12 @@ func (c *Client) Do(ctx context.Context, method, path string, in, out any) error
 func (c *Client) within(ctx context.Context, limit time.Duration, method, path string, in, out any) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	answer, err := c.send(ctx, method, path, in)
+	response, err := c.send(ctx, method, path, in)
 	if err != nil {
 		return err
 	}
-	defer answer.Close()
-	text, err := io.ReadAll(answer)
+	defer response.Close()
+	text, err := io.ReadAll(response)
 	if err != nil || out == nil {
 		return err
 	}
@@ -122,37 +120,7 @@ func (c *Client) Open(ctx context.Context, path string) (io.ReadCloser, error) {
 	return c.send(ctx, http.MethodGet, path, nil)
 }
 
-// Watch calls the function each for every event of the watch at path, starting with the existing
-// objects as added. It returns when the connection ends, which balancers and servers cause now and
-// then, when ctx ends, or when the function returns an error.
-func (c *Client) Watch(ctx context.Context, path string, each func(kind string, object json.RawMessage) error) error {
-	events, err := c.Open(ctx, path)
-	if err != nil {
-		return err
-	}
-	defer events.Close()
-	for dec := json.NewDecoder(events); ; {
-		var event metav1.WatchEvent
-		err := dec.Decode(&event)
-		switch {
-		case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET):
-			return nil
-		case err != nil:
-			return err
-		case event.Type == string(watch.Error):
-			status := metav1.Status{Code: http.StatusInternalServerError}
-			if err := json.Unmarshal(event.Object.Raw, &status); err != nil {
-				return err
-			}
-			return errorOf(status)
-		}
-		if err := each(event.Type, event.Object.Raw); err != nil {
-			return err
-		}
-	}
-}
-
-// send returns the body of a successful answer.
+// send returns the body of a successful response.
 func (c *Client) send(ctx context.Context, method, path string, in any) (io.ReadCloser, error) {
 	if c.invalid != nil {
 		return nil, c.invalid
@@ -169,6 +137,6 @@ func (c *Client) send(ctx context.Context, method, path string, in any) (io.Read
 		}
 		req.SetHeader("Content-Type", kind).Body(body)
 	}
-	answer, err := req.Stream(ctx)
-	return answer, translate(err)
+	response, err := req.Stream(ctx)
+	return response, translate(err)
 }

@@ -2,7 +2,6 @@ package apiclient
 
 import (
 	"context"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -12,6 +11,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/watch"
 )
 
 func serve(t *testing.T, handler http.HandlerFunc) *Client {
@@ -71,7 +73,7 @@ func TestList(t *testing.T) {
 func TestWatch(t *testing.T) {
 	cut := false
 	c := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintln(w, `{"type": "ADDED", "object": {"a": 1}}`)
+		fmt.Fprintln(w, `{"type": "ADDED", "object": {"metadata": {"name": "a"}}}`)
 		if cut {
 			_ = http.NewResponseController(w).Flush()
 			panic(http.ErrAbortHandler)
@@ -79,25 +81,25 @@ func TestWatch(t *testing.T) {
 		fmt.Fprintln(w, `{"type": "ERROR", "object": {"message": "too old", "code": 410}}`)
 	})
 	var seen []string
-	each := func(kind string, object json.RawMessage) error {
-		seen = append(seen, kind+string(object))
+	each := func(kind watch.EventType, n *corev1.Node) error {
+		seen = append(seen, string(kind)+" "+n.Name)
 		return nil
 	}
-	if err := c.Watch(t.Context(), "/", each); !Is(err, http.StatusGone) || len(seen) != 1 || seen[0] != `ADDED{"a": 1}` {
+	if err := Watch(t.Context(), c, Nodes, nil, each); !Is(err, http.StatusGone) || len(seen) != 1 || seen[0] != "ADDED a" {
 		t.Errorf("%v, %v", seen, err)
 	}
 	// If the connection is closed, the watch ends without an error.
 	cut = true
-	if err := c.Watch(t.Context(), "/", each); err != nil || len(seen) != 2 {
+	if err := Watch(t.Context(), c, Nodes, nil, each); err != nil || len(seen) != 2 {
 		t.Errorf("%v, %v", seen, err)
 	}
 	stop := errors.New("stop")
-	if err := c.Watch(t.Context(), "/", func(string, json.RawMessage) error { return stop }); !errors.Is(err, stop) {
+	if err := Watch(t.Context(), c, Nodes, nil, func(watch.EventType, *corev1.Node) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("%v", err)
 	}
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := c.Watch(ended, "/", each); err == nil {
+	if err := Watch(ended, c, Nodes, nil, each); err == nil {
 		t.Error("no error without time")
 	}
 }

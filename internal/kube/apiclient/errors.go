@@ -22,13 +22,13 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("the API server answered %d: %s", e.Code, e.Message)
 }
 
-// Is reports whether err is an answer with one of the HTTP statuses.
+// Is reports whether err is a response with one of the HTTP statuses.
 func Is(err error, codes ...int) bool {
 	var e *Error
 	return errors.As(err, &e) && slices.Contains(codes, e.Code)
 }
 
-// Ignore returns nil for an answer with one of the HTTP statuses, and otherwise err.
+// Ignore returns nil for a response with one of the HTTP statuses, and otherwise err.
 func Ignore(err error, codes ...int) error {
 	if Is(err, codes...) {
 		return nil
@@ -39,11 +39,11 @@ func Ignore(err error, codes ...int) error {
 // translate turns an error of client-go into an Error, or into the connection's error without
 // the URL.
 func translate(err error) error {
-	var answer *apierrors.StatusError
+	var response *apierrors.StatusError
 	var connection *url.Error
 	switch {
-	case errors.As(err, &answer):
-		return errorOf(answer.Status())
+	case errors.As(err, &response):
+		return errorOf(response.Status())
 	case errors.As(err, &connection):
 		return connection.Err
 	}
@@ -60,7 +60,7 @@ func errorOf(s metav1.Status) *Error {
 		if cause.Type == "DisruptionBudget" { // only the cause names it
 			e.Message += " " + cause.Message
 		}
-		// The answer was text and not a Status, so the message is only client-go's guess.
+		// The response was text and not a Status, so the message is only client-go's guess.
 		if cause.Type == metav1.CauseTypeUnexpectedServerResponse && cause.Message != "" && cause.Message != "unknown" {
 			e.Message = fmt.Sprintf("%.200q", cause.Message)
 		}

@@ -1,9 +1,11 @@
 package apiclient
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"crypto/tls"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"slices"
@@ -11,6 +13,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/watch"
 )
 
 // script is a server that gives one answer after the other, and records when it was asked for what.
@@ -21,13 +26,14 @@ type script struct {
 }
 
 type answer struct {
-	code  int // 0: the connection is refused
+	code  int   // 0: the connection fails
+	err   error // how; nil: it is refused
 	after string
 	text  string // the connection ends after it
 }
 
 func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
-	question := "list"
+	question := "list" + r.URL.Query().Get("resourceVersion") // with one, a stale cache may respond
 	if q := r.URL.Query(); q.Has("watch") {
 		question = "watch " + q.Get("resourceVersion")
 	}
@@ -39,16 +45,29 @@ func (s *script) RoundTrip(r *http.Request) (*http.Response, error) {
 	a := s.answers[0]
 	s.answers = s.answers[1:]
 	if a.code == 0 {
-		return nil, errors.New("connection refused")
+		return nil, cmp.Or(a.err, errors.New("connection refused"))
 	}
 	return &http.Response{StatusCode: a.code, Header: http.Header{"Retry-After": {a.after}}, Body: io.NopCloser(strings.NewReader(a.text))}, nil
+}
+
+// follow returns what Follow passes on within a minute.
+func (s *script) follow(t *testing.T) (told []string) {
+	ctx, stop := context.WithTimeout(t.Context(), time.Minute)
+	defer stop()
+	Follow(ctx, Over(&http.Client{Transport: s}, "https://a"), Nodes, func(version string, all []*corev1.Node) {
+		told = append(told, version)
+		for _, n := range all {
+			told = append(told, fmt.Sprint(n.Name, n.ManagedFields))
+		}
+	}, func(kind watch.EventType, _ *corev1.Node) { told = append(told, string(kind)) })
+	return told
 }
 
 func TestFollow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &script{began: time.Now(), answers: []answer{
 			{},
-			{code: 200, text: `{"metadata": {"resourceVersion": "5"}, "items": [{"a": 1}]}`},
+			{code: 200, text: `{"metadata": {"resourceVersion": "5"}, "items": [{"metadata": {"name": "a", "managedFields": [{}]}}]}`},
 			{code: 200, text: `{"type": "ADDED", "object": {"metadata": {"resourceVersion": "6"}}}
 				{"type": "BOOKMARK", "object": {"metadata": {"resourceVersion": "9"}}}
 				{"type": "ADD`},
@@ -58,19 +77,11 @@ func TestFollow(t *testing.T) {
 			{code: 403}, {code: 403},
 			{code: 200, text: `{"metadata": {"resourceVersion": "12"}}`},
 		}}
-		var told []string
-		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-		defer stop()
-		Over(&http.Client{Transport: s}, "https://a").Follow(ctx, "/", func(version string, all []json.RawMessage) {
-			told = append(told, version)
-			for _, o := range all {
-				told = append(told, string(o))
-			}
-		}, func(kind string, _ json.RawMessage) { told = append(told, kind) })
-		if want := []string{"5", `{"a": 1}`, "ADDED", "12"}; !slices.Equal(told, want) {
+		told := s.follow(t)
+		if want := []string{"5", "a[]", "ADDED", "12"}; !slices.Equal(told, want) {
 			t.Errorf("told %q, want %q", told, want)
 		}
-		want := []string{"0s list", "10ms list", "10ms watch 5", "20ms watch 9", "40ms watch 9", "2.04s watch 9", "2.06s list", "2.1s list", "2.18s list", "2.18s watch 12"}
+		want := []string{"0s list", "10ms list", "10ms watch 5", "20ms watch 9", "40ms watch 9", "2.08s watch 9", "2.1s list", "2.14s list", "2.22s list", "2.22s watch 12"}
 		if !slices.Equal(s.asked, want) {
 			t.Errorf("asked for %q, want %q", s.asked, want)
 		}
@@ -85,14 +96,24 @@ func TestFollowBacksOffWithoutAServer(t *testing.T) {
 			{code: 200}, {code: 200}, {code: 200}, // a watch that ends at once is no better
 			{code: 200, text: `{"type": "ADDED", "object": {"metadata": {"resourceVersion": "6"}}}`},
 		}}
-		ctx, stop := context.WithTimeout(t.Context(), time.Minute)
-		defer stop()
-		Over(&http.Client{Transport: s}, "https://a").Follow(ctx, "/", func(string, []json.RawMessage) {}, func(string, json.RawMessage) {})
+		s.follow(t)
 		want := []string{
-			"0s list", "0s watch 5", "10ms watch 5", "30ms watch 5", "70ms watch 5", "150ms watch 5", "310ms watch 5", "510ms watch 5", "710ms watch 5", "720ms watch 6",
+			"0s list", "0s watch 5", "10ms watch 5", "30ms watch 5", "70ms watch 5", "150ms watch 5", "310ms watch 5", "510ms watch 5", "710ms watch 5", "910ms watch 6",
 		}
 		if !slices.Equal(s.asked, want) {
 			t.Errorf("asked for %q, want %q", s.asked, want)
 		}
 	})
+}
+
+// After a rotation, the caller must get the chance to read its kubeconfig again.
+func TestOutdatedCredentialsEndAWatch(t *testing.T) {
+	for _, a := range []answer{{code: 401}, {err: &tls.CertificateVerificationError{}}} {
+		synctest.Test(t, func(t *testing.T) {
+			api := Over(&http.Client{Transport: &script{answers: []answer{{code: 200, text: "{}"}, a}}}, "https://a")
+			if ListAndWatch(t.Context(), api, Nodes, func(string, []*corev1.Node) {}, nil) == nil {
+				t.Errorf("no error after %v", a)
+			}
+		})
+	}
 }

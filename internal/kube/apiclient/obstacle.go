@@ -12,14 +12,14 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 )
 
-// writeTimeout is longer than an API server waits for admission (34 s), so that its answer can name
+// writeTimeout is longer than an API server waits for admission (34 s), so that its response can name
 // the webhook that it has waited for.
 const writeTimeout = 40 * time.Second
 
 // Obstacle is returned by Write if an object in the cluster prevents the write: a webhook, an
 // admission policy, a quota or a half-deleted namespace.
 //
-// It does not wrap the answer: a webhook chooses its own status code, which must not be taken for
+// It does not wrap the response: a webhook chooses its own status code, which must not be taken for
 // "exists already" or "is gone".
 type Obstacle struct {
 	Object string // such as "ValidatingWebhookConfiguration gatekeeper"
@@ -29,15 +29,15 @@ type Obstacle struct {
 	// Kubeconfig is the file that the way out needs; empty: any administrator's.
 	Kubeconfig string
 
-	answer  string
-	advice  string // the way out in words,
-	command string // and as arguments of kubectl
+	response string
+	advice   string // the way out in words,
+	command  string // and as arguments of kubectl
 }
 
 func (o *Obstacle) Error() string { return o.Problem() + ". Way out: " + o.WayOut() }
 
 // Problem names the object, and quotes the API server.
-func (o *Obstacle) Problem() string { return o.Object + " is in the way: " + o.answer }
+func (o *Obstacle) Problem() string { return o.Object + " is in the way: " + o.response }
 
 // WayOut says what an administrator can do, and ends with the command.
 func (o *Obstacle) WayOut() string {
@@ -62,7 +62,7 @@ func (c *Client) Write(ctx context.Context, method, path string, in, out any) er
 		return nil
 	}
 	if o := c.explain(ctx, path, err); o != nil {
-		o.answer = err.Error()
+		o.response = err.Error()
 		return o
 	}
 	return err
@@ -88,17 +88,17 @@ func (c *Client) explain(ctx context.Context, path string, err error) *Obstacle 
 		}
 		return c.slowWebhooks(ctx, at)
 	}
-	answer, ok := errors.AsType[*Error](err)
+	response, ok := errors.AsType[*Error](err)
 	if !ok {
 		return nil
 	}
-	if m := brokenWebhook.FindStringSubmatch(answer.Message); m != nil {
+	if m := brokenWebhook.FindStringSubmatch(response.Message); m != nil {
 		return c.webhookNamed(ctx, m[1], true)
 	}
-	if m := denyingWebhook.FindStringSubmatch(answer.Message); m != nil {
+	if m := denyingWebhook.FindStringSubmatch(response.Message); m != nil {
 		return c.webhookNamed(ctx, m[1], false)
 	}
-	return namedIn(answer.Message, at)
+	return namedIn(response.Message, at)
 }
 
 // etcdFails reports whether the API server says that it cannot use etcd, or does not answer at all.

@@ -85,7 +85,7 @@ func (c *Client) Delete(ctx context.Context, r Resource, name string) error {
 	return c.Write(ctx, http.MethodDelete, r.Named(name), nil, nil)
 }
 
-// DeleteIf is Delete for an object that meets the preconditions. Otherwise the answer is http.StatusConflict.
+// DeleteIf is Delete for an object that meets the preconditions. Otherwise the response is http.StatusConflict.
 func (c *Client) DeleteIf(ctx context.Context, r Resource, name string, only metav1.Preconditions) error {
 	options := metav1.DeleteOptions{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "DeleteOptions"}, Preconditions: &only}
 	return c.Write(ctx, http.MethodDelete, r.Named(name), options, nil)

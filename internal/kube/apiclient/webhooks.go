@@ -21,13 +21,9 @@ type webhook = admissionv1.ValidatingWebhook
 
 // ServiceReady reports whether a Service, such as that of a webhook, has a ready endpoint.
 func (c *Client) ServiceReady(ctx context.Context, namespace, name string) (bool, error) {
-	type endpoint struct {
-		Conditions discoveryv1.EndpointConditions
-	}
-	type slice struct{ Endpoints []endpoint }
-	all, err := List[slice](ctx, c, EndpointSlices.In(namespace), url.Values{"labelSelector": {discoveryv1.LabelServiceName + "=" + name}})
-	ready := func(e endpoint) bool { return e.Conditions.Ready == nil || *e.Conditions.Ready } // unknown counts as ready
-	return slices.ContainsFunc(all, func(s slice) bool { return slices.ContainsFunc(s.Endpoints, ready) }), err
+	all, err := List[discoveryv1.EndpointSlice](ctx, c, EndpointSlices.In(namespace), url.Values{"labelSelector": {discoveryv1.LabelServiceName + "=" + name}})
+	ready := func(e discoveryv1.Endpoint) bool { return e.Conditions.Ready == nil || *e.Conditions.Ready } // unknown counts as ready
+	return slices.ContainsFunc(all, func(s discoveryv1.EndpointSlice) bool { return slices.ContainsFunc(s.Endpoints, ready) }), err
 }
 
 func (t target) matches(r admissionv1.RuleWithOperations) bool {

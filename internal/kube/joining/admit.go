@@ -3,7 +3,6 @@ package joining
 import (
 	"context"
 	"crypto/x509"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -52,16 +51,10 @@ func (c claim) judge() error {
 // Kubernetes cannot do this: its approver and RBAC do not look at the name in a request, and an admission policy
 // cannot decode it.
 func Admit(ctx context.Context, api *apiclient.Client, lasting time.Duration, decided func(request string, denial error)) error {
-	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
-	defer cancel()
-	query := url.Values{
-		"watch": {"true"}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))},
-		"fieldSelector": {"spec.signerName=" + certificatesv1.KubeAPIServerClientKubeletSignerName},
-	}
-	return api.Watch(ctx, apiclient.SigningRequests.With(query.Encode()), func(kind string, raw json.RawMessage) error {
-		var r signingRequest
-		if err := json.Unmarshal(raw, &r); err != nil || kind == "DELETED" || len(r.Status.Conditions) > 0 || !slices.Contains(r.Spec.Groups, oneNodeGroup) {
-			return err
+	query := url.Values{"fieldSelector": {"spec.signerName=" + certificatesv1.KubeAPIServerClientKubeletSignerName}}
+	return reconcile(ctx, api, apiclient.SigningRequests, query, lasting, func(ctx context.Context, r signingRequest) error {
+		if len(r.Status.Conditions) > 0 || !slices.Contains(r.Spec.Groups, oneNodeGroup) {
+			return nil
 		}
 		denial, err := spendToken(ctx, api, r)
 		if err != nil {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -58,7 +59,7 @@ func Relabel(ctx context.Context, api *apiclient.Client, s *Settings) error {
 // LabelNew gives nodes that ask for it their labels and taints, until the time lasting has passed.
 // Several masters can call it at the same time.
 func LabelNew(ctx context.Context, api *apiclient.Client, s *Settings, lasting time.Duration) error {
-	return watchNodes(ctx, api, NewLabel, lasting, func(ctx context.Context, n Node) error {
+	return reconcile(ctx, api, apiclient.Nodes, url.Values{"labelSelector": {NewLabel}}, lasting, func(ctx context.Context, n corev1.Node) error {
 		m, named := s.Machine(n.Name)
 		if !named {
 			return nil // another master may have a newer configuration

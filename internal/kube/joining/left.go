@@ -2,13 +2,14 @@ package joining
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/url"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -20,8 +21,8 @@ const LeftLabel = "hactl/left"
 // each. Several masters can call it at the same time. Nodes with Restrictions are left to an
 // administrator.
 func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duration, gone func(name string)) error {
-	return watchNodes(ctx, api, LeftLabel+"=true", lasting, func(ctx context.Context, n Node) error {
-		if len(n.Restrictions()) > 0 {
+	return reconcile(ctx, api, apiclient.Nodes, url.Values{"labelSelector": {LeftLabel + "=true"}}, lasting, func(ctx context.Context, n corev1.Node) error {
+		if len(Node(n).Restrictions()) > 0 {
 			return nil
 		}
 		// But not a node that has changed, or joined again, since: its next event decides.
@@ -37,17 +38,16 @@ func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duratio
 	})
 }
 
-// watchNodes calls each for the nodes that match a label selector, and again when they change, until the
+// reconcile calls each for the objects that match the query, and again when they change, until the
 // time lasting has passed.
-func watchNodes(ctx context.Context, api *apiclient.Client, selector string, lasting time.Duration, each func(context.Context, Node) error) error {
+func reconcile[T any, P apiclient.Object[T]](ctx context.Context, api *apiclient.Client, r apiclient.Resource, query url.Values, lasting time.Duration, each func(context.Context, T) error) error {
 	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
 	defer cancel()
-	query := url.Values{"watch": {"true"}, "labelSelector": {selector}, "timeoutSeconds": {fmt.Sprint(int(lasting.Seconds()))}}
-	return api.Watch(ctx, apiclient.Nodes.With(query.Encode()), func(kind string, raw json.RawMessage) error {
-		var n Node
-		if err := json.Unmarshal(raw, &n); err != nil || kind == "DELETED" {
-			return err
+	query.Set("timeoutSeconds", fmt.Sprint(int(lasting.Seconds())))
+	return apiclient.Watch[T, P](ctx, api, r, query, func(kind watch.EventType, o *T) error {
+		if kind == watch.Deleted {
+			return nil
 		}
-		return each(ctx, n)
+		return each(ctx, *o)
 	})
 }

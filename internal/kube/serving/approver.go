@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/hex"
-	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -21,7 +20,9 @@ import (
 	"path/filepath"
 	"time"
 
+	certificatesv1 "k8s.io/api/certificates/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/localnet"
@@ -139,17 +140,14 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	// The server ends the watch; the timeout is for dead connections, and outlasts a slow webhook.
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+time.Minute)
 	defer cancel()
-	query := url.Values{"watch": {"true"}, "fieldSelector": {"spec.signerName=" + signer}, "timeoutSeconds": {fmt.Sprint(seconds)}}
+	query := url.Values{"fieldSelector": {"spec.signerName=" + signer}, "timeoutSeconds": {fmt.Sprint(seconds)}}
 	said := map[string]string{}
 	a.asked = time.Time{}
 	var early *time.Timer
 	var denied error
-	err = api.Watch(ctx, apiclient.SigningRequests.With(query.Encode()), func(kind string, object json.RawMessage) error {
-		var r Request
-		if err := json.Unmarshal(object, &r); err != nil {
-			return err
-		}
-		if kind == "DELETED" || !r.waits() {
+	err = apiclient.Watch(ctx, api, apiclient.SigningRequests, query, func(kind watch.EventType, csr *certificatesv1.CertificateSigningRequest) error {
+		r := Request(*csr)
+		if kind == watch.Deleted || !r.waits() {
 			delete(said, r.Name)
 			return nil
 		}

@@ -24,17 +24,17 @@ const (
 // follows it through the first one.
 type Clients struct {
 	history.History
-	stores []Store
-	news   news
-	stop   func() // the clients, but not the informer
-	deafen func()
+	stores       []Store
+	news         news
+	stop         func() // the clients, but not the informer
+	stopInformer func()
 }
 
 // Begin starts the clients. They work until ctx ends, or Judge or End is called.
 func Begin(ctx context.Context, stores ...Store) *Clients {
 	c := &Clients{History: history.History{Every: every}, stores: stores}
 	working, stop := context.WithCancel(ctx)
-	listening, deafen := context.WithCancel(context.WithoutCancel(ctx))
+	listening, stopInformer := context.WithCancel(context.WithoutCancel(ctx))
 	var work, informer sync.WaitGroup
 	work.Go(func() {
 		all := make([]history.Store, len(stores))
@@ -44,17 +44,17 @@ func Begin(ctx context.Context, stores ...Store) *Clients {
 		c.Run(working, all...)
 	})
 	informer.Go(func() {
-		apiclient.Over(stores[0].HTTP, stores[0].Server).Follow(listening, stores[0].path(), c.news.listed, c.news.changed)
+		apiclient.Follow(listening, apiclient.Over(stores[0].HTTP, stores[0].Server), apiclient.ConfigMaps.In(stores[0].Namespace), c.news.listed, c.news.changed)
 	})
 	c.stop = func() { stop(); work.Wait() }
-	c.deafen = func() { deafen(); informer.Wait() }
+	c.stopInformer = func() { stopInformer(); informer.Wait() }
 	return c
 }
 
 // End stops the clients.
 func (c *Clients) End() {
 	c.stop()
-	c.deafen()
+	c.stopInformer()
 }
 
 // Judge stops the clients, lets each one read everything once more, and returns an error if an

@@ -28,8 +28,6 @@ type Store struct {
 // also has one with the CA.
 const prefix = "written-"
 
-func (s Store) path() string { return string(apiclient.ConfigMaps.In(s.Namespace)) }
-
 func revision(o interface{ GetResourceVersion() string }) (int64, error) {
 	return strconv.ParseInt(o.GetResourceVersion(), 10, 64)
 }
@@ -66,7 +64,7 @@ func (s Store) Read(ctx context.Context) (history.Seen, error) {
 }
 
 func (s Store) do(ctx context.Context, method, body string, want int, out any) error {
-	req, err := http.NewRequestWithContext(ctx, method, s.Server+s.path(), strings.NewReader(body))
+	req, err := http.NewRequestWithContext(ctx, method, s.Server+string(apiclient.ConfigMaps.In(s.Namespace)), strings.NewReader(body))
 	if err != nil {
 		return err
 	}

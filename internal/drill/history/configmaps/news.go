@@ -1,7 +1,6 @@
 package configmaps
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"sync"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/drill/history"
 )
@@ -24,12 +24,12 @@ type news struct {
 }
 
 // listed compares a list with what was told before it.
-func (n *news) listed(version string, objects []json.RawMessage) {
+func (n *news) listed(version string, objects []*metav1.PartialObjectMetadata) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	listed := map[string]int64{}
-	for _, text := range objects {
-		if name, at := n.read(text); strings.HasPrefix(name, prefix) {
+	for _, o := range objects {
+		if name, at := n.read(o); strings.HasPrefix(name, prefix) {
 			listed[name] = at
 		}
 	}
@@ -46,30 +46,26 @@ func (n *news) listed(version string, objects []json.RawMessage) {
 }
 
 // changed is told of a change.
-func (n *news) changed(kind string, text json.RawMessage) {
+func (n *news) changed(kind watch.EventType, o *metav1.PartialObjectMetadata) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	name, at := n.read(text)
+	name, at := n.read(o)
 	if at <= n.last {
 		n.wrong = append(n.wrong, fmt.Sprintf("%s %s at revision %d came after %d", name, kind, at, n.last))
 	}
 	n.last = at
 	if strings.HasPrefix(name, prefix) {
-		if kind != "ADDED" {
+		if kind != watch.Added {
 			n.wrong = append(n.wrong, fmt.Sprintf("%s was %s, and nobody did that", name, kind))
 		}
 		n.known[name] = at
 	}
 }
 
-func (n *news) read(text json.RawMessage) (name string, at int64) {
-	var o metav1.PartialObjectMetadata
-	err := json.Unmarshal(text, &o)
-	if err == nil {
-		at, err = revision(&o)
-	}
+func (n *news) read(o *metav1.PartialObjectMetadata) (name string, at int64) {
+	at, err := revision(o)
 	if err != nil {
-		n.wrong = append(n.wrong, fmt.Sprintf("%.200s: %v", text, err))
+		n.wrong = append(n.wrong, fmt.Sprintf("%s: %v", o.Name, err))
 	}
 	return o.Name, at
 }

@@ -1,10 +1,11 @@
 package configmaps
 
 import (
-	"encoding/json"
-	"fmt"
 	"strings"
 	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/drill/history"
 )
@@ -26,15 +27,15 @@ func TestNews(t *testing.T) {
 		n := &news{known: map[string]int64{}, last: 5}
 		for one := range strings.FieldsSeq(c.news) {
 			kind, what, _ := strings.Cut(one, ":")
-			var all []json.RawMessage
+			var all []*metav1.PartialObjectMetadata
 			for o := range strings.SplitSeq(what, ",") {
 				name, at, _ := strings.Cut(o, "@")
-				all = append(all, json.RawMessage(fmt.Sprintf(`{"metadata":{"name":"written-%s","resourceVersion":%q}}`, name, at)))
+				all = append(all, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: prefix + name, ResourceVersion: at}})
 			}
 			if kind == "LIST" {
 				n.listed("8", all)
 			} else {
-				n.changed(kind, all[0])
+				n.changed(watch.EventType(kind), all[0])
 			}
 		}
 		wrong, late := n.judge(history.Seen{Revision: 8, Written: map[string]int64{"written-a": 6, "written-b": 8}})
