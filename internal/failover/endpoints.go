@@ -7,6 +7,8 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // LastEndpoints returns the pods of those Services that have no ready endpoint except on silent nodes. all are the
@@ -45,6 +47,6 @@ func HasStandby(p *corev1.Pod, pods []corev1.Pod, silent func(node string) bool)
 	return controller != nil && slices.ContainsFunc(pods, func(other corev1.Pod) bool {
 		its := metav1.GetControllerOfNoCopy(&other)
 		return its != nil && its.UID == controller.UID && other.DeletionTimestamp == nil && !silent(other.Spec.NodeName) &&
-			Condition(&other, corev1.PodReady).Status == corev1.ConditionTrue
+			conditions.PodReady(&other)
 	})
 }

@@ -57,11 +57,6 @@ func controllerOf(p *corev1.Pod) string {
 	return ""
 }
 
-// Finished reports whether a pod has ended for good.
-func Finished(p *corev1.Pod) bool {
-	return p.Status.Phase == corev1.PodSucceeded || p.Status.Phase == corev1.PodFailed
-}
-
 // NeedsReset reports whether the pod could move, but only after its machine was reset.
 func (p Pod) NeedsReset() bool {
 	return p.Kind == Exclusive && p.Storage == NetworkVolume && controllerOf(p.Pod) != "" && p.tolerates(0) != forever

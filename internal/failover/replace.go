@@ -14,6 +14,8 @@ import (
 	scheduling "k8s.io/component-helpers/scheduling/corev1"
 	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
 	"k8s.io/klog/v2"
+
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // A deletion cannot be taken back, and nobody knows whether a replacement will start. So a pod is first released from
@@ -75,7 +77,7 @@ func Replaced(set *appsv1.ReplicaSet, pods []corev1.Pod, silent func(node string
 	var ready int32
 	since := now.Add(-max(probation, time.Duration(set.Spec.MinReadySeconds)*time.Second))
 	for _, p := range pods {
-		c := Condition(&p, corev1.PodReady)
+		c := conditions.OfPod(&p, corev1.PodReady)
 		if p.DeletionTimestamp == nil && !silent(p.Spec.NodeName) && c.Status == corev1.ConditionTrue && c.LastTransitionTime.Time.Before(since) {
 			ready++
 		}
@@ -89,14 +91,6 @@ func Refused(set *appsv1.ReplicaSet, now time.Time) bool {
 	return slices.ContainsFunc(set.Status.Conditions, func(c appsv1.ReplicaSetCondition) bool {
 		return c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue && now.Sub(c.LastTransitionTime.Time) > probation
 	})
-}
-
-// Condition returns one of a pod's conditions; zero if it has none of that type.
-func Condition(p *corev1.Pod, kind corev1.PodConditionType) corev1.PodCondition {
-	if i := slices.IndexFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == kind }); i >= 0 {
-		return p.Status.Conditions[i]
-	}
-	return corev1.PodCondition{}
 }
 
 // Admits reports whether a pod's selector, node affinity and tolerations allow a node.

@@ -10,6 +10,8 @@ import (
 	"net/url"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -32,19 +34,15 @@ func signedBy(token string) (string, error) {
 // OldTokens lists the Secrets, as namespace/name, with tokens signed by another key than the one
 // with the id. Such tokens never expire.
 func OldTokens(ctx context.Context, client *http.Client, server, id string) ([]string, error) {
-	type secret struct {
-		Metadata struct{ Namespace, Name string }
-		Data     map[string][]byte
-	}
 	query := url.Values{"fieldSelector": {"type=kubernetes.io/service-account-token"}}
-	secrets, err := apiclient.List[secret](ctx, apiclient.Over(client, server), apiclient.Secrets, query)
+	secrets, err := apiclient.List[corev1.Secret](ctx, apiclient.Over(client, server), apiclient.Secrets, query)
 	if err != nil {
 		return nil, fmt.Errorf("list the tokens in Secrets: %w", err)
 	}
 	var old []string
 	for _, s := range secrets {
 		if by, err := signedBy(string(s.Data["token"])); err == nil && by != id {
-			old = append(old, s.Metadata.Namespace+"/"+s.Metadata.Name)
+			old = append(old, s.Namespace+"/"+s.Name)
 		}
 	}
 	return old, nil

@@ -52,15 +52,8 @@ func OptedOut(ctx context.Context, api *apiclient.Client) (map[string]bool, erro
 	return claims, nil
 }
 
-// Node is what matters of a Node for its volumes.
-type Node struct {
-	Metadata struct {
-		Name   string
-		Labels map[string]string
-	}
-	Spec   corev1.NodeSpec
-	Status struct{ Conditions []corev1.NodeCondition }
-}
+// Node is a node that may have volumes.
+type Node corev1.Node
 
 // Alive reports whether its kubelet is heard, ready or not.
 func (n Node) Alive() bool {
@@ -69,12 +62,14 @@ func (n Node) Alive() bool {
 	})
 }
 
-// Nodes returns the cluster's, by name.
+// Nodes returns the cluster's by name, with their labels, specs and conditions.
 func Nodes(ctx context.Context, api *apiclient.Client) (map[string]Node, error) {
-	all, err := apiclient.List[Node](ctx, api, apiclient.Nodes, nil)
+	all, err := apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, func(n Node) Node {
+		return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name, Labels: n.Labels}, Spec: n.Spec, Status: corev1.NodeStatus{Conditions: n.Status.Conditions}}
+	})
 	nodes := map[string]Node{}
 	for _, n := range all {
-		nodes[n.Metadata.Name] = n
+		nodes[n.Name] = n
 	}
 	return nodes, err
 }

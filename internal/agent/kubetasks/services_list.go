@@ -6,7 +6,9 @@ import (
 	"net/netip"
 	"slices"
 
+	admissionv1 "k8s.io/api/admissionregistration/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -19,18 +21,27 @@ type service struct {
 
 func (s service) String() string { return s.Namespace + "/" + s.Name }
 
+// apiService is an APIService, which k8s.io/api lacks.
+type apiService struct {
+	Metadata metav1.ObjectMeta
+	Spec     struct{ Service *admissionv1.ServiceReference }
+	Status   struct{ Conditions []metav1.Condition }
+}
+
 // extensions returns the Services that API servers call, and why APIServices are down, by name. It
 // leaves out conversion webhooks, because a list of all CRDs can have many megabytes.
 func extensions(ctx context.Context, api *apiclient.Client) (called []service, down map[string]string, err error) {
-	add := func(s *service) {
-		if s != nil && s.String() != "default/kubernetes" && !slices.Contains(called, *s) {
-			called = append(called, *s)
+	add := func(ref *admissionv1.ServiceReference) {
+		if ref == nil {
+			return
+		}
+		s := service{ref.Namespace, ref.Name, uint16(*cmp.Or(ref.Port, new(int32(443))))}
+		if s.String() != "default/kubernetes" && !slices.Contains(called, s) {
+			called = append(called, s)
 		}
 	}
 	for _, r := range []apiclient.Resource{apiclient.MutatingWebhooks, apiclient.ValidatingWebhooks} {
-		all, err := apiclient.List[struct {
-			Webhooks []struct{ ClientConfig struct{ Service *service } }
-		}](ctx, api, r, nil)
+		all, err := apiclient.List[apiclient.WebhookConfiguration](ctx, api, r, nil)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -40,13 +51,7 @@ func extensions(ctx context.Context, api *apiclient.Client) (called []service, d
 			}
 		}
 	}
-	all, err := apiclient.List[struct {
-		Metadata struct{ Name string }
-		Spec     struct{ Service *service }
-		Status   struct {
-			Conditions []struct{ Type, Status, Reason string }
-		}
-	}](ctx, api, apiclient.APIServices, nil)
+	all, err := apiclient.List[apiService](ctx, api, apiclient.APIServices, nil)
 	down = map[string]string{}
 	for _, a := range all {
 		add(a.Spec.Service)
@@ -73,5 +78,5 @@ func (s service) address(ctx context.Context, api *apiclient.Client) string {
 	if ready, _ := api.ServiceReady(ctx, s.Namespace, s.Name); !ready { // also after an error
 		return ""
 	}
-	return netip.AddrPortFrom(ip, cmp.Or(s.Port, 443)).String()
+	return netip.AddrPortFrom(ip, s.Port).String()
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -17,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/fencer"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -35,11 +35,11 @@ func each[T any](items []T, f func(*T) error) error {
 
 // running returns a node's pods that have not finished.
 func running(ctx context.Context, api *apiclient.Client, node string) ([]corev1.Pod, error) {
-	pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods, apiclient.OnNode(node))
 	if err != nil {
 		return nil, fmt.Errorf("list the pods of node %s: %w", node, err)
 	}
-	return slices.DeleteFunc(pods, func(p corev1.Pod) bool { return failover.Finished(&p) }), nil
+	return slices.DeleteFunc(pods, func(p corev1.Pod) bool { return conditions.PodFinished(&p) }), nil
 }
 
 // pods classifies those of the silent node.
@@ -69,7 +69,7 @@ func (in *incident) unready(ctx context.Context, silent func(node string) bool) 
 	if err != nil {
 		return false, err
 	}
-	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return failover.Condition(&p, corev1.PodReady).Status != corev1.ConditionTrue })
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !conditions.PodReady(&p) })
 	namespaces := map[string]namespace{}
 	for _, p := range pods {
 		namespaces[p.Namespace] = in.namespace(ctx, p.Namespace, silent)
@@ -105,7 +105,7 @@ func (in *incident) restore(ctx context.Context, n *corev1.Node) error {
 	}
 	return each(pods, func(p *corev1.Pod) error {
 		runs := brief || slices.ContainsFunc(alive.Items, func(a corev1.Pod) bool { return a.UID == p.UID && len(a.Spec.Containers) >= len(p.Spec.Containers) })
-		if !runs || failover.Condition(p, corev1.PodReady).Reason != reasonSilent || failover.Condition(p, corev1.ContainersReady).Status != corev1.ConditionTrue {
+		if !runs || conditions.OfPod(p, corev1.PodReady).Reason != reasonSilent || conditions.OfPod(p, corev1.ContainersReady).Status != corev1.ConditionTrue {
 			return nil
 		}
 		return in.setReady(ctx, p, corev1.ConditionTrue, "")

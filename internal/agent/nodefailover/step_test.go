@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -166,7 +167,7 @@ func (c *cluster) after(d time.Duration, v failover.Verdict, want string) {
 			got = append(got, p.Name+":deleted")
 		case metav1.GetControllerOf(&p) == nil:
 			got = append(got, p.Name+":released")
-		case failover.Condition(&p, corev1.PodReady).Status != "True":
+		case !conditions.PodReady(&p):
 			got = append(got, p.Name+":unready")
 		default:
 			got = append(got, p.Name)

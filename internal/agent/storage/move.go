@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -14,6 +13,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/volumes"
 )
 
@@ -33,7 +33,7 @@ func settle(ctx context.Context, api *apiclient.Client, w view) error {
 	ready, waits := map[string][]*volumes.Volume{}, map[string]bool{}
 	for _, v := range asked {
 		r := v.Request()
-		answer, host := w.reports[r.Node].Volumes[v.Name].Restored, nodes[r.Node].Metadata.Labels[corev1.LabelHostname]
+		answer, host := w.reports[r.Node].Volumes[v.Name].Restored, nodes[r.Node].Labels[corev1.LabelHostname]
 		var failed error
 		switch leaves := r.Node != v.Node(); {
 		case !v.InUse(), leaves && nodes[v.Node()].Alive(): // a node that is back has newer data
@@ -153,11 +153,8 @@ func deleteOldPods(ctx context.Context, api *apiclient.Client, v *volumes.Volume
 // deleteStalePods deletes the pods that have mounted the volume before it was restored, and so hold its former directory.
 // A kubelet makes a pod's sandbox after its mounts. Both times are from the node's clock.
 func deleteStalePods(ctx context.Context, api *apiclient.Client, v *volumes.Volume, restored time.Time) error {
-	stale := func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReadyToStartContainers && c.Status == corev1.ConditionTrue && c.LastTransitionTime.Unix() < restored.Unix()
-	}
 	return eachPod(ctx, api, v, v.Node(), func(in apiclient.Resource, pod corev1.Pod) error {
-		if !slices.ContainsFunc(pod.Status.Conditions, stale) {
+		if c := conditions.OfPod(&pod, corev1.PodReadyToStartContainers); c.Status != corev1.ConditionTrue || c.LastTransitionTime.Unix() >= restored.Unix() {
 			return nil
 		}
 		return apiclient.Ignore(api.Delete(ctx, in, pod.Name), http.StatusNotFound)
@@ -168,7 +165,7 @@ func deleteStalePods(ctx context.Context, api *apiclient.Client, v *volumes.Volu
 func eachPod(ctx context.Context, api *apiclient.Client, v *volumes.Volume, node string, do func(apiclient.Resource, corev1.Pod) error) error {
 	claim := v.Spec.ClaimRef
 	in := apiclient.Pods.In(claim.Namespace)
-	pods, err := apiclient.List[corev1.Pod](ctx, api, in, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	pods, err := apiclient.List[corev1.Pod](ctx, api, in, apiclient.OnNode(node))
 	mounts := func(m corev1.Volume) bool {
 		return m.PersistentVolumeClaim != nil && m.PersistentVolumeClaim.ClaimName == claim.Name
 	}

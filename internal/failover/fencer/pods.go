@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // learnPods asks which pods may go on, if that may have changed. It also makes sure that it can find their processes.
@@ -29,7 +29,7 @@ func (f *fencer) learnPods(ctx context.Context) error {
 	if err != nil || len(all) > 0 && !started && !stopped && f.settled {
 		return err
 	}
-	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + f.node}})
+	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, apiclient.OnNode(f.node))
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,7 @@ func (f *fencer) learnPods(ctx context.Context) error {
 			continue // an unknown pod is not spared, and is asked for again
 		}
 		spared[string(p.UID)] = pod.Kind != failover.Exclusive
-		if failover.Finished(&p) {
+		if conditions.PodFinished(&p) {
 			continue
 		}
 		if pod.NeedsReset() {

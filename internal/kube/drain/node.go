@@ -6,37 +6,22 @@ import (
 	"net/http"
 	"slices"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
-// Node has the fields of a Node that matter here. A list of whole ones would be many times as large.
-type Node struct {
-	Metadata struct{ Name string }
-	Spec     struct {
-		Unschedulable bool
-		Taints        []Taint
-	}
-	Status struct {
-		Conditions []Condition
-		NodeInfo   struct{ BootID string }
-		Addresses  []Address
+// Node is a node that is drained, or may take the pods of one.
+type Node corev1.Node
 
-		VolumesInUse    []string
-		VolumesAttached []struct{ Name string }
-	}
-}
-
-// Address is one of a node.
-type Address struct{ Address string }
-
-// Taint keeps pods away from a node.
-type Taint struct{ Key, Value, Effect string }
-
-// Nodes lists all nodes. A node's own credentials do not permit that.
+// Nodes lists all nodes, with their names, specs, conditions and addresses. A node's own credentials do not permit that.
 func Nodes(ctx context.Context, api *apiclient.Client) ([]Node, error) {
-	return apiclient.List[Node](ctx, api, apiclient.Nodes, nil)
+	return apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, func(n Node) Node {
+		return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Spec: n.Spec, Status: corev1.NodeStatus{Conditions: n.Status.Conditions, Addresses: n.Status.Addresses}}
+	})
 }
 
 // Find returns the node with that name; nil: there is none.
@@ -56,21 +41,21 @@ func Cordon(ctx context.Context, api *apiclient.Client, name string, on bool) er
 	return api.Patch(ctx, apiclient.Nodes, name, object{"spec": object{"unschedulable": on}})
 }
 
-// Heartbeat returns a text that changes whenever the node's kubelet renews its lease; empty: it has no lease.
-func Heartbeat(ctx context.Context, api *apiclient.Client, name string) (string, error) {
-	var lease struct{ Spec struct{ RenewTime string } }
+// Heartbeat returns when the node's kubelet has last renewed its lease; nil: it has no lease.
+func Heartbeat(ctx context.Context, api *apiclient.Client, name string) (*metav1.MicroTime, error) {
+	var lease coordinationv1.Lease
 	err := api.Get(ctx, apiclient.Leases.In(corev1.NamespaceNodeLease), name, &lease)
 	if err != nil && !apiclient.Is(err, http.StatusNotFound) {
-		return "", fmt.Errorf("ask for the lease of node %s: %w", name, err)
+		return nil, fmt.Errorf("ask for the lease of node %s: %w", name, err)
 	}
 	return lease.Spec.RenewTime, nil
 }
 
 // Ready reports whether the node is ready.
-func (n Node) Ready() bool { return ready(n.Status.Conditions) }
+func (n Node) Ready() bool { return conditions.NodeReady((*corev1.Node)(&n)) }
 
 // Volumes returns the volumes that the node's kubelet still uses, or that are still attached to it.
-func (n Node) Volumes() []string {
+func (n Node) Volumes() []corev1.UniqueVolumeName {
 	names := slices.Clone(n.Status.VolumesInUse)
 	for _, v := range n.Status.VolumesAttached {
 		names = append(names, v.Name)
@@ -82,5 +67,5 @@ func (n Node) Volumes() []string {
 // consider resources, selectors, affinities or volumes.
 func (n Node) Takes(p Pod) bool {
 	return n.Ready() && !n.Spec.Unschedulable &&
-		!slices.ContainsFunc(n.Spec.Taints, func(t Taint) bool { return t.Effect != "PreferNoSchedule" && !p.tolerates(t) })
+		!slices.ContainsFunc(n.Spec.Taints, func(t corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule && !p.tolerates(t) })
 }

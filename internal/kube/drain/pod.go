@@ -6,89 +6,67 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"net/url"
-	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	scheduling "k8s.io/component-helpers/scheduling/corev1"
+	"k8s.io/klog/v2"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 type object = map[string]any
 
-// Pod has the fields of a Pod that matter here.
-type Pod struct {
-	Metadata struct {
-		Name, Namespace, UID string
-		DeletionTimestamp    string
-		Labels, Annotations  map[string]string
-		OwnerReferences      []Owner
-	}
-	Spec struct {
-		Tolerations []Toleration
-		Volumes     []struct{ HostPath struct{ Path string } }
-	}
-	Status struct {
-		Phase      string
-		Conditions []Condition
-	}
+// Pod is a pod that may have to move.
+type Pod corev1.Pod
+
+// trimmed returns what a drain needs of the pod.
+func (p Pod) trimmed() Pod {
+	p.ManagedFields = nil
+	p.Spec = corev1.PodSpec{Tolerations: p.Spec.Tolerations, Volumes: p.Spec.Volumes}
+	p.Status = corev1.PodStatus{Phase: p.Status.Phase, Conditions: p.Status.Conditions}
+	return p
 }
-
-// Owner is an owner reference.
-type Owner struct {
-	Kind, Name string
-	Controller bool
-}
-
-// Toleration lets a pod run on nodes with a taint.
-type Toleration struct{ Key, Operator, Value, Effect string }
-
-// Condition is one of a pod or a node.
-type Condition struct{ Type, Status string }
-
-func ready(all []Condition) bool { return slices.Contains(all, Condition{"Ready", "True"}) }
 
 // Pods lists the pods on a node.
 func Pods(ctx context.Context, api *apiclient.Client, node string) ([]Pod, error) {
-	return apiclient.List[Pod](ctx, api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	return apiclient.ListTrimmed(ctx, api, apiclient.Pods, apiclient.OnNode(node), Pod.trimmed)
 }
 
 // PodsIn lists the pods in a namespace.
 func PodsIn(ctx context.Context, api *apiclient.Client, namespace string) ([]Pod, error) {
-	return apiclient.List[Pod](ctx, api, apiclient.Pods.In(namespace), nil)
+	return apiclient.ListTrimmed(ctx, api, apiclient.Pods.In(namespace), nil, Pod.trimmed)
 }
 
 func (p Pod) String() string {
-	return fmt.Sprintf("pod %s in %s", p.Metadata.Name, p.Metadata.Namespace)
+	return fmt.Sprintf("pod %s in %s", p.Name, p.Namespace)
 }
 
 // Ready reports whether the pod is ready.
-func (p Pod) Ready() bool { return ready(p.Status.Conditions) }
+func (p Pod) Ready() bool { return conditions.PodReady((*corev1.Pod)(&p)) }
 
-// Leaving reports whether the pod is being deleted.
-func (p Pod) Leaving() bool { return p.Metadata.DeletionTimestamp != "" }
+// Terminating reports whether the pod is being deleted.
+func (p Pod) Terminating() bool { return p.DeletionTimestamp != nil }
 
 // Managed reports whether a controller would replace the pod.
 func (p Pod) Managed() bool { return p.Workload() != "" }
 
 // Workload returns the pod's controller as NAMESPACE/KIND/NAME; empty: it has none.
 func (p Pod) Workload() string {
-	for _, o := range p.Metadata.OwnerReferences {
-		if o.Controller {
-			return p.Metadata.Namespace + "/" + o.Kind + "/" + o.Name
-		}
+	if o := metav1.GetControllerOfNoCopy(&p); o != nil {
+		return p.Namespace + "/" + o.Kind + "/" + o.Name
 	}
 	return ""
 }
 
 // DaemonSet returns the pod's DaemonSet as NAMESPACE/NAME; empty: it has none.
 func (p Pod) DaemonSet() string {
-	for _, o := range p.Metadata.OwnerReferences {
+	for _, o := range p.OwnerReferences {
 		if o.Kind == "DaemonSet" {
-			return p.Metadata.Namespace + "/" + o.Name
+			return p.Namespace + "/" + o.Name
 		}
 	}
 	return ""
@@ -98,37 +76,35 @@ func (p Pod) DaemonSet() string {
 // pods of DaemonSets do not. Nor do hactl's own stores of logs and metrics, which would start empty.
 func (p Pod) Moves() bool {
 	for _, v := range p.Spec.Volumes {
-		if strings.HasPrefix(v.HostPath.Path, "/var/lib/private/hactl-") {
+		if v.HostPath != nil && strings.HasPrefix(v.HostPath.Path, "/var/lib/private/hactl-") {
 			return false
 		}
 	}
-	_, static := p.Metadata.Annotations[corev1.MirrorPodAnnotationKey]
-	return !static && p.Status.Phase != "Succeeded" && p.Status.Phase != "Failed" && p.DaemonSet() == ""
+	_, static := p.Annotations[corev1.MirrorPodAnnotationKey]
+	return !static && !conditions.PodFinished((*corev1.Pod)(&p)) && p.DaemonSet() == ""
 }
 
 // IgnoresCordon reports whether the pod may be scheduled on a cordoned node.
 func (p Pod) IgnoresCordon() bool {
-	return p.tolerates(Taint{Key: corev1.TaintNodeUnschedulable, Effect: "NoSchedule"})
+	return p.tolerates(corev1.Taint{Key: corev1.TaintNodeUnschedulable, Effect: corev1.TaintEffectNoSchedule})
 }
 
-func (p Pod) tolerates(taint Taint) bool {
-	return slices.ContainsFunc(p.Spec.Tolerations, func(t Toleration) bool {
-		return (t.Effect == "" || t.Effect == taint.Effect) && (t.Key == "" || t.Key == taint.Key) && (t.Operator == "Exists" || t.Value == taint.Value)
-	})
+func (p Pod) tolerates(taint corev1.Taint) bool {
+	return scheduling.TolerationsTolerateTaint(klog.Logger{}, p.Spec.Tolerations, &taint, true)
 }
 
 // Evict asks Kubernetes to delete the pod, but not a later one of the same name. A pod that is gone is no error.
 // If a disruption budget forbids it, the answer is http.StatusTooManyRequests.
 func (p Pod) Evict(ctx context.Context, api *apiclient.Client, dryRun bool) error {
-	m, options := p.Metadata, &metav1.DeleteOptions{}
-	if m.UID != "" {
-		options.Preconditions = metav1.NewUIDPreconditions(m.UID)
+	options := &metav1.DeleteOptions{}
+	if p.UID != "" {
+		options.Preconditions = metav1.NewUIDPreconditions(string(p.UID))
 	}
-	path := apiclient.Pods.In(m.Namespace).Named(m.Name) + "/eviction"
+	path := apiclient.Pods.In(p.Namespace).Named(p.Name) + "/eviction"
 	if dryRun {
 		path, options.DryRun = path+"?dryRun=All", []string{metav1.DryRunAll}
 	}
 	return apiclient.Ignore(api.Write(ctx, http.MethodPost, path, policyv1.Eviction{
-		TypeMeta: metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"}, ObjectMeta: metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace}, DeleteOptions: options,
+		TypeMeta: metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"}, ObjectMeta: metav1.ObjectMeta{Name: p.Name, Namespace: p.Namespace}, DeleteOptions: options,
 	}, nil), http.StatusNotFound, http.StatusConflict)
 }

@@ -9,19 +9,13 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// Volumes lists all persistent volumes. A node's own credentials do not permit that.
+// Volumes lists all persistent volumes, without their metadata. A node's own credentials do not permit that.
 func Volumes(ctx context.Context, api *apiclient.Client) ([]Volume, error) {
-	return apiclient.List[Volume](ctx, api, apiclient.Volumes, nil)
+	return apiclient.ListTrimmed(ctx, api, apiclient.Volumes, nil, func(v Volume) Volume { return Volume{Spec: v.Spec, Status: v.Status} })
 }
 
-// Volume has the fields of a PersistentVolume that matter here.
-type Volume struct {
-	Spec struct {
-		ClaimRef     *struct{ Namespace, Name string }
-		NodeAffinity struct{ Required corev1.NodeSelector }
-	}
-	Status struct{ Phase corev1.PersistentVolumePhase }
-}
+// Volume is a PersistentVolume.
+type Volume = corev1.PersistentVolume
 
 // ClaimsOn returns the claims, as NAMESPACE/NAME, whose volumes only that node can reach.
 func ClaimsOn(volumes []Volume, node string) (claims []string) {
@@ -32,6 +26,9 @@ func ClaimsOn(volumes []Volume, node string) (claims []string) {
 		return !slices.ContainsFunc(slices.Concat(t.MatchExpressions, t.MatchFields), only)
 	}
 	for _, v := range volumes {
+		if v.Spec.NodeAffinity == nil || v.Spec.NodeAffinity.Required == nil {
+			continue
+		}
 		terms, claim := v.Spec.NodeAffinity.Required.NodeSelectorTerms, v.Spec.ClaimRef
 		if v.Status.Phase == corev1.VolumeBound && claim != nil && len(terms) > 0 && !slices.ContainsFunc(terms, elsewhere) {
 			claims = append(claims, claim.Namespace+"/"+claim.Name)

@@ -30,7 +30,7 @@ func TestOnlyVolumesOfOneNodeCannotMove(t *testing.T) {
 			"nodeAffinity": {"required": {"nodeSelectorTerms": [%s]}}}, "status": {"phase": %q}}`, c.terms, c.phase), &v); err != nil {
 			t.Fatal(err)
 		}
-		if got := ClaimsOn([]Volume{v}, "w1"); (fmt.Sprint(got) == "[shop/db]") != c.stays {
+		if got := ClaimsOn([]Volume{v, {}}, "w1"); (fmt.Sprint(got) == "[shop/db]") != c.stays {
 			t.Errorf("%s, %s: %q", c.terms, c.phase, got)
 		}
 	}

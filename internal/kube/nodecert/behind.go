@@ -7,32 +7,26 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strconv"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// node contains the fields of a Node that matter here.
-type node struct {
-	Metadata struct{ Name string }
-	Status   struct {
-		Addresses       []struct{ Type, Address string }
-		DaemonEndpoints struct{ KubeletEndpoint struct{ Port int } }
-	}
-}
+// kubelet is where a node serves its certificate.
+type kubelet struct{ node, address string }
 
-func (n node) address() string {
-	for _, kind := range []string{"InternalIP", "ExternalIP", "Hostname"} { // in the order of the API servers
+func kubeletOf(n corev1.Node) kubelet {
+	for _, kind := range []corev1.NodeAddressType{corev1.NodeInternalIP, corev1.NodeExternalIP, corev1.NodeHostName} { // in the order of the API servers
 		for _, a := range n.Status.Addresses {
 			if a.Type == kind {
-				return net.JoinHostPort(a.Address, strconv.Itoa(n.Status.DaemonEndpoints.KubeletEndpoint.Port))
+				return kubelet{n.Name, net.JoinHostPort(a.Address, fmt.Sprint(n.Status.DaemonEndpoints.KubeletEndpoint.Port))}
 			}
 		}
 	}
-	return ""
+	return kubelet{node: n.Name}
 }
 
 // atOnce is how many kubelets are asked at the same time.
@@ -40,31 +34,31 @@ const atOnce = 100
 
 // Behind lists the nodes whose kubelet does not use a certificate signed by ca, with the reason.
 func Behind(ctx context.Context, api *apiclient.Client, ca *x509.Certificate) ([]string, error) {
-	all, err := apiclient.List[node](ctx, api, apiclient.Nodes, nil)
+	all, err := apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, kubeletOf)
 	if err != nil {
 		return nil, err
 	}
 	why := make([]error, len(all))
 	var g errgroup.Group
 	g.SetLimit(atOnce)
-	for i, n := range all {
+	for i, k := range all {
 		g.Go(func() error {
-			why[i] = shows(ctx, n.address(), ca)
+			why[i] = verifyIssuer(ctx, k.address, ca)
 			return nil
 		})
 	}
 	_ = g.Wait() // no func returns an error
 	var behind []string
-	for i, n := range all {
+	for i, k := range all {
 		if why[i] != nil {
-			behind = append(behind, fmt.Sprintf("%s (%v)", n.Metadata.Name, why[i]))
+			behind = append(behind, fmt.Sprintf("%s (%v)", k.node, why[i]))
 		}
 	}
 	return behind, nil
 }
 
-// shows returns an error unless the kubelet at address uses a certificate signed by ca.
-func shows(ctx context.Context, address string, ca *x509.Certificate) error {
+// verifyIssuer returns an error unless the kubelet at address uses a certificate signed by ca.
+func verifyIssuer(ctx context.Context, address string, ca *x509.Certificate) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	roots := x509.NewCertPool()

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // Problem keeps a pod from running, and will probably not pass without help.
@@ -46,7 +48,7 @@ func problemOf(p *corev1.Pod, l logs) Problem {
 		case waiting.Reason == "ErrImagePull" || waiting.Reason == "ImagePullBackOff":
 			return Problem{fmt.Sprintf("the image %s cannot be pulled: %s", c.Image, cmp.Or(pullPrefix.ReplaceAllString(waiting.Message, ""), waiting.Reason)), pullHint}
 		case waiting.Reason == "ContainerCreating" || waiting.Reason == "PodInitializing":
-			if !hasCondition(p, corev1.PodReadyToStartContainers, corev1.ConditionTrue) {
+			if conditions.OfPod(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
 				return sandboxProblem(name, l.sandboxError(p))
 			}
 		case waiting.Reason == "CrashLoopBackOff" || c.State.Terminated != nil && ended.ExitCode != 0 && c.RestartCount > 0:
@@ -94,15 +96,9 @@ func unschedulable(pods []corev1.Pod, n *corev1.Node) (found []Problem) {
 		app := p.Labels["k8s-app"]
 		daemon := len(p.OwnerReferences) > 0 && p.OwnerReferences[0].Kind == "DaemonSet"
 		placed := slices.ContainsFunc(pods, func(other corev1.Pod) bool { return other.Labels["k8s-app"] == app && other.Spec.NodeName != "" })
-		for _, c := range p.Status.Conditions {
-			if c.Type == corev1.PodScheduled && c.Reason == corev1.PodReasonUnschedulable && app != "" && (daemon || !placed && !isNew) {
-				found = append(found, Problem{"no node takes the pod of " + app + ": " + c.Message, "add a node, or remove the taint or the shortage: kubectl describe nodes"})
-			}
+		if c := conditions.OfPod(&p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable && app != "" && (daemon || !placed && !isNew) {
+			found = append(found, Problem{"no node takes the pod of " + app + ": " + c.Message, "add a node, or remove the taint or the shortage: kubectl describe nodes"})
 		}
 	}
 	return found
-}
-
-func hasCondition(p *corev1.Pod, kind corev1.PodConditionType, is corev1.ConditionStatus) bool {
-	return slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Type == kind && c.Status == is })
 }

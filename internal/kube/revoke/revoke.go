@@ -7,10 +7,10 @@ import (
 	"maps"
 	"net"
 	"net/http"
-	"net/url"
 	"slices"
 	"strings"
 
+	certificatesv1 "k8s.io/api/certificates/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -38,7 +38,7 @@ func Inspect(ctx context.Context, api *apiclient.Client, node string) (e Exposur
 		Metadata struct{ Namespace, Name string }
 		Spec     any // a newer Kubernetes may name Secrets in fields that corev1.PodSpec lacks
 	}
-	pods, err := apiclient.List[pod](ctx, api, apiclient.Pods, url.Values{"fieldSelector": {"spec.nodeName=" + node}})
+	pods, err := apiclient.List[pod](ctx, api, apiclient.Pods, apiclient.OnNode(node))
 	if err != nil {
 		return e, fmt.Errorf("list the pods of node %s: %w", node, err)
 	}
@@ -96,14 +96,10 @@ func Node(ctx context.Context, api *apiclient.Client, servers map[string]*apicli
 
 // removeRequests deletes the node's signing requests, which somebody might approve later.
 func removeRequests(ctx context.Context, api *apiclient.Client, node string) error {
-	type request struct {
-		Metadata struct{ Name string }
-		Spec     struct{ Username string }
-	}
-	all, err := apiclient.List[request](ctx, api, apiclient.SigningRequests, nil)
+	all, err := apiclient.List[certificatesv1.CertificateSigningRequest](ctx, api, apiclient.SigningRequests, nil)
 	for _, r := range all {
 		if r.Spec.Username == userPrefix+node {
-			err = errors.Join(err, remove(ctx, api, apiclient.SigningRequests, r.Metadata.Name))
+			err = errors.Join(err, remove(ctx, api, apiclient.SigningRequests, r.Name))
 		}
 	}
 	return err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"crypto/x509"
 	"encoding/hex"
 	"encoding/pem"
 	"errors"
@@ -21,8 +20,10 @@ import (
 	"time"
 
 	certificatesv1 "k8s.io/api/certificates/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/util/cert"
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/localnet"
@@ -65,11 +66,11 @@ type Config struct {
 
 // Approver approves the requests that Judge accepts.
 type Approver struct {
-	cfg  Config
-	said map[string]string // by request: the reason why it is left to a person
+	cfg     Config
+	pending map[string]string // by request: the reason why it is left to a person
 
 	lists      Facts     // only Nodes, AllServices and Namespaces
-	asked      time.Time // when they were read; zero: not during this watch
+	listedAt   time.Time // when they were read; zero: not during this watch
 	maxListAge time.Duration
 
 	failures int  // rounds in a row that have failed although the API server could be reached
@@ -78,7 +79,7 @@ type Approver struct {
 
 // New returns an Approver without starting it.
 func New(cfg Config) *Approver {
-	return &Approver{cfg: cfg, said: map[string]string{}, maxListAge: maxListAge}
+	return &Approver{cfg: cfg, pending: map[string]string{}, maxListAge: maxListAge}
 }
 
 // Run works until ctx ends. It logs an error once, and tries again.
@@ -141,14 +142,14 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+time.Minute)
 	defer cancel()
 	query := url.Values{"fieldSelector": {"spec.signerName=" + signer}, "timeoutSeconds": {fmt.Sprint(seconds)}}
-	said := map[string]string{}
-	a.asked = time.Time{}
+	pending := map[string]string{}
+	a.lists, a.listedAt = Facts{}, time.Time{}
 	var early *time.Timer
 	var denied error
 	err = apiclient.Watch(ctx, api, apiclient.SigningRequests, query, func(kind watch.EventType, csr *certificatesv1.CertificateSigningRequest) error {
 		r := Request(*csr)
 		if kind == watch.Deleted || !r.waits() {
-			delete(said, r.Name)
+			delete(pending, r.Name)
 			return nil
 		}
 		a.waited = true
@@ -161,8 +162,8 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 		if why == nil {
 			return nil
 		}
-		said[r.Name] = why.Error()
-		if a.said[r.Name] != why.Error() {
+		pending[r.Name] = why.Error()
+		if a.pending[r.Name] != why.Error() {
 			if early == nil {
 				early = time.AfterFunc(minRetry, cancel)
 			}
@@ -171,11 +172,11 @@ func (a *Approver) round(ctx context.Context, lasting time.Duration) (left bool,
 		return nil
 	})
 	if early != nil && !early.Stop() {
-		maps.Copy(a.said, said) // the round may not have come to all of them
+		maps.Copy(a.pending, pending) // the round may not have come to all of them
 		return true, denied
 	}
-	a.said = said
-	return len(said) > 0, cmp.Or(err, denied)
+	a.pending = pending
+	return len(pending) > 0, cmp.Or(err, denied)
 }
 
 // decide approves r, or returns why it does not.
@@ -232,42 +233,32 @@ func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err 
 
 // list returns the facts that come from the API.
 func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
-	if f.Nodes, err = apiclient.List[Node](ctx, api, apiclient.Nodes, nil); err != nil {
+	if f.Nodes, err = apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, Node.trimmed); err != nil {
 		return f, fmt.Errorf("list the nodes: %w", err)
 	}
-	if f.AllServices, err = apiclient.List[Service](ctx, api, apiclient.Services, nil); err != nil {
+	if f.AllServices, err = apiclient.ListTrimmed(ctx, api, apiclient.Services, nil, Service.trimmed); err != nil {
 		return f, fmt.Errorf("list the services: %w", err)
 	}
-	namespaces, err := apiclient.List[struct{ Metadata struct{ Name string } }](ctx, api, apiclient.Namespaces, nil)
+	f.Namespaces, err = apiclient.ListTrimmed(ctx, api, apiclient.Namespaces, nil, func(n corev1.Namespace) string { return n.Name })
 	if err != nil {
 		return f, fmt.Errorf("list the namespaces: %w", err)
-	}
-	for _, n := range namespaces {
-		f.Namespaces = append(f.Namespaces, n.Metadata.Name)
 	}
 	return f, nil
 }
 
 func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
-	if time.Since(a.asked) > a.maxListAge {
+	if time.Since(a.listedAt) > a.maxListAge {
 		if a.lists, err = list(ctx, api); err != nil {
 			return f, err
 		}
-		a.asked = time.Now()
+		a.listedAt = time.Now()
 	}
 	f = a.lists
-	text, err := os.ReadFile(a.cfg.APIServer)
+	chain, err := cert.CertsFromFile(a.cfg.APIServer)
 	if err != nil {
 		return f, err
 	}
-	block, _ := pem.Decode(text)
-	if block == nil {
-		return f, fmt.Errorf("%s: no certificate", a.cfg.APIServer)
-	}
-	if f.APIServer, err = x509.ParseCertificate(block.Bytes); err != nil {
-		return f, fmt.Errorf("%s: %w", a.cfg.APIServer, err)
-	}
-	f.Services, f.Pods = a.cfg.Services, a.cfg.Pods
+	f.APIServer, f.Services, f.Pods = chain[0], a.cfg.Services, a.cfg.Pods
 	if f.Own, err = credentials(a.cfg.Kubelet); err != nil {
 		return f, err
 	}

@@ -164,8 +164,8 @@ func TestAPodsAddressIsNotApproved(t *testing.T) {
 	c := &cluster{nodes: asks(t, "w1").f.Nodes, podAt: "10.0.0.11"}
 	c.ask(t, "r", asks(t, "w1", "10.0.0.11"))
 	a := approver(t, c, func(string, string) { t.Error("it was approved") })
-	if left, err := a.round(t.Context(), time.Second); !left || err != nil || !strings.Contains(a.said["r"], "pod prod/vault-0") {
-		t.Errorf("left %v, %v: %v", left, err, a.said)
+	if left, err := a.round(t.Context(), time.Second); !left || err != nil || !strings.Contains(a.pending["r"], "pod prod/vault-0") {
+		t.Errorf("left %v, %v: %v", left, err, a.pending)
 	}
 }
 

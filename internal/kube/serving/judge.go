@@ -12,6 +12,7 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // signer is Kubernetes' signer for these certificates.
@@ -31,10 +32,12 @@ type Request certificatesv1.CertificateSigningRequest
 // waits reports whether nobody has decided yet.
 func (r Request) waits() bool { return r.Spec.SignerName == signer && len(r.Status.Conditions) == 0 }
 
-// Node contains the fields of a Node that matter here. The agent holds a list of all.
-type Node struct {
-	Metadata struct{ Name string }
-	Status   struct{ Addresses []corev1.NodeAddress }
+// Node is a node that may ask for a certificate.
+type Node corev1.Node
+
+// trimmed returns what Judge needs of the node. The agent holds a list of all.
+func (n Node) trimmed() Node {
+	return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Status: corev1.NodeStatus{Addresses: n.Status.Addresses}}
 }
 
 // has reports whether ip is one of the node's addresses, according to the node.
@@ -87,7 +90,7 @@ func Judge(r Request, f Facts) error {
 	case len(csr.DNSNames)+len(csr.IPAddresses) == 0:
 		return errors.New("it names no host or address")
 	}
-	i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Metadata.Name == name })
+	i := slices.IndexFunc(f.Nodes, func(n Node) bool { return n.Name == name })
 	if i < 0 {
 		return fmt.Errorf("there is no node %s", name)
 	}
@@ -150,7 +153,7 @@ func (f Facts) checkName(dns, node string, own bool) error {
 func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 	ip, ok := netip.AddrFromSlice(raw)
 	ip = ip.Unmap()
-	node := f.Nodes[i].Metadata.Name
+	node := f.Nodes[i].Name
 	switch {
 	case !ok || !ip.IsGlobalUnicast():
 		return fmt.Errorf("%v is not a usable unicast address", raw)
@@ -167,7 +170,7 @@ func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 	}
 	for j, other := range f.Nodes {
 		if j != i && other.has(ip) {
-			return fmt.Errorf("%v is also the address of node %s", ip, other.Metadata.Name)
+			return fmt.Errorf("%v is also the address of node %s", ip, other.Name)
 		}
 	}
 	return nil

@@ -59,18 +59,18 @@ func apiServer(t *testing.T) *x509.Certificate {
 
 func node(name string, addresses ...string) Node {
 	var n Node
-	n.Metadata.Name = name
+	n.Name = name
 	n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: "Hostname", Address: name})
 	for _, a := range addresses {
 		n.Status.Addresses = append(n.Status.Addresses, corev1.NodeAddress{Type: "InternalIP", Address: a})
 	}
-	return n
+	return n.trimmed()
 }
 
 // vault is a service with an address from an additional range.
 func vault() (s Service) {
-	s.Metadata.Namespace, s.Metadata.Name, s.Spec.ClusterIPs = "prod", "vault", []string{"10.112.0.7"}
-	return s
+	s.Namespace, s.Name, s.Spec.ClusterIPs = "prod", "vault", []string{"10.112.0.7"}
+	return s.trimmed()
 }
 
 // question is a request that is being prepared, and the facts to check it against.
@@ -123,21 +123,9 @@ var cases = []struct {
 	{"a node that is gone", func(t *testing.T) *question { return asks(t, "w9", "10.0.0.19") }, "no node w9"},
 	{"another node's name", but("w1", func(q *question) { q.csr.DNSNames = append(q.csr.DNSNames, "w2") }), "not the name"},
 	{"a name of the API's", but("w1", func(q *question) { q.csr.DNSNames = []string{"kubernetes"} }), "not the name"},
-	{"a node called as the API", func(t *testing.T) *question {
-		q := asks(t, "kubernetes", "10.0.0.13")
-		q.f.Nodes = append(q.f.Nodes, node("kubernetes", "10.0.0.13"))
-		return q
-	}, "name of the API servers"},
-	{"a node called as a service", func(t *testing.T) *question {
-		q := asks(t, "vault.prod.svc", "10.0.0.13")
-		q.f.Nodes = append(q.f.Nodes, node("vault.prod.svc", "10.0.0.13"))
-		return q
-	}, "name of a service"},
-	{"the same, in full", func(t *testing.T) *question {
-		q := asks(t, "vault.prod.svc.cluster.local", "10.0.0.13")
-		q.f.Nodes = append(q.f.Nodes, node("vault.prod.svc.cluster.local", "10.0.0.13"))
-		return q
-	}, "name of a service"},
+	{"a node called as the API", joinsAs("kubernetes", "10.0.0.13"), "name of the API servers"},
+	{"a node called as a service", joinsAs("vault.prod.svc", "10.0.0.13"), "name of a service"},
+	{"the same, in full", joinsAs("vault.prod.svc.cluster.local", "10.0.0.13"), "name of a service"},
 	{"service.namespace", joinsAs("vault.prod", "10.0.0.13"), "service prod/vault"},
 	{"a service, within its namespace", joinsAs("vault", "10.0.0.13"), "service prod/vault"},
 	{"a pod of a service", joinsAs("vault-0.vault.prod", "10.0.0.13"), "service prod/vault"},
@@ -247,7 +235,7 @@ func TestJudgeMutants(t *testing.T) {
 				q.csr.DNSNames[i] = rename(name)
 			}
 			for i, n := range q.f.Nodes {
-				q.f.Nodes[i].Metadata.Name = rename(n.Metadata.Name)
+				q.f.Nodes[i].Name = rename(n.Name)
 			}
 		},
 		"services only have addresses in the configured range": func(q *question) { q.f.AllServices[0].Spec.ClusterIPs = nil },
@@ -259,7 +247,7 @@ func TestJudgeMutants(t *testing.T) {
 		},
 		"a node is what it says": func(q *question) {
 			for _, n := range q.f.Nodes {
-				if userPrefix+n.Metadata.Name == q.r.Spec.Username {
+				if userPrefix+n.Name == q.r.Spec.Username {
 					q.f.Nodes = []Node{n}
 				}
 			}
@@ -267,8 +255,8 @@ func TestJudgeMutants(t *testing.T) {
 		"every address is the node's": func(q *question) {
 			for i, n := range q.f.Nodes {
 				for _, ip := range q.csr.IPAddresses {
-					if userPrefix+n.Metadata.Name == q.r.Spec.Username {
-						q.f.Nodes[i] = node(n.Metadata.Name, ip.String())
+					if userPrefix+n.Name == q.r.Spec.Username {
+						q.f.Nodes[i] = node(n.Name, ip.String())
 					}
 				}
 			}

@@ -5,15 +5,20 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Service contains the fields of a Service that matter here.
-type Service struct {
-	Metadata struct{ Namespace, Name string }
-	Spec     struct{ ClusterIPs []string }
+// Service is a Service whose names and addresses no node may claim.
+type Service corev1.Service
+
+// trimmed returns what Judge needs of the service.
+func (s Service) trimmed() Service {
+	return Service{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: s.Name}, Spec: corev1.ServiceSpec{ClusterIPs: s.Spec.ClusterIPs}}
 }
 
-func (s Service) String() string { return s.Metadata.Namespace + "/" + s.Metadata.Name }
+func (s Service) String() string { return s.Namespace + "/" + s.Name }
 
 // has reports whether ip is the service's. A cluster can have more ranges than the configured one.
 func (s Service) has(ip netip.Addr) bool { return slices.Contains(s.Spec.ClusterIPs, ip.String()) }
@@ -21,10 +26,10 @@ func (s Service) has(ip netip.Addr) bool { return slices.Contains(s.Spec.Cluster
 // named reports whether the labels lead to the service or one of its pods, with the search path
 // that pods have: [POD.]SERVICE[.NAMESPACE].
 func (s Service) named(labels []string) bool {
-	if n := len(labels); n > 1 && labels[n-1] == s.Metadata.Namespace && labels[n-2] == s.Metadata.Name {
+	if n := len(labels); n > 1 && labels[n-1] == s.Namespace && labels[n-2] == s.Name {
 		labels = labels[:n-1]
 	}
-	return len(labels) <= 2 && labels[len(labels)-1] == s.Metadata.Name
+	return len(labels) <= 2 && labels[len(labels)-1] == s.Name
 }
 
 // checkShortName refuses names that pods resolve inside the cluster, although they look like a

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 const (
@@ -160,12 +161,12 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 		return s, false
 	case claim.Spec.VolumeName == "": // a claim may in turn wait for a pod that no node has room for
 		s.Missing = "none has been provided"
-		return s, overdue && (claim.Annotations["volume.kubernetes.io/selected-node"] != "" || strings.Contains(condition(p, corev1.PodScheduled).Message, "unbound"))
+		return s, overdue && (claim.Annotations["volume.kubernetes.io/selected-node"] != "" || strings.Contains(conditions.OfPod(p, corev1.PodScheduled).Message, "unbound"))
 	case v.lost(ctx, s.Node):
 		return s, home != ""
 	}
 	var failure string
-	if p.Spec.NodeName != "" && !Serves(p) && condition(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
+	if p.Spec.NodeName != "" && !Serves(p) && conditions.OfPod(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
 		failure = v.lastWarning(ctx, p, `"`+volume.Name+`"`, "FailedMount", "FailedAttachVolume").Message
 	}
 	if local := volume.Spec.Local; local != nil && (v.notOnDisk(s.Node, local.Path) || strings.Contains(failure, "does not exist")) {

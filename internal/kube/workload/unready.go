@@ -15,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/kube/podwait"
 )
 
@@ -44,11 +45,8 @@ type Unready struct {
 
 // controller has the fields of a Deployment, a DaemonSet and a StatefulSet that matter here.
 type controller struct {
-	Metadata struct {
-		Namespace, Name     string
-		Labels, Annotations map[string]string
-	}
-	Spec struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
 		Replicas int
 		Selector *metav1.LabelSelector
 	}
@@ -73,8 +71,8 @@ func (v *View) Unready(ctx context.Context, label string) (found []Unready, err 
 			if err != nil {
 				return nil, err
 			}
-			u.Label, u.Serves = c.Metadata.Labels[label], have > 0
-			u.Release = path.Join(c.Metadata.Annotations["meta.helm.sh/release-namespace"], c.Metadata.Annotations["meta.helm.sh/release-name"])
+			u.Label, u.Serves = c.Labels[label], have > 0
+			u.Release = path.Join(c.Annotations["meta.helm.sh/release-namespace"], c.Annotations["meta.helm.sh/release-name"])
 			u.Outdated = kind == "StatefulSet" && c.Status.UpdatedReplicas < have
 			found = append(found, u)
 		}
@@ -83,7 +81,7 @@ func (v *View) Unready(ctx context.Context, label string) (found []Unready, err 
 }
 
 func (v *View) explain(ctx context.Context, kind string, c controller) (u Unready, err error) {
-	namespace, name := c.Metadata.Namespace, c.Metadata.Name
+	namespace, name := c.Namespace, c.Name
 	pods, err := apiclient.List[corev1.Pod](ctx, v.api, apiclient.Pods.In(namespace),
 		url.Values{"labelSelector": {metav1.FormatLabelSelector(c.Spec.Selector)}, "fieldSelector": {unfinished}})
 	var worst *corev1.Pod
@@ -111,7 +109,7 @@ func (v *View) explain(ctx context.Context, kind string, c controller) (u Unread
 
 // judge says why a pod is not ready.
 func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
-	node, scheduled, problem := cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p)), condition(p, corev1.PodScheduled), podwait.ProblemOf(p)
+	node, scheduled, problem := cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p)), conditions.OfPod(p, corev1.PodScheduled), podwait.ProblemOf(p)
 	describe := fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	noNetwork := Unready{Cause: NoNetwork, Text: "the nodes have no pod network yet", Hint: "install a pod network, or set addons.network.enabled: true"}
 	switch {

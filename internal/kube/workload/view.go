@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // reportWithin is the age of its lease at which Kubernetes takes a node for lost.
@@ -135,16 +136,7 @@ func (v *View) lastWarning(ctx context.Context, p *corev1.Pod, about string, rea
 
 const events apiclient.Resource = "/api/v1/events"
 
-func condition(p *corev1.Pod, kind corev1.PodConditionType) corev1.PodCondition {
-	for _, c := range p.Status.Conditions {
-		if c.Type == kind {
-			return c
-		}
-	}
-	return corev1.PodCondition{}
-}
-
 // Serves reports whether a pod is ready, and is not being deleted.
 func Serves(p *corev1.Pod) bool {
-	return p.DeletionTimestamp == nil && condition(p, corev1.PodReady).Status == corev1.ConditionTrue
+	return p.DeletionTimestamp == nil && conditions.PodReady(p)
 }

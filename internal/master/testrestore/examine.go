@@ -123,14 +123,11 @@ func (c *client) listAll(ctx context.Context, firstPages bool) error {
 // list returns the number of objects of a resource.
 func (c *client) list(ctx context.Context, resource string, firstPage bool) (n int, err error) {
 	for next := ""; ; {
-		var page struct {
-			Metadata struct{ Continue string }
-			Items    []struct{}
-		}
+		var page metav1.PartialObjectMetadataList
 		if err := c.get(ctx, resource+"?limit="+pageSize+"&continue="+url.QueryEscape(next), &page); err != nil {
 			return n, err
 		}
-		n, next = n+len(page.Items), page.Metadata.Continue
+		n, next = n+len(page.Items), page.Continue
 		if next == "" || firstPage {
 			return n, nil
 		}

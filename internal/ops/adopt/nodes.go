@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -36,19 +37,13 @@ const (
 	newPort, oldPort = "new-port", "old-port" // the containers
 )
 
-// node has the few fields of a Node that the probes need.
-type node struct {
-	Metadata struct{ Name string }
-	Status   struct {
-		Conditions []condition
-		Images     []struct{ Names []string }
-	}
+// trimNode returns what the probes need of a node. Of its images, that is the pause image.
+func trimNode(n corev1.Node) corev1.Node {
+	pause := slices.DeleteFunc(n.Status.Images, func(i corev1.ContainerImage) bool { return !slices.ContainsFunc(i.Names, isPauseImage) })
+	return corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Status: corev1.NodeStatus{Conditions: n.Status.Conditions, Images: pause}}
 }
 
-type condition struct {
-	Type   corev1.NodeConditionType
-	Status corev1.ConditionStatus
-}
+func isPauseImage(name string) bool { return strings.Contains(name, "/pause:") }
 
 // tryNodes refuses if a node reaches this master at the API server's old port, but not at its new one.
 func (s *session) tryNodes(ctx context.Context) (string, error) {
@@ -69,7 +64,7 @@ func (s *session) tryNodes(ctx context.Context) (string, error) {
 }
 
 func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string, error) {
-	nodes, err := apiclient.List[node](ctx, api, apiclient.Nodes, url.Values{"labelSelector": {corev1.LabelOSStable + "=linux"}})
+	nodes, err := apiclient.ListTrimmed(ctx, api, apiclient.Nodes, url.Values{"labelSelector": {corev1.LabelOSStable + "=linux"}}, trimNode)
 	if err != nil {
 		return "", fmt.Errorf("list the nodes: %w", err)
 	}
@@ -81,8 +76,8 @@ func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string
 	var unknown []string
 	waiting := map[string]int{} // how often each node has seemed blocked
 	for _, n := range probed {
-		name := n.Metadata.Name
-		if err := api.Create(ctx, apiclient.Pods.System(), s.probePod(name, pauseImage(append([]node{n}, nodes...))), nil); err != nil {
+		name := n.Name
+		if err := api.Create(ctx, apiclient.Pods.System(), s.probePod(name, pauseImage(append([]corev1.Node{n}, nodes...))), nil); err != nil {
 			s.Say("no pod can be made on %s: %v", name, err)
 			unknown = append(unknown, name)
 			continue
@@ -156,10 +151,8 @@ func containerOf(pod corev1.Pod, name string) corev1.ContainerStatus {
 }
 
 // sample returns the ready nodes. Of too many it takes some at even distances, since the nodes of a pool have similar names.
-func sample(nodes []node) (some []node) {
-	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n node) bool {
-		return !slices.Contains(n.Status.Conditions, condition{corev1.NodeReady, corev1.ConditionTrue})
-	})
+func sample(nodes []corev1.Node) (some []corev1.Node) {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n corev1.Node) bool { return !conditions.NodeReady(&n) })
 	count := min(len(nodes), maxProbed)
 	for i := range count {
 		some = append(some, nodes[i*len(nodes)/count])
@@ -168,10 +161,10 @@ func sample(nodes []node) (some []node) {
 }
 
 // pauseImage returns the first one that a node reports. Each only reports its largest images.
-func pauseImage(nodes []node) string {
+func pauseImage(nodes []corev1.Node) string {
 	for _, n := range nodes {
 		for _, image := range n.Status.Images {
-			if at := slices.IndexFunc(image.Names, func(name string) bool { return strings.Contains(name, "/pause:") }); at >= 0 {
+			if at := slices.IndexFunc(image.Names, isPauseImage); at >= 0 {
 				return image.Names[at]
 			}
 		}

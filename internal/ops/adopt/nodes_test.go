@@ -2,7 +2,6 @@ package adopt
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -35,16 +34,6 @@ func nodeNamed(name string) (n corev1.Node) {
 		n.Status.Conditions = []corev1.NodeCondition{{Type: corev1.NodeReady, Status: corev1.ConditionTrue}}
 	}
 	return n
-}
-
-// listed returns what a list keeps of the nodes.
-func listed(t *testing.T, whole []corev1.Node) (nodes []node) {
-	t.Helper()
-	text, err := json.Marshal(whole)
-	if err := errors.Join(err, json.Unmarshal(text, &nodes)); err != nil {
-		t.Fatal(err)
-	}
-	return nodes
 }
 
 // kubelets is an API whose nodes behave as their names say.
@@ -125,9 +114,9 @@ func TestEveryPoolOfALargeClusterIsTried(t *testing.T) {
 	for i := range 1000 {
 		nodes = append(nodes, nodeNamed(fmt.Sprint("pool", i/50)))
 	}
-	some, pools := sample(listed(t, nodes)), map[string]bool{}
+	some, pools := sample(nodes), map[string]bool{}
 	for _, n := range some {
-		pools[n.Metadata.Name] = true
+		pools[n.Name] = true
 	}
 	if len(some) != maxProbed || len(pools) != 20 {
 		t.Errorf("%d nodes of %d pools", len(some), len(pools))
@@ -138,7 +127,7 @@ func TestTheProbesNeedNoOtherRegistry(t *testing.T) {
 	const mirrored = "registry.example.test/k8s/pause:3.10"
 	nodes := make([]corev1.Node, 2)
 	nodes[1].Status.Images = []corev1.ContainerImage{{Names: []string{"registry.example.test/app:1"}}, {Names: []string{mirrored}}}
-	if got := pauseImage(listed(t, nodes)); got != mirrored {
+	if got := pauseImage([]corev1.Node{nodes[0], trimNode(nodes[1])}); got != mirrored {
 		t.Error(got)
 	}
 }

@@ -62,7 +62,7 @@ func (s *session) check(ctx context.Context) (*Result, error) {
 func (s *session) answer(ctx context.Context, f facts, why []string) (*Result, error) {
 	var blocked []string
 	for _, p := range f.pods {
-		if !p.Moves() || p.Leaving() {
+		if !p.Moves() || p.Terminating() {
 			continue
 		}
 		err := p.Evict(ctx, s.api, true)
@@ -102,7 +102,7 @@ func (s *session) exceededBudgets(ctx context.Context, pods []drain.Pod) (why []
 	}
 	for _, b := range budgets {
 		if n, allowed := b.Disruptions(pods), b.Status.DisruptionsAllowed; allowed > 0 && n > allowed {
-			why = append(why, fmt.Sprintf("it has %d pods of the disruption budget %s in %s, which allows the loss of %d", n, b.Metadata.Name, b.Metadata.Namespace, allowed))
+			why = append(why, fmt.Sprintf("it has %d pods of the disruption budget %s in %s, which allows the loss of %d", n, b.Name, b.Namespace, allowed))
 		}
 	}
 	return why, nil

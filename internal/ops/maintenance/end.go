@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -98,7 +100,7 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 	if s.Force {
 		return "", nil
 	}
-	first := ""
+	var first *metav1.MicroTime
 	err = s.until(ctx, s.awaitOrForce(), func(ctx context.Context) (string, error) {
 		node, err := drain.Find(ctx, s.api, s.Machine)
 		if err != nil || node == nil {
@@ -111,7 +113,7 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 				return "", err
 			}
 			first = cmp.Or(first, beat)
-			if beat == first && beat != "" {
+			if beat != nil && beat.Equal(first) {
 				return "the kubelet of " + s.Machine + " has yet to renew its lease", nil
 			}
 		}
@@ -120,7 +122,7 @@ func (s *session) awaitNode(ctx context.Context, r downtime.Record) (note string
 		}
 		pods, err := drain.Pods(ctx, s.api, s.Machine)
 		pods = slices.DeleteFunc(pods, func(p drain.Pod) bool {
-			return p.Ready() || p.Leaving() || !slices.Contains(r.DaemonSets, p.DaemonSet())
+			return p.Ready() || p.Terminating() || !slices.Contains(r.DaemonSets, p.DaemonSet())
 		})
 		if len(pods) > 0 {
 			return "not ready: " + summarize(pods), nil

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -80,8 +82,8 @@ func (s *session) nodeAt(ctx context.Context, address string) (string, error) {
 		return "", fmt.Errorf("list the nodes: %w", err)
 	}
 	for _, n := range nodes {
-		if slices.Contains(n.Status.Addresses, drain.Address{Address: address}) {
-			return n.Metadata.Name, nil
+		if slices.ContainsFunc(n.Status.Addresses, func(a corev1.NodeAddress) bool { return a.Address == address }) {
+			return n.Name, nil
 		}
 	}
 	return "", nil

@@ -75,7 +75,7 @@ func (f facts) workloads() (why []string) {
 	var unmanaged, unschedulable []drain.Pod
 	for _, p := range f.pods {
 		switch {
-		case !p.Moves() || p.Leaving():
+		case !p.Moves() || p.Terminating():
 		case f.wouldBeLost(p):
 			unmanaged = append(unmanaged, p)
 		case f.unschedulable(p):
@@ -101,8 +101,8 @@ func (f facts) wouldBeLost(p drain.Pod) bool { return !p.Managed() && !f.deleteU
 // unschedulable reports whether no other node would take p.
 func (f facts) unschedulable(p drain.Pod) bool {
 	return f.nodes != nil && !slices.ContainsFunc(f.nodes, func(n drain.Node) bool {
-		_, away := f.roster.Of(n.Metadata.Name)
-		return n.Metadata.Name != f.machine && !away && n.Takes(p)
+		_, away := f.roster.Of(n.Name)
+		return n.Name != f.machine && !away && n.Takes(p)
 	})
 }
 

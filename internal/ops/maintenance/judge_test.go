@@ -5,12 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 )
 
-var controlPlane = drain.Taint{Key: "node-role.kubernetes.io/control-plane", Effect: "NoSchedule"}
+var controlPlane = corev1.Taint{Key: "node-role.kubernetes.io/control-plane", Effect: "NoSchedule"}
 
 func away(name, role, state string) func(*facts) {
 	return func(f *facts) {
@@ -35,9 +37,9 @@ var situations = map[string]struct {
 	"w1 is about to go":   {away("w1", status.AsWorker, status.Draining), "would take pod web"},
 	"w1 is cordoned":      {func(f *facts) { f.nodes[2].Spec.Unschedulable = true }, "would take pod web"},
 	"w1 is not ready":     {func(f *facts) { f.nodes[2].Status.Conditions = nil }, "would take pod web"},
-	"w1 would rather not": {func(f *facts) { f.nodes[2].Spec.Taints = []drain.Taint{{Key: "a", Effect: "PreferNoSchedule"}} }, ""},
+	"w1 would rather not": {func(f *facts) { f.nodes[2].Spec.Taints = []corev1.Taint{{Key: "a", Effect: "PreferNoSchedule"}} }, ""},
 	"it tolerates m2": {func(f *facts) {
-		f.nodes, f.pods[0].Spec.Tolerations = f.nodes[:2], []drain.Toleration{{Key: controlPlane.Key, Operator: "Exists"}}
+		f.nodes, f.pods[0].Spec.Tolerations = f.nodes[:2], []corev1.Toleration{{Key: controlPlane.Key, Operator: "Exists"}}
 	}, ""},
 	"only a DaemonSet":    {func(f *facts) { f.nodes, f.pods = f.nodes[:1], []drain.Pod{pod("network", "DaemonSet")} }, ""},
 	"no controller":       {func(f *facts) { f.pods[0] = pod("debug", "") }, "no controller"},

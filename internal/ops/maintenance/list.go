@@ -51,9 +51,9 @@ func (s *session) list(ctx context.Context, inService bool) (*Listing, error) {
 	}
 	l.Nodes = []string{}
 	for _, n := range nodes {
-		l.Nodes = append(l.Nodes, n.Metadata.Name)
-		if _, master := s.cluster.MasterByName(n.Metadata.Name); !master {
-			add(n.Metadata.Name, status.AsWorker)
+		l.Nodes = append(l.Nodes, n.Name)
+		if _, master := s.cluster.MasterByName(n.Name); !master {
+			add(n.Name, status.AsWorker)
 		}
 	}
 	return l, nil

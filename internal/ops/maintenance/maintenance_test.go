@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -92,26 +93,26 @@ var stories = map[string]func(*world){
 	},
 	"a budget counts the pods together": func(w *world) {
 		var budget drain.Budget
-		budget.Metadata.Name, budget.Metadata.Namespace, budget.Status.DisruptionsAllowed = "quorum", "default", 1
+		budget.Name, budget.Namespace, budget.Status.DisruptionsAllowed = "quorum", "default", 1
 		budget.Spec.Selector = &metav1.LabelSelector{MatchLabels: map[string]string{"app": "db"}}
 		second := pod("db-1", "StatefulSet")
-		second.Metadata.Labels = budget.Spec.Selector.MatchLabels
-		w.change(func() { w.budgets, w.pods["w1"][1].Metadata.Labels = []drain.Budget{budget}, second.Metadata.Labels })
+		second.Labels = budget.Spec.Selector.MatchLabels
+		w.change(func() { w.budgets, w.pods["w1"][1].Labels = []drain.Budget{budget}, second.Labels })
 		w.must(check, w1)
 		w.change(func() { w.pods["w1"] = append(w.pods["w1"], second) })
 		w.fails(exitcode.Refused, "2 pods of the disruption budget quorum in default, which allows the loss of 1")(w.do(check, w1, ""))
 		w.change(func() { w.budgets[0].Status.DisruptionsAllowed = 2 })
 		w.must(check, w1)
-		w.change(func() { w.budgets[0].Status.DisruptionsAllowed, w.budgets[0].Metadata.Namespace = 1, "another" })
+		w.change(func() { w.budgets[0].Status.DisruptionsAllowed, w.budgets[0].Namespace = 1, "another" })
 		w.must(check, w1)
-		w.change(func() { w.budgets[0].Metadata.Namespace, w.pods["w1"][3].Status.Conditions = "default", nil })
+		w.change(func() { w.budgets[0].Namespace, w.pods["w1"][3].Status.Conditions = "default", nil })
 		w.must(check, w1) // a pod that is not ready is no loss
 	},
 	"begin waits for volumes": func(w *world) {
-		w.change(func() { w.nodes[0].Status.VolumesInUse = []string{"disk"} })
+		w.change(func() { w.nodes[0].Status.VolumesInUse = []corev1.UniqueVolumeName{"disk"} })
 		w.fails(exitcode.Failed, "canceled")(w.do(begin, w1, "yet to be detached: disk"))
 		w.change(func() {
-			w.nodes[0].Status.VolumesInUse, w.nodes[0].Status.VolumesAttached = nil, []struct{ Name string }{{"disk"}}
+			w.nodes[0].Status.VolumesInUse, w.nodes[0].Status.VolumesAttached = nil, []corev1.AttachedVolume{{Name: "disk"}}
 		})
 		w.fails(exitcode.Failed, "canceled")(w.do(begin, w1, "yet to be detached: disk"))
 		w.want("w1:draining w1:cordoned network")

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/drain"
 	"github.com/hactl/hactl/internal/status"
@@ -16,7 +19,7 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 	if f.node == nil {
 		return "", nil
 	}
-	evicted, staying := map[string]bool{}, 0
+	evicted, staying := map[types.UID]bool{}, 0
 	var first []drain.Pod // those that were there after the cordon
 	err := s.until(ctx, s.continueOrEnd(), func(ctx context.Context) (string, error) {
 		node, err := s.cordon(ctx)
@@ -34,11 +37,11 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 		var left []drain.Pod
 		staying = 0
 		for _, p := range pods {
-			known := slices.ContainsFunc(first, func(o drain.Pod) bool { return o.Metadata.UID == p.Metadata.UID })
+			known := slices.ContainsFunc(first, func(o drain.Pod) bool { return o.UID == p.UID })
 			switch {
 			case !p.Moves(), !known && p.IgnoresCordon(): // such a pod would come back for ever
-			case p.Leaving() && !node.Ready(): // no kubelet will confirm its end
-			case p.Leaving():
+			case p.Terminating() && !node.Ready(): // no kubelet will confirm its end
+			case p.Terminating():
 				left = append(left, p)
 			case s.stays(f, p):
 				staying++
@@ -49,7 +52,7 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 					blocked = append(blocked, fmt.Sprintf("%s cannot be evicted (%v)", p, err))
 					continue
 				}
-				left, evicted[p.Metadata.UID], s.result.Changed = append(left, p), true, true
+				left, evicted[p.UID], s.result.Changed = append(left, p), true, true
 			}
 		}
 		switch {
@@ -76,7 +79,7 @@ func (s *session) drain(ctx context.Context, f facts) (string, error) {
 
 // awaitVolumes waits until the node has no volumes, and returns those that are left when it gives up: they may be
 // those of pods that stay. Kubernetes takes six minutes to detach a volume from a node that went down with it.
-func (s *session) awaitVolumes(ctx context.Context) (attached []string, err error) {
+func (s *session) awaitVolumes(ctx context.Context) (attached []corev1.UniqueVolumeName, err error) {
 	limit := s.detach
 	if deadline, has := ctx.Deadline(); has {
 		limit = min(limit, time.Until(deadline)/2) // a master needs the rest to hand over

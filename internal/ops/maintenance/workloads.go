@@ -29,7 +29,7 @@ func (s *session) countReplicas(ctx context.Context, workloads map[string]int) (
 		for _, p := range pods {
 			n := counts[p.Workload()]
 			switch {
-			case !p.Moves(), p.Leaving():
+			case !p.Moves(), p.Terminating():
 			case p.Ready():
 				n.ready++
 			default:

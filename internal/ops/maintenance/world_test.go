@@ -13,6 +13,9 @@ import (
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -25,20 +28,20 @@ import (
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 
-var isReady = []drain.Condition{{Type: "Ready", Status: "True"}}
+var isReady = []corev1.PodCondition{{Type: "Ready", Status: "True"}}
 
-func node(name string, taints ...drain.Taint) drain.Node {
+func node(name string, taints ...corev1.Taint) drain.Node {
 	var n drain.Node
-	n.Metadata.Name, n.Spec.Taints, n.Status.Conditions, n.Status.NodeInfo.BootID = name, taints, isReady, "first"
+	n.Name, n.Spec.Taints, n.Status.Conditions, n.Status.NodeInfo.BootID = name, taints, []corev1.NodeCondition{{Type: "Ready", Status: "True"}}, "first"
 	return n
 }
 
 // pod returns a ready pod whose controller is of that kind; empty: it has none.
 func pod(name, kind string) drain.Pod {
 	var p drain.Pod
-	p.Metadata.Name, p.Metadata.Namespace, p.Metadata.UID, p.Status.Conditions = name, "default", name, isReady
+	p.Name, p.Namespace, p.UID, p.Status.Conditions = name, "default", types.UID(name), isReady
 	if kind != "" {
-		p.Metadata.OwnerReferences = []drain.Owner{{Kind: kind, Name: name, Controller: true}}
+		p.OwnerReferences = []metav1.OwnerReference{{Kind: kind, Name: name, Controller: new(true)}}
 	}
 	return p
 }
@@ -97,7 +100,7 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		rw.WriteHeader(code)
 		send(map[string]any{"kind": "Status", "apiVersion": "v1", "status": "Failure", "code": code, "message": "No.", "details": map[string]any{"causes": causes}})
 	}
-	at := slices.IndexFunc(w.nodes, func(n drain.Node) bool { return r.URL.Path == "/api/v1/nodes/"+n.Metadata.Name })
+	at := slices.IndexFunc(w.nodes, func(n drain.Node) bool { return r.URL.Path == "/api/v1/nodes/"+n.Name })
 	switch {
 	case r.URL.Path == "/api/v1/nodes":
 		send(map[string]any{"items": w.nodes})
@@ -116,14 +119,14 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		if w.beats >= 0 {
 			w.beats++
 		}
-		send(map[string]any{"spec": map[string]string{"renewTime": fmt.Sprint(w.beats)}})
+		send(map[string]any{"spec": map[string]any{"renewTime": metav1.NewMicroTime(time.Unix(int64(w.beats), 0))}})
 	case strings.HasSuffix(r.URL.Path, "/"+w.budget+"/eviction"):
 		refuse(http.StatusTooManyRequests, map[string]string{"reason": "DisruptionBudget", "message": "The disruption budget quorum needs 2 healthy pods"})
 	case strings.HasSuffix(r.URL.Path, "/eviction") && r.URL.Query().Get("dryRun") == "All":
 	case strings.HasSuffix(r.URL.Path, "/eviction"):
 		w.writes++
 		for name, pods := range w.pods {
-			w.pods[name] = slices.DeleteFunc(pods, func(p drain.Pod) bool { return strings.HasSuffix(r.URL.Path, "/"+p.Metadata.Name+"/eviction") })
+			w.pods[name] = slices.DeleteFunc(pods, func(p drain.Pod) bool { return strings.HasSuffix(r.URL.Path, "/"+p.Name+"/eviction") })
 		}
 	case at < 0:
 		refuse(http.StatusNotFound)
@@ -194,11 +197,11 @@ func (w *world) want(state string) {
 	w.change(func() {
 		for _, n := range w.nodes {
 			if n.Spec.Unschedulable {
-				words = append(words, n.Metadata.Name+":cordoned")
+				words = append(words, n.Name+":cordoned")
 			}
 		}
 		for _, p := range w.pods["w1"] {
-			words = append(words, p.Metadata.Name)
+			words = append(words, p.Name)
 		}
 	})
 	if got := strings.Join(words, " "); got != state {

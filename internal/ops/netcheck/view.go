@@ -5,13 +5,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // view is what a node can see of the cluster.
@@ -37,12 +37,12 @@ func look(ctx context.Context, api *apiclient.Client, name string) (view, error)
 	if err := api.Get(ctx, apiclient.Nodes, name, &node); err != nil {
 		return view{}, fmt.Errorf("get node %s: %w", name, err)
 	}
-	var pods corev1.PodList
-	if err := api.Do(ctx, http.MethodGet, apiclient.Pods.System().With("fieldSelector="+url.QueryEscape("spec.nodeName="+name)), nil, &pods); err != nil {
+	pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods.System(), apiclient.OnNode(name))
+	if err != nil {
 		return view{}, fmt.Errorf("list the pods of node %s: %w", name, err)
 	}
 	v := view{node: name, taint: repelling(node.Spec.Taints), unready: map[string]string{}}
-	for _, p := range pods.Items {
+	for _, p := range pods {
 		if why := whyNotReady(p); why != "" {
 			v.unready[p.Labels["k8s-app"]] = why
 		}
@@ -50,7 +50,7 @@ func look(ctx context.Context, api *apiclient.Client, name string) (view, error)
 	var endpoints struct {
 		Subsets []struct{ Addresses, NotReadyAddresses []corev1.EndpointAddress }
 	}
-	err := api.Get(ctx, apiclient.Endpoints.System(), "kube-dns", &endpoints)
+	err = api.Get(ctx, apiclient.Endpoints.System(), "kube-dns", &endpoints)
 	v.noService = apiclient.Is(err, http.StatusNotFound)
 	if err != nil && !v.noService {
 		return view{}, fmt.Errorf("get the endpoints of kube-dns: %w", err)
@@ -80,9 +80,7 @@ func repelling(taints []corev1.Taint) string {
 
 // whyNotReady is empty for a pod that is ready, or on its way out.
 func whyNotReady(p corev1.Pod) string {
-	if p.DeletionTimestamp != nil || p.Status.Phase == corev1.PodFailed || p.Status.Phase == corev1.PodSucceeded || slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	}) {
+	if p.DeletionTimestamp != nil || conditions.PodFinished(&p) || conditions.PodReady(&p) {
 		return ""
 	}
 	for _, c := range p.Status.ContainerStatuses {

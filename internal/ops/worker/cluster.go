@@ -111,7 +111,7 @@ func (c credential) ask(ctx context.Context) (*apiclient.Client, map[string]stri
 		}
 		api.Close()
 		errs = append(errs, fmt.Errorf("%s: %w", server, err))
-		if apiclient.Is(err, http.StatusUnauthorized) || apiclient.Is(err, http.StatusForbidden) || apiclient.Is(err, http.StatusNotFound) {
+		if apiclient.Is(err, http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound) {
 			break // the others would give the same answer
 		}
 	}

@@ -50,7 +50,7 @@ func (r *run) restartStaleFlannel(ctx context.Context) error {
 		if p.DaemonSet() != "kube-system/flannel" {
 			continue
 		}
-		err := api.Delete(ctx, apiclient.Pods.System(), p.Metadata.Name)
+		err := api.Delete(ctx, apiclient.Pods.System(), p.Name)
 		if err != nil && !apiclient.Is(err, http.StatusNotFound) {
 			return err
 		}

@@ -163,6 +163,7 @@ tmpfs /var/lib/kubelet2/a tmpfs rw 0 0
 func TestWhichPodsMove(t *testing.T) {
 	for text, want := range map[string]bool{
 		`{}`: true,
+		`{"spec": {"volumes": [{"emptyDir": {}}]}}`:                                                   true,
 		`{"spec": {"volumes": [{"hostPath": {"path": "/var/lib/private/hactl-logging/store"}}]}}`:     false,
 		`{"metadata": {"ownerReferences": [{"kind": "ReplicaSet"}]}, "status": {"phase": "Running"}}`: true,
 		`{"metadata": {"ownerReferences": [{"kind": "DaemonSet"}]}}`:                                  false,

@@ -203,7 +203,7 @@ func refuseWithPods(ctx context.Context, l layout.Layout, node string) error {
 		pods = slices.DeleteFunc(pods, func(p drain.Pod) bool { return !p.Moves() })
 		if len(pods) > 0 {
 			return exitcode.Errorf(exitcode.Refused, "mastersAsNodes is none, but this master is node %s, and still runs %d pods, such as %s in %s",
-				node, len(pods), pods[0].Metadata.Name, pods[0].Metadata.Namespace).
+				node, len(pods), pods[0].Name, pods[0].Namespace).
 				WithHint("kubectl drain %s --ignore-daemonsets --delete-emptydir-data, then run the same command again; or set mastersAsNodes: tainted", node)
 		}
 		return nil

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/netcheck"
@@ -29,10 +30,8 @@ type node corev1.Node
 
 // ready reports whether the node is ready, and if not, why.
 func (n node) ready() (yes bool, why string) {
-	for _, c := range n.Status.Conditions {
-		if c.Type == corev1.NodeReady {
-			return c.Status == corev1.ConditionTrue, c.Message
-		}
+	if c := conditions.OfNode((*corev1.Node)(&n), corev1.NodeReady); c.Type != "" {
+		return c.Status == corev1.ConditionTrue, c.Message
 	}
 	return false, "it has not reported its state yet"
 }

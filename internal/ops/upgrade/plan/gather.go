@@ -12,6 +12,7 @@ import (
 	"time"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -142,18 +143,9 @@ func deprecated(metrics io.Reader) ([]Deprecated, error) {
 }
 
 func nodes(ctx context.Context, c *apiclient.Client) ([]Node, error) {
-	type node struct {
-		Metadata struct{ Name string }
-		Status   struct {
-			NodeInfo struct{ KubeletVersion, ContainerRuntimeVersion string }
-		}
-	}
-	list, err := apiclient.List[node](ctx, c, apiclient.Nodes, nil)
-	var found []Node
-	for _, n := range list {
-		found = append(found, Node{n.Metadata.Name, n.Status.NodeInfo.KubeletVersion, n.Status.NodeInfo.ContainerRuntimeVersion})
-	}
-	return found, err
+	return apiclient.ListTrimmed(ctx, c, apiclient.Nodes, nil, func(n corev1.Node) Node {
+		return Node{n.Name, n.Status.NodeInfo.KubeletVersion, n.Status.NodeInfo.ContainerRuntimeVersion}
+	})
 }
 
 // webhooks returns those that have to answer before certain objects can be written, but whose

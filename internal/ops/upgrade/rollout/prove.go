@@ -47,7 +47,7 @@ func create(ctx context.Context, c *apiclient.Client, r apiclient.Resource, name
 // because its image does not exist. If there are no nodes, or admission keeps the pod from the
 // scheduler, there is nothing to test.
 func proveScheduling(ctx context.Context, c *apiclient.Client, master string) error {
-	var nodes struct{ Items []struct{} }
+	var nodes corev1.NodeList
 	if err := c.Do(ctx, http.MethodGet, apiclient.Nodes.With("limit=1"), nil, &nodes); err != nil || len(nodes.Items) == 0 {
 		return err
 	}
