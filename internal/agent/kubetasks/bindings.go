@@ -4,9 +4,6 @@ import (
 	"context"
 	"log/slog"
 	"time"
-
-	"github.com/hactl/hactl/internal/base/backoff"
-	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // bindingsEvery is the pause between two checks of the role bindings that the cluster needs.
@@ -22,30 +19,14 @@ type Bindings struct {
 
 // Run checks until ctx ends, more often while it fails, as before the first API server serves.
 func (b Bindings) Run(ctx context.Context) error {
-	again := backoff.Backoff{Base: time.Second, Max: time.Minute}
-	last := ""
-	for {
+	repeat(ctx, bindingsEvery, time.Minute, func(ctx context.Context) error {
 		changes, err := b.Bind(ctx)
-		err = b.Troubles.admission("role-bindings", err)
 		for _, c := range changes {
 			b.Logger.Info("created or updated a role binding", "change", c)
 		}
-		pause := bindingsEvery
-		switch {
-		case ctx.Err() != nil:
-			return nil
-		case err == nil:
-			again.Reset()
-			last = ""
-		default:
-			pause = again.Next()
-			if text := err.Error(); text != last {
-				b.Logger.Warn("the role bindings of nodes and administrators could not be checked", "err", err)
-				last = text
-			}
-		}
-		if !sleep.For(ctx, pause) {
-			return nil
-		}
-	}
+		return b.Troubles.admission("role-bindings", err)
+	}, func(err error) {
+		b.Logger.Warn("the role bindings of nodes and administrators could not be checked", "err", err)
+	})
+	return nil
 }

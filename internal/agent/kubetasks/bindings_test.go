@@ -15,7 +15,8 @@ import (
 // restores what somebody has removed.
 func TestBindingsAreKept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 2*bindingsEvery+bindingsEvery/2)
+		defer cancel()
 		began := time.Now()
 		var at []time.Duration
 		b := Bindings{Troubles: &Troubles{}, Logger: logging.Discard(), Bind: func(context.Context) ([]string, error) {
@@ -25,11 +26,7 @@ func TestBindingsAreKept(t *testing.T) {
 			}
 			return nil, nil
 		}}
-		done := make(chan error)
-		go func() { done <- b.Run(ctx) }()
-		time.Sleep(2*bindingsEvery + bindingsEvery/2)
-		cancel()
-		if err := <-done; err != nil {
+		if err := b.Run(ctx); err != nil {
 			t.Error(err)
 		}
 		if want := []time.Duration{0, 0, 0, 0, bindingsEvery, 2 * bindingsEvery}; !slices.Equal(at, want) {

@@ -19,9 +19,9 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
@@ -121,19 +121,15 @@ func (c *CacheCheck) revisions(ctx context.Context) (cached, stored int64, err e
 }
 
 // connect makes a client, unless there is one with the present credentials.
-func (c *CacheCheck) connect() error {
+func (c *CacheCheck) connect() (err error) {
 	file := c.Layout.Kubeconfig("super-admin")
 	stamp := atomicfile.Stamp(file)
 	if c.api != nil && stamp == c.stamp {
 		return nil
 	}
 	c.disconnect()
-	k, err := pki.ReadKubeconfig(file)
-	if err != nil {
-		return err
-	}
 	c.stamp = stamp
-	c.api, err = apiclient.New(apiclient.Config{Server: "https://" + c.Cluster.APIServerAddress(c.Self), CA: k.CA, Cert: k.Cert, Key: k.Key})
+	c.api, err = kube.APIAt(file, "https://"+c.Cluster.APIServerAddress(c.Self))
 	return err
 }
 

@@ -58,13 +58,8 @@ func (n Nodes) Publish(ctx context.Context) error {
 	return n.Troubles.admission(taskPublish, err)
 }
 
-// attend deletes nodes that leave, and labels new ones, for the duration of nodesEvery.
-func (n Nodes) attend(ctx context.Context) error {
-	api, err := kube.API(n.Layout.Kubeconfig("super-admin"))
-	if err != nil {
-		return err
-	}
-	defer api.Close()
+// reconcile deletes nodes that leave, and labels new ones, for the duration of nodesEvery.
+func (n Nodes) reconcile(ctx context.Context, api *apiclient.Client) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	ended := make(chan error)
@@ -78,7 +73,7 @@ func (n Nodes) attend(ctx context.Context) error {
 		return <-ended
 	}
 	go func() { ended <- joining.LabelNew(ctx, api, s, nodesEvery) }()
-	err = <-ended // both begin again when one ends
+	err := <-ended // both begin again when one ends
 	cancel()
 	<-ended //nolint:errcheck // it was canceled
 	return err
@@ -89,7 +84,7 @@ func (n Nodes) attend(ctx context.Context) error {
 func (n Nodes) Run(ctx context.Context) error {
 	var both errgroup.Group // a join does not wait while publishing fails
 	both.Go(func() error { return n.admit(ctx) })
-	both.Go(func() error { return n.run(ctx, n.Publish, n.attend) })
+	both.Go(func() error { return n.run(ctx, n.Publish, asAdmin(n.Layout, n.reconcile)) })
 	return both.Wait()
 }
 
@@ -100,7 +95,7 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 		err := publish(ctx)
 		pause := time.Second // an API server that is stopping ends every watch immediately
 		if o := apiclient.ObstacleOf(err); o != nil && !o.Broken {
-			// A policy for ConfigMaps does not keep nodes, so they are attended until the next attempt.
+			// A policy for ConfigMaps does not keep nodes, so they are reconciled until the next attempt.
 			// That comes soon: in a new cluster, kube-system may just not exist yet.
 			short, cancel := context.WithTimeout(ctx, again.Next())
 			if failed := remove(short); short.Err() == nil {

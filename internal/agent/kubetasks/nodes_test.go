@@ -5,9 +5,9 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
@@ -15,7 +15,8 @@ import (
 // while that fails, and then now and then.
 func TestNodesAreServed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithCancel(t.Context())
+		ctx, cancel := context.WithTimeout(t.Context(), 2*nodesEvery+nodesEvery/2)
+		defer cancel()
 		published, removed := 0, 0
 		publish := func(context.Context) error {
 			if published++; published < 4 {
@@ -25,17 +26,10 @@ func TestNodesAreServed(t *testing.T) {
 		}
 		remove := func(ctx context.Context) error {
 			removed++
-			select {
-			case <-ctx.Done():
-			case <-time.After(nodesEvery):
-			}
+			sleep.For(ctx, nodesEvery)
 			return ctx.Err()
 		}
-		done := make(chan error)
-		go func() { done <- Nodes{Logger: logging.Discard()}.run(ctx, publish, remove) }()
-		time.Sleep(2*nodesEvery + nodesEvery/2)
-		cancel()
-		if err := <-done; err != nil {
+		if err := (Nodes{Logger: logging.Discard()}).run(ctx, publish, remove); err != nil {
 			t.Error(err)
 		}
 		if published != 6 || removed != 3 {

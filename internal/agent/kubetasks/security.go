@@ -11,8 +11,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
-	"github.com/hactl/hactl/internal/base/backoff"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -38,7 +36,7 @@ type Security struct {
 func (s Security) Run(ctx context.Context) error {
 	effective := master.SecurityOf(s.Layout, s.Cluster)
 	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster, effective))
-	repeat(ctx, protectEvery, func(ctx context.Context) error {
+	repeat(ctx, protectEvery, maxBackoff, func(ctx context.Context) error {
 		if !etcdconn.HasLeader(ctx, s.Member) {
 			return errors.New("etcd has no leader")
 		}
@@ -71,22 +69,4 @@ func undecided(c *config.Cluster, effective config.Security) error {
 		return nil
 	}
 	return errors.New(strings.Join(open, ", and ") + " in an older or adopted cluster")
-}
-
-// repeat runs task at once, and after each pause until ctx ends. It tries again sooner after an error, and warns
-// if that differs from the previous one.
-func repeat(ctx context.Context, pause time.Duration, task func(context.Context) error, warn func(error)) {
-	again, last := backoff.Backoff{Base: time.Second, Max: 10 * time.Second}, ""
-	for wait := time.Duration(0); sleep.For(ctx, wait); {
-		err := task(ctx)
-		if err == nil || ctx.Err() != nil {
-			again.Reset()
-			wait, last = pause, ""
-			continue
-		}
-		if err.Error() != last {
-			warn(err)
-		}
-		wait, last = again.Next(), err.Error()
-	}
 }

@@ -42,7 +42,7 @@ func TestAFailedTaskIsRepeatedSoonAndWarnsOnce(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 90*time.Minute)
 		defer cancel()
 		runs, warnings := 0, 0
-		repeat(ctx, time.Hour, func(context.Context) error {
+		repeat(ctx, time.Hour, maxBackoff, func(context.Context) error {
 			if runs++; runs < 4 {
 				return errors.New("connection refused")
 			}

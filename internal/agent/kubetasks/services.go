@@ -20,7 +20,6 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/egress"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -87,14 +86,9 @@ func (s *ServiceCheck) Register(r prometheus.Registerer) {
 
 // Run checks until ctx ends.
 func (s *ServiceCheck) Run(ctx context.Context) error {
-	return supervise.Every(ctx, inject.Timer(servicesEvery), func(ctx context.Context) error {
-		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))
-		if err != nil {
-			return err
-		}
-		defer api.Close()
+	return supervise.Every(ctx, inject.Timer(servicesEvery), asAdmin(s.Layout, func(ctx context.Context, api *apiclient.Client) error {
 		return s.check(ctx, api.At("https://"+s.Cluster.APIServerAddress(s.Self)), s.dial)
-	}, func(why string) { s.Logger.Debug("Services are not checked", "err", why) })
+	}), func(why string) { s.Logger.Debug("Services are not checked", "err", why) })
 }
 
 type dialFunc func(ctx context.Context, address string) (net.Conn, error)

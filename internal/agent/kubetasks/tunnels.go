@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/egress"
 	"github.com/hactl/hactl/internal/kube/revoke"
@@ -27,19 +26,14 @@ type TunnelNodes struct {
 
 // Run follows the Nodes until ctx ends.
 func (t TunnelNodes) Run(ctx context.Context) error {
-	repeat(ctx, time.Second, func(ctx context.Context) error {
-		api, err := kube.API(t.Layout.Kubeconfig("super-admin"))
-		if err != nil {
-			return err
-		}
-		defer api.Close()
+	repeat(ctx, time.Second, maxBackoff, asAdmin(t.Layout, func(ctx context.Context, api *apiclient.Client) error {
 		round, cancel := context.WithTimeout(ctx, nodesEvery)
 		defer cancel()
 		if err := t.follow(round, api); round.Err() == nil {
 			return err
 		}
 		return nil
-	}, func(err error) { t.Logger.Warn("the nodes that may open tunnels could not be listed", "err", err) })
+	}), func(err error) { t.Logger.Warn("the nodes that may open tunnels could not be listed", "err", err) })
 	return nil
 }
 

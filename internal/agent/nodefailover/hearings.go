@@ -32,8 +32,8 @@ func (c *Controller) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	_ = json.NewEncoder(w).Encode(h) // the client may be gone
 }
 
-// colleague is another master. It is locked while it is being asked.
-type colleague struct {
+// peer is another master. It is locked while it is being asked.
+type peer struct {
 	sync.Mutex
 	client *api.Client
 	answer atomic.Pointer[answer]
@@ -46,16 +46,16 @@ type answer struct {
 
 // hearings returns this master's Hearing, and the recent ones of the other voters.
 func (l *leader) hearings(ctx context.Context, voters []config.Master) []failover.Hearing {
-	var others []*colleague
+	var others []*peer
 	done, waiting := make(chan struct{}, len(voters)), 0
 	for _, m := range voters {
 		if m.Name == l.Self.Name {
 			continue
 		}
-		if l.colleagues[m.Name] == nil {
-			l.colleagues[m.Name] = &colleague{}
+		if l.peers[m.Name] == nil {
+			l.peers[m.Name] = &peer{}
 		}
-		o := l.colleagues[m.Name]
+		o := l.peers[m.Name]
 		others = append(others, o)
 		if o.TryLock() {
 			waiting++
@@ -84,7 +84,7 @@ func (l *leader) hearings(ctx context.Context, voters []config.Master) []failove
 }
 
 // ask stores a master's answer. One that gives none, or is of an older release, has no vote.
-func (l *leader) ask(ctx context.Context, o *colleague, m config.Master) {
+func (l *leader) ask(ctx context.Context, o *peer, m config.Master) {
 	ctx, cancel := context.WithTimeout(ctx, hearingLasts)
 	defer cancel()
 	if o.client == nil {
@@ -109,7 +109,7 @@ func (l *leader) ask(ctx context.Context, o *colleague, m config.Master) {
 	o.answer.Store(a)
 }
 
-func (o *colleague) close() {
+func (o *peer) close() {
 	if o.client != nil {
 		o.client.Close()
 		o.client = nil

@@ -23,14 +23,14 @@ const sweepEvery = time.Minute
 // leader is what only counts while this master's member leads.
 type leader struct {
 	*Controller
-	colleagues map[string]*colleague
-	incidents  map[string]*incident
-	holding    bool
-	tasks      sync.WaitGroup
+	peers     map[string]*peer
+	incidents map[string]*incident
+	holding   bool
+	tasks     sync.WaitGroup
 }
 
 func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
-	l := &leader{Controller: c, colleagues: map[string]*colleague{}, incidents: map[string]*incident{}}
+	l := &leader{Controller: c, peers: map[string]*peer{}, incidents: map[string]*incident{}}
 	var quickUntil, nextSweep time.Time
 	for ctx.Err() == nil {
 		pause := slowEvery
@@ -52,7 +52,7 @@ func (c *Controller) lead(ctx context.Context, wake <-chan struct{}) {
 	}
 	l.tasks.Wait()
 	l.pass(ctx, nil)
-	for _, o := range l.colleagues {
+	for _, o := range l.peers {
 		o.close()
 	}
 }
@@ -93,7 +93,7 @@ func (l *leader) verdicts(ctx context.Context) map[string]failover.Verdict {
 func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict) {
 	for name, in := range l.incidents {
 		if v := verdicts[name]; !v.Acts() && !v.Marked && in.TryLock() {
-			in.hangUp()
+			in.disconnect()
 			delete(l.incidents, name)
 		}
 	}
@@ -111,7 +111,7 @@ func (l *leader) pass(ctx context.Context, verdicts map[string]failover.Verdict)
 		if in := l.incidents[name]; in.TryLock() {
 			l.tasks.Go(func() {
 				defer in.Unlock()
-				in.attend(ctx, v, func(node string) bool { return verdicts[node].Silent })
+				in.reconcile(ctx, v, func(node string) bool { return verdicts[node].Silent })
 			})
 		}
 	}

@@ -24,8 +24,8 @@ const (
 	proofWithin = 10 * time.Second
 	// hookEvery is the pause after a hook has failed.
 	hookEvery = 30 * time.Second
-	// againEvery is the pause before pods that had to stay are looked at again.
-	againEvery = 2 * time.Second
+	// requeueAfter is the pause before pods that had to stay are looked at again.
+	requeueAfter = 2 * time.Second
 	// restoreWithin is for how long after the mark pods are assumed to be as they were. Later the node may have
 	// fenced itself or rebooted, and only its kubelet knows.
 	restoreWithin = 6 * time.Second
@@ -53,8 +53,8 @@ type incident struct {
 	failure  string // the last one that was logged
 }
 
-// attend takes a step if one is due.
-func (in *incident) attend(ctx context.Context, v failover.Verdict, silent func(node string) bool) {
+// reconcile takes a step if one is due.
+func (in *incident) reconcile(ctx context.Context, v failover.Verdict, silent func(node string) bool) {
 	now := in.now()
 	if !v.Heard && now.Before(in.next) {
 		return
@@ -68,7 +68,7 @@ func (in *incident) attend(ctx context.Context, v failover.Verdict, silent func(
 		in.watch, in.began, in.next = failover.Watch{}, now, now
 	}
 	if err != nil {
-		in.hangUp() // the connection may lead to the lost machine
+		in.disconnect() // the connection may lead to the lost machine
 		if err.Error() != in.failure && ctx.Err() == nil && !apiclient.Is(err, http.StatusConflict) {
 			in.failure = err.Error()
 			in.Logger.Warn("a node's failover is held up", "node", in.name, "err", err)
@@ -76,7 +76,7 @@ func (in *incident) attend(ctx context.Context, v failover.Verdict, silent func(
 	}
 }
 
-func (in *incident) hangUp() {
+func (in *incident) disconnect() {
 	if in.api != nil {
 		in.api.Close()
 		in.api = nil
@@ -98,7 +98,7 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 	}
 	target := failover.Case{Verdict: v, Stage: stage, Cordoned: n.Spec.Unschedulable, Watch: in.watch}.Target(in.Cluster.Failover(), in.now())
 	if target == config.FailoverOff {
-		return in.takeBack(ctx, n)
+		return in.unmark(ctx, n)
 	}
 	if !v.Acts() {
 		return nil
@@ -122,10 +122,10 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 			in.done[stage], in.again[stage] = done, in.now().Add(pause)
 		}
 	}
-	work(config.FailoverTraffic, againEvery, func() (bool, error) { return in.unready(ctx, silent) })
+	work(config.FailoverTraffic, requeueAfter, func() (bool, error) { return in.unready(ctx, silent) })
 	absence := failover.Absence{Silence: in.watch.Silence(v, in.now()), DefaultToleration: in.Cluster.DefaultToleration()}
 	if !v.Mass {
-		work(config.FailoverEvict, againEvery, func() (bool, error) { return in.evict(ctx, absence, silent) })
+		work(config.FailoverEvict, requeueAfter, func() (bool, error) { return in.evict(ctx, absence, silent) })
 	}
 	work(config.FailoverFence, 0, func() (bool, error) { return in.fence(ctx, n, v) })
 	return errors.Join(errs...)
@@ -172,8 +172,8 @@ func (in *incident) mark(ctx context.Context, n *corev1.Node, stage config.Failo
 	return marked, nil
 }
 
-// takeBack removes the marks.
-func (in *incident) takeBack(ctx context.Context, n *corev1.Node) error {
+// unmark removes the marks.
+func (in *incident) unmark(ctx context.Context, n *corev1.Node) error {
 	stage := failover.StageOf(n.Spec.Taints)
 	_, promised := failover.ParsePromise(n.Annotations[failover.PromiseAnnotation])
 	var err error

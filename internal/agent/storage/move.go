@@ -97,7 +97,7 @@ func finishMove(ctx context.Context, api *apiclient.Client) error {
 	if err := json.Unmarshal(journal.Data[journalKey], &all); err != nil {
 		return fmt.Errorf("secret kube-system/%s: %w", journalName, err)
 	}
-	off, err := calledOff(ctx, api, all)
+	off, err := isAborted(ctx, api, all)
 	if err != nil {
 		return err
 	}
@@ -115,8 +115,8 @@ func finishMove(ctx context.Context, api *apiclient.Client) error {
 	return api.DeleteIf(ctx, apiclient.Secrets.System(), journalName, metav1.Preconditions{UID: &journal.UID})
 }
 
-// calledOff reports whether the volumes' node is back before the first of them was touched.
-func calledOff(ctx context.Context, api *apiclient.Client, all []*volumes.Volume) (bool, error) {
+// isAborted reports whether the volumes' node is back before the first of them was touched.
+func isAborted(ctx context.Context, api *apiclient.Client, all []*volumes.Volume) (bool, error) {
 	if len(all) == 0 {
 		return true, nil
 	}

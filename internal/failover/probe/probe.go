@@ -72,7 +72,7 @@ func (p *Prober) Set(name string, n Node) {
 	defer p.mu.Unlock()
 	t := p.targets[name]
 	if t != nil && t.Address != n.Address {
-		t.hangUp()
+		t.disconnect()
 		delete(p.targets, name)
 		t = nil
 	}
@@ -192,13 +192,13 @@ func (t *target) ping() {
 	}
 	t.pings++
 	if _, err := io.WriteString(t.conn, ping); err != nil || t.pings > reconnectAfter {
-		t.hangUp()
+		t.disconnect()
 	}
 }
 
 func (t *target) answered() { t.heard, t.rounds = true, 0 }
 
-func (t *target) hangUp() {
+func (t *target) disconnect() {
 	if t.conn != nil {
 		_ = t.conn.NetConn().Close() // TLS would first write an alert
 		t.conn = nil

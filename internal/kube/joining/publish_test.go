@@ -2,7 +2,6 @@ package joining
 
 import (
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"net/http"
 	"net/http/httptest"
@@ -87,10 +86,7 @@ func serve(t *testing.T) (*store, *apiclient.Client) {
 	s := &store{objects: map[string]map[string]any{}}
 	server := httptest.NewTLSServer(s)
 	t.Cleanup(server.Close)
-	api, err := apiclient.New(apiclient.Config{Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	api := apiclient.Over(server.Client(), server.URL)
 	t.Cleanup(api.Close)
 	return s, api
 }

@@ -2,7 +2,6 @@ package joining
 
 import (
 	"encoding/json"
-	"encoding/pem"
 	"fmt"
 	"io"
 	"net/http"
@@ -86,10 +85,7 @@ func TestRelabel(t *testing.T) {
 	n := &oneNode{store: store{objects: map[string]object{}}, labels: object{"own": "x", NewLabel: "true"}}
 	server := httptest.NewTLSServer(n)
 	defer server.Close()
-	api, err := apiclient.New(apiclient.Config{Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	api := apiclient.Over(server.Client(), server.URL)
 	defer api.Close()
 	tainted, schedulable := MasterMachine(config.Master{Name: "W1"}, config.MastersTainted), MasterMachine(config.Master{Name: "W1"}, config.MastersSchedulable)
 	const notReady = "map[effect:NoSchedule key:not-ready]"

@@ -123,10 +123,7 @@ func api(t *testing.T, signer *authority) *apiclient.Client {
 		}})
 	}))
 	t.Cleanup(server.Close)
-	c, err := apiclient.New(apiclient.Config{Server: server.URL, CA: encode("CERTIFICATE", server.Certificate().Raw)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := apiclient.Over(server.Client(), server.URL)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -184,10 +181,7 @@ func TestBehind(t *testing.T) {
 		fmt.Fprintf(w, `{"items": [`+node+`,`+node+`]}`, "w1", port, "away", "1")
 	}))
 	defer masters.Close()
-	c, err := apiclient.New(apiclient.Config{Server: masters.URL, CA: encode("CERTIFICATE", masters.Certificate().Raw)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := apiclient.Over(masters.Client(), masters.URL)
 	defer c.Close()
 	for _, a := range []struct {
 		ca   authority

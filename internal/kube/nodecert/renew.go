@@ -17,6 +17,7 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/util/cert"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/ondisk"
@@ -45,12 +46,12 @@ const ours = "-changed-"
 // has not signed. It skips certificates that the kubelet does not have.
 func Renew(ctx context.Context, api *apiclient.Client, dir string, ca *x509.Certificate) error {
 	for _, k := range kinds {
-		have, err := read(k.current(dir))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && have.CheckSignatureFrom(ca) == nil {
+		have, err := cert.CertsFromFile(k.current(dir))
+		if errors.Is(err, fs.ErrNotExist) || err == nil && have[0].CheckSignatureFrom(ca) == nil {
 			continue
 		}
 		if err == nil {
-			err = k.renew(ctx, api, dir, have, ca)
+			err = k.renew(ctx, api, dir, have[0], ca)
 		}
 		if err != nil {
 			return fmt.Errorf("renew %s: %w", k.current(dir), err)
@@ -79,27 +80,6 @@ func Renewed(dir string) (files []string) {
 	return files
 }
 
-func read(file string) (*x509.Certificate, error) {
-	text, err := os.ReadFile(file)
-	if err != nil {
-		return nil, err
-	}
-	return parse(text)
-}
-
-func parse(text []byte) (*x509.Certificate, error) {
-	for {
-		var block *pem.Block
-		block, text = pem.Decode(text)
-		if block == nil {
-			return nil, errors.New("it contains no certificate")
-		}
-		if block.Type == "CERTIFICATE" {
-			return x509.ParseCertificate(block.Bytes)
-		}
-	}
-}
-
 // renew gets a certificate like have. If a ca is given, that must have signed it.
 func (k kind) renew(ctx context.Context, api *apiclient.Client, dir string, have, ca *x509.Certificate) error {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -116,9 +96,9 @@ func (k kind) renew(ctx context.Context, api *apiclient.Client, dir string, have
 	if err != nil {
 		return err
 	}
-	cert, err := parse(text)
+	chain, err := cert.ParseCertsPEM(text)
 	if err == nil && ca != nil {
-		err = cert.CheckSignatureFrom(ca)
+		err = chain[0].CheckSignatureFrom(ca)
 	}
 	if err != nil {
 		return fmt.Errorf("the new CA has not signed it yet: %w", err)

@@ -45,13 +45,13 @@ func Rotate(ctx context.Context, o Options) error {
 	}
 	defer t.close()
 	if o.DryRun {
-		return t.would(ctx, "give all %d masters a new token, valid %s, and write it to %s", len(t.cluster.Masters), untilWords(o.Until), t.file())
+		return t.dryRun(ctx, "give all %d masters a new token, valid %s, and write it to %s", len(t.cluster.Masters), untilWords(o.Until), t.file())
 	}
 	if yes, err := o.Confirm("Replace the token, so that no machine can join with the old one?"); err != nil || !yes {
 		return err
 	}
 	text := pki.NewToken(o.Until)
-	if err := t.order(ctx, text); err != nil {
+	if err := t.put(ctx, text); err != nil {
 		return err
 	}
 	// The agent does the same, but whoever copies the file next need not wait for it.
@@ -75,12 +75,12 @@ func Revoke(ctx context.Context, o Options) error {
 	}
 	defer t.close()
 	if o.DryRun {
-		return t.would(ctx, "remove the token from all %d masters: %s", len(t.cluster.Masters), t.cluster.Token.File)
+		return t.dryRun(ctx, "remove the token from all %d masters: %s", len(t.cluster.Masters), t.cluster.Token.File)
 	}
 	if yes, err := o.Confirm("Remove the token, so that no machine can join until it is rotated?"); err != nil || !yes {
 		return err
 	}
-	if err := t.order(ctx, ""); err != nil {
+	if err := t.put(ctx, ""); err != nil {
 		return err
 	}
 	if err := pki.WriteToken(t.file(), ""); err != nil {
@@ -129,8 +129,8 @@ func (t *session) close() { _ = t.client.Close() }
 
 func (t *session) file() string { return t.Layout.Under(t.cluster.Token.File) }
 
-// would ends a dry run: it checks that etcd responds, and prints what the real run would do.
-func (t *session) would(ctx context.Context, format string, args ...any) error {
+// dryRun ends a dry run: it checks that etcd responds, and prints what the real run would do.
+func (t *session) dryRun(ctx context.Context, format string, args ...any) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	if _, err := t.tokens.Get(ctx); err != nil && !errors.Is(err, token.ErrSealed) {
@@ -140,9 +140,9 @@ func (t *session) would(ctx context.Context, format string, args ...any) error {
 	return nil
 }
 
-// order writes a token to etcd; empty: none. It returns an error if somebody else's has already replaced
+// put writes a token to etcd; empty: none. It returns an error if somebody else's has already replaced
 // it.
-func (t *session) order(ctx context.Context, text string) error {
+func (t *session) put(ctx context.Context, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
 	by, err := os.Hostname()

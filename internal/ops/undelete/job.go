@@ -29,7 +29,7 @@ func finished(k stored.Key, o *unstructured.Unstructured) bool {
 // operatorsJob reports whether o is the Job of a custom resource, whose operator may run it again if it is missing.
 // A resource that starts anew has none.
 func (s *session) operatorsJob(o *past.Object) bool {
-	return o.Type() == "jobs" && o != s.found.Target && slices.ContainsFunc(s.owners(o), func(owner *past.Object) bool { return custom(owner.Key) && !s.anew(owner.Key) })
+	return o.Type() == "jobs" && o != s.found.Target && slices.ContainsFunc(s.owners(o), func(owner *past.Object) bool { return custom(owner.Key) && !s.withoutStatus(owner.Key) })
 }
 
 // finalStatus returns the status of a finished Job as an API server accepts it. Before 1.31, Kubernetes wrote no

@@ -10,7 +10,7 @@ var mutants = mutant.Set{
 	"the status is dropped":           mutant.New("ops/undelete/write.go", "if step.temporary {", "if false {", "ops/undelete", "TestAnOperatorNeverSeesANewRequest"),
 	"a Job is not finished first":     mutant.New("ops/undelete/write.go", "step.finished && s.operatorsJob(step.old)", "false", "ops/undelete", "TestAnOperatorNeverSeesANewRequest"),
 	"a loss is not refused":           mutant.New("ops/undelete/undelete.go", "s.checkOperators(step), ", "", "ops/undelete", "TestWhatAnOperatorWouldRepeatIsRefused"),
-	"a new resource owns its claim":   mutant.New("ops/undelete/write.go", " || s.anew(owner.Key)", "", "ops/undelete", "TestWhatAnOperatorWouldRepeatIsRefused"),
+	"a new resource owns its claim":   mutant.New("ops/undelete/write.go", " || s.withoutStatus(owner.Key)", "", "ops/undelete", "TestWhatAnOperatorWouldRepeatIsRefused"),
 	"an interrupt leaves the version": mutant.New("ops/undelete/write.go", "context.WithoutCancel(ctx)", "ctx", "ops/undelete", "TestAnInterruptLeavesNoVersion"),
 	"a workload leaves its claims":    mutant.New("ops/undelete/plan.go", ", s.claimsOf(all[i], byStem)...", "", "ops/undelete", "TestAWorkloadBringsItsClaims"),
 	"a pod's claim is ephemeral":      mutant.New("ops/undelete/plan.go", "ephemeral(o, owner)", "true", "ops/undelete", "TestAClaimReturnsAfterAScaleDown"),

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -67,10 +68,10 @@ func (s *Step) note(format string, args ...any) {
 	}
 }
 
-// endingError is returned by plan for an object whose deletion is still under way.
-type endingError struct{ *past.Object }
+// terminatingError is returned by plan for an object whose deletion is still under way.
+type terminatingError struct{ *past.Object }
 
-func (e endingError) Error() string { return e.String() + " is still being deleted" }
+func (e terminatingError) Error() string { return e.String() + " is still being deleted" }
 
 // session compares the past with one cluster, and changes that.
 type session struct {
@@ -98,15 +99,10 @@ func (s *session) plan(ctx context.Context) ([]*Step, error) {
 			return nil, err
 		}
 	}
-	var steps []*Step
-	for _, step := range s.steps {
-		steps = append(steps, step)
-	}
 	// What is owned comes before its owner, whose operator would otherwise make it anew, and differently.
-	slices.SortFunc(steps, func(a, b *Step) int {
+	return slices.SortedFunc(maps.Values(s.steps), func(a, b *Step) int {
 		return cmp.Or(cmp.Compare(rank(a.old.Key), rank(b.old.Key)), cmp.Compare(b.depth, a.depth), a.old.Compare(b.old.Key))
-	})
-	return steps, nil
+	}), nil
 }
 
 // deleted returns the target, what its deletion has taken along, and the claims of the workloads among these.
@@ -262,7 +258,7 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 	})
 	switch volume := text(old, "spec", "volumeName"); {
 	case live.GetDeletionTimestamp() != nil, orphan:
-		return endingError{step.old}
+		return terminatingError{step.old}
 	case live.GetAnnotations()[unfinished] == string(old.GetUID()):
 		step.Action, step.Note = Update, "an interrupted run has created it"
 		step.late = s.statusComesLate(step, old)

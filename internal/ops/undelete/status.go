@@ -44,8 +44,8 @@ func versionNamed(definition *unstructured.Unstructured, name string) map[string
 	return nil
 }
 
-// anew reports whether the user wants a custom resource without its status.
-func (s *session) anew(k stored.Key) bool { return custom(k) && selected(s.WithoutStatus, k) }
+// withoutStatus reports whether the user wants a custom resource without its status.
+func (s *session) withoutStatus(k stored.Key) bool { return custom(k) && selected(s.WithoutStatus, k) }
 
 func hasStatusSubresource(definition *unstructured.Unstructured, version string) bool {
 	_, has, _ := unstructured.NestedFieldNoCopy(versionNamed(definition, version), "subresources", "status")
@@ -56,7 +56,7 @@ func hasStatusSubresource(definition *unstructured.Unstructured, version string)
 func (s *session) statusComesLate(step *Step, content *unstructured.Unstructured) bool {
 	key, _ := step.old.Definition()
 	definition := s.definitions[key]
-	return definition != nil && hasStatus(content) && !s.anew(step.old.Key) && convertsByWebhook(definition) && hasStatusSubresource(definition, step.version.Version)
+	return definition != nil && hasStatus(content) && !s.withoutStatus(step.old.Key) && convertsByWebhook(definition) && hasStatusSubresource(definition, step.version.Version)
 }
 
 // planStatus decides how a custom resource that is gone gets its status.
@@ -66,7 +66,7 @@ func (s *session) planStatus(step *Step, content *unstructured.Unstructured) {
 	if !hasStatus(content) || definition == nil {
 		return
 	}
-	if s.anew(step.old.Key) {
+	if s.withoutStatus(step.old.Key) {
 		step.note("it has NO STATUS, so its operator takes it for new, and can overwrite its data")
 		return
 	}
@@ -94,7 +94,7 @@ func (s *session) checkOperators(step *Step) error {
 	}
 	for _, owner := range s.owners(step.old) {
 		up := s.steps[owner.Key]
-		if up != nil && up.Action == Create && custom(owner.Key) && !s.anew(owner.Key) && (step.old.Type() == "jobs" || !up.status) {
+		if up != nil && up.Action == Create && custom(owner.Key) && !s.withoutStatus(owner.Key) && (step.old.Type() == "jobs" || !up.status) {
 			return refuse(up, "its finished "+step.Object, "")
 		}
 	}

@@ -184,7 +184,7 @@ func (s *session) checkCluster(ctx context.Context) error {
 // planAfterDeletion waits until nothing in the plan is still being deleted. Kubernetes cannot call a deletion off.
 func (s *session) planAfterDeletion(ctx context.Context) (plan []*Step, err error) {
 	told := ""
-	var ending endingError
+	var ending terminatingError
 	over := s.wait().For(ctx, func(ctx context.Context) bool {
 		if plan, err = s.plan(ctx); !errors.As(err, &ending) {
 			return true

@@ -40,7 +40,7 @@ func (s *session) write(ctx context.Context, plan []*Step) error {
 		if !step.old.IsDefinition() {
 			continue
 		}
-		if left := s.insist(ctx, step.Object, func() error { return s.removeVersion(ctx, step) }); left != nil {
+		if left := s.retry(ctx, step.Object, func() error { return s.removeVersion(ctx, step) }); left != nil {
 			step.Done = false
 			err = errors.Join(err, exitcode.Errorf(exitcode.Failed, "remove the version %q from %s: %w", temporaryVersion, step.Object, left).WithHint("%s", s.again()))
 		}
@@ -68,12 +68,12 @@ func (s *session) writeObjects(ctx context.Context, plan []*Step) error {
 		due[last] = append(due[last], step)
 	}
 	for i, step := range plan {
-		err := s.carryOut(ctx, s.create, step)
+		err := s.runPhase(ctx, s.create, step)
 		if err == nil {
-			err = s.carryOut(ctx, s.settle, step)
+			err = s.runPhase(ctx, s.settle, step)
 		}
 		if err == nil {
-			err = s.carryOut(ctx, s.finish, due[i]...)
+			err = s.runPhase(ctx, s.finish, due[i]...)
 		}
 		if err != nil {
 			return err
@@ -82,13 +82,13 @@ func (s *session) writeObjects(ctx context.Context, plan []*Step) error {
 	return nil
 }
 
-// carryOut does one part of the steps that are not done yet.
-func (s *session) carryOut(ctx context.Context, part func(context.Context, *Step) error, steps ...*Step) error {
+// runPhase does one phase of the steps that are not done yet.
+func (s *session) runPhase(ctx context.Context, phase func(context.Context, *Step) error, steps ...*Step) error {
 	for _, step := range steps {
 		if step.Done {
 			continue
 		}
-		if err := s.insist(ctx, step.Object, func() error { return part(ctx, step) }); err != nil {
+		if err := s.retry(ctx, step.Object, func() error { return phase(ctx, step) }); err != nil {
 			return exitcode.Errorf(exitcode.Failed, "%s %s: %w", step.Action, step.Object, err).
 				WithHint("%s, which continues here; --without %s leaves this object out", s.again(), plain.Word(step.Object))
 		}
@@ -117,8 +117,8 @@ func passing(err error) bool {
 // askEvery is the pause before a request is repeated, and tellAfter the number of attempts after which the user is told.
 const askEvery, tellAfter = 250 * time.Millisecond, 8
 
-// insist repeats try while it fails for a passing reason, for at most s.Wait.
-func (s *session) insist(ctx context.Context, what string, try func() error) error {
+// retry repeats try while it fails for a passing reason, for at most s.Wait.
+func (s *session) retry(ctx context.Context, what string, try func() error) error {
 	w, failures := s.wait(), 0
 	w.Passing, w.Say = passing, func(why string) {
 		failures++
@@ -156,7 +156,7 @@ func (s *session) create(ctx context.Context, step *Step) error {
 	o.SetAPIVersion(step.version.String())
 	renew(step.old.Key, o, step.old == s.found.Target)
 	restartGenerations(o.Object["status"], old.GetGeneration())
-	if s.anew(step.old.Key) {
+	if s.withoutStatus(step.old.Key) {
 		delete(o.Object, "status")
 	}
 	if s.operatorsJob(step.old) && step.finished { // by its old times, Kubernetes would delete it at once
@@ -175,7 +175,7 @@ func (s *session) create(ctx context.Context, step *Step) error {
 		} else {
 			err = s.api.Create(ctx, step.in, o, nil)
 		}
-		note := yield(step.old.Key, o, err)
+		note := dropAllocated(step.old.Key, o, err)
 		if note == "" {
 			break
 		}
@@ -200,8 +200,8 @@ func (s *session) create(ctx context.Context, step *Step) error {
 
 var takenPort = regexp.MustCompile(`spec\.ports\[(\d+)\]\.nodePort`)
 
-// yield removes from a Service the address or the port that err says is taken, and says which; empty: none.
-func yield(k stored.Key, o *unstructured.Unstructured, err error) string {
+// dropAllocated removes from a Service the address or the port that err says is taken, and says which; empty: none.
+func dropAllocated(k stored.Key, o *unstructured.Unstructured, err error) string {
 	if err == nil || k.Type() != "services" {
 		return ""
 	}
@@ -301,7 +301,7 @@ func (s *session) finish(ctx context.Context, step *Step) error {
 // is left for its operator to adopt if the owner has no status: by that an operator can tell that there is data.
 func (s *session) presentOwners(ctx context.Context, step *Step) (refs []metav1.OwnerReference, err error) {
 	for _, ref := range step.old.Owners {
-		if owner := s.byUID[ref.UID]; owner != nil && step.old.Type() == claims && (condemned(step.old, owner) || s.anew(owner.Key)) {
+		if owner := s.byUID[ref.UID]; owner != nil && step.old.Type() == claims && (condemned(step.old, owner) || s.withoutStatus(owner.Key)) {
 			continue
 		}
 		live, err := s.present(ctx, ref)

@@ -66,10 +66,10 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	if !r.known || foreignCA(l, ca) {
 		mark = "\x00" // and none with this
 	}
-	if _, err := r.place(caFile(l), ca, 0o644, mark); err != nil {
+	if err := r.place(caFile(l), ca, 0o644, mark); err != nil {
 		return "", err
 	}
-	if _, err := r.place(l.ConfigFile(), []byte(r.data[joining.KeyCluster]), 0o644, joining.Mark); err != nil {
+	if err := r.place(l.ConfigFile(), []byte(r.data[joining.KeyCluster]), 0o644, joining.Mark); err != nil {
 		return "", err
 	}
 	if err := r.record.write(l); err != nil {

@@ -56,7 +56,7 @@ func Join(ctx context.Context, cfg Config) (*Result, error) {
 
 // join runs the first steps, asks the cluster, and runs those that its answer calls for.
 func (r *run) join(ctx context.Context, first ...steps.Step) error {
-	if err := r.take(ctx, append(first, steps.Step{Name: StepCluster, Do: r.askCluster})...); err != nil {
+	if err := r.runSteps(ctx, append(first, steps.Step{Name: StepCluster, Do: r.askCluster})...); err != nil {
 		return err
 	}
 	all := []steps.Step{{Name: StepBalancer, Do: r.balancer}}
@@ -70,7 +70,7 @@ func (r *run) join(ctx context.Context, first ...steps.Step) error {
 	if !r.cfg.NoWait && !r.registerOnly && r.settings != nil && r.settings.Complete {
 		all = append(all, steps.Step{Name: StepNetwork, Do: r.prove})
 	}
-	return r.take(ctx, all...)
+	return r.runSteps(ctx, all...)
 }
 
 // settle determines the node's name and settings: the current flags override those of earlier
@@ -124,11 +124,11 @@ func (r *run) preflight(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return "the machine passes the checks", r.tell(report)
+	return "the machine passes the checks", r.printFindings(report)
 }
 
-// tell prints a report's findings, and returns its error.
-func (r *run) tell(report *preflight.Report) error {
+// printFindings prints a report's findings, and returns its error.
+func (r *run) printFindings(report *preflight.Report) error {
 	for _, f := range report.Findings {
 		r.Say("%s %s: %s\n  try: %s", f.Level, f.Check, plain.Text(f.Problem), plain.Text(f.Fix))
 	}
@@ -206,12 +206,12 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if _, err := r.place(kubeletConfigFile(l), text, 0o644, kubeletMark); err != nil {
+	if err := r.place(kubeletConfigFile(l), text, 0o644, kubeletMark); err != nil {
 		return "", err
 	}
 	if _, err := asNode(l); err != nil && r.cfg.Ticket != nil {
 		bootstrap := append([]byte(kubeletMark+"\n"), r.cfg.Ticket.Kubeconfig(r.endpoint(), caFile(l))...)
-		if _, err := r.place(l.Kubeconfig("bootstrap-kubelet"), bootstrap, 0o600, kubeletMark); err != nil {
+		if err := r.place(l.Kubeconfig("bootstrap-kubelet"), bootstrap, 0o600, kubeletMark); err != nil {
 			return "", err
 		}
 		// An existing one is useless, and would keep kubelet from creating the new one.

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/validation"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -145,7 +146,6 @@ type taint struct {
 var (
 	qualified = regexp.MustCompile(`^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$`)
 	valued    = regexp.MustCompile(`^([A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?)?$`)
-	nodeName  = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`)
 )
 
 // parseTaints reads taints as kubectl writes them: KEY[=VALUE]:EFFECT.
@@ -229,7 +229,7 @@ func (r *run) placeDropIn() error {
 	file, text := dropInFile(r.cfg.Layout), service(r.cfg.Layout, r.kubelet, r.record, r.kubeletFlags()...)
 	old, _ := os.ReadFile(file)
 	before, missing := os.Stat(file)
-	if _, err := r.place(file, text, 0o644, kubeletMark); err != nil {
+	if err := r.place(file, text, 0o644, kubeletMark); err != nil {
 		return err
 	}
 	host, _ := os.Hostname()
@@ -280,7 +280,7 @@ func nameOf(wanted, had string) (string, error) {
 		return "", err
 	}
 	name := cmp.Or(wanted, had, strings.ToLower(host))
-	if !nodeName.MatchString(name) || len(name) > 253 {
+	if len(validation.IsDNS1123Subdomain(name)) > 0 {
 		return "", exitcode.Errorf(exitcode.Usage, "%q cannot be the name of a node: want lower-case letters, digits, - and .", name).WithHint("--name NAME")
 	}
 	return name, nil

@@ -44,7 +44,7 @@ func Leave(ctx context.Context, cfg Config) (*Result, error) {
 		return nil, err
 	}
 	defer unlock()
-	return &r.result, r.take(ctx, all...)
+	return &r.result, r.runSteps(ctx, all...)
 }
 
 func (r *run) leaving() []steps.Step {
@@ -230,7 +230,7 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 	if !r.record.Left {
 		all = r.leaving()
 	}
-	return &r.result, r.take(ctx, append(all, steps.Step{Name: StepWipe, Do: func(ctx context.Context) (string, error) {
+	return &r.result, r.runSteps(ctx, append(all, steps.Step{Name: StepWipe, Do: func(ctx context.Context) (string, error) {
 		return "the files of hactl and the kubelet are removed", r.wipe(ctx, paths)
 	}})...)
 }

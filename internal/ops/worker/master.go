@@ -180,7 +180,7 @@ func (r *run) stopBeingNode(ctx context.Context) error {
 		}
 		all = r.leaving()
 	}
-	return r.take(ctx, append(all, steps.Step{Name: StepWipe, Do: func(ctx context.Context) (string, error) {
+	return r.runSteps(ctx, append(all, steps.Step{Name: StepWipe, Do: func(ctx context.Context) (string, error) {
 		names, err := r.cfg.Host.Rendered()
 		if err != nil {
 			return "", err

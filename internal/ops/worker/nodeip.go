@@ -113,7 +113,7 @@ func chooseNodeIPs(own []ownAddress, given []netip.Addr, ranges []netip.Prefix) 
 		is4 := r.Addr().Is4()
 		if i := slices.IndexFunc(given, func(a netip.Addr) bool { return a.Is4() == is4 }); i >= 0 {
 			chosen = append(chosen, given[i])
-		} else if a, ok := lasting(own, iface, is4); ok {
+		} else if a, ok := stableAddress(own, iface, is4); ok {
 			chosen = append(chosen, a)
 		} else if len(ranges) > 1 {
 			return nil, "", fmt.Errorf("the cluster is dual-stack, but %s, which has %s, has no address of the other family", iface, given[0])
@@ -125,9 +125,9 @@ func chooseNodeIPs(own []ownAddress, given []netip.Addr, ranges []netip.Prefix) 
 	return chosen, iface, nil
 }
 
-// lasting returns an interface's address of a family. It prefers one with a subnet, since the others are
+// stableAddress returns an interface's address of a family. It prefers one with a subnet, since the others are
 // often virtual addresses that move between machines.
-func lasting(own []ownAddress, iface string, is4 bool) (found netip.Addr, ok bool) {
+func stableAddress(own []ownAddress, iface string, is4 bool) (found netip.Addr, ok bool) {
 	for _, a := range own {
 		if a.Interface != iface || a.Addr().Is4() != is4 || a.Transient || !a.Addr().IsGlobalUnicast() {
 			continue

@@ -52,7 +52,7 @@ func (r *run) prepare(ctx context.Context) (string, error) {
 		err = r.linkPlugins()
 	}
 	if err == nil && r.settings.Network {
-		_, err = r.place(l.Under(linkFile), []byte(flannelLink), 0o644, kubeletMark)
+		err = r.place(l.Under(linkFile), []byte(flannelLink), 0o644, kubeletMark)
 	}
 	var edit *containerd.Edit
 	if err == nil {

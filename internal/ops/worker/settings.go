@@ -35,7 +35,7 @@ func (r *run) learn() error {
 		r.settings = published
 		report, err := r.checkForAddons()
 		if err == nil {
-			err = r.tell(report)
+			err = r.printFindings(report)
 		}
 		if err != nil {
 			return err

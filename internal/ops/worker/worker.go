@@ -182,18 +182,18 @@ func (r *run) lock() (unlock func(), err error) {
 	return steps.Lock(r.cfg.Layout.State())
 }
 
-// take runs the steps, and adds them to the result.
-func (r *run) take(ctx context.Context, all ...steps.Step) error {
+// runSteps runs the steps, and adds them to the result.
+func (r *run) runSteps(ctx context.Context, all ...steps.Step) error {
 	if r.nested {
-		return r.takeNested(ctx, all)
+		return r.runNested(ctx, all)
 	}
 	done, err := r.Run(ctx, all...)
 	r.result.Steps = append(r.result.Steps, done...)
 	return err
 }
 
-// takeNested runs the steps without adding them to bootstrap's journal.
-func (r *run) takeNested(ctx context.Context, all []steps.Step) error {
+// runNested runs the steps without adding them to bootstrap's journal.
+func (r *run) runNested(ctx context.Context, all []steps.Step) error {
 	for _, s := range all {
 		note, err := s.Do(ctx)
 		if err != nil {
@@ -219,22 +219,22 @@ func (r *run) until(ctx context.Context, hint string, f func(context.Context) (w
 
 // place writes one of our files. If there is one that does not begin with mark, it is somebody
 // else's: place first makes a copy, and says so.
-func (r *run) place(path string, text []byte, perm fs.FileMode, mark string) (changed bool, err error) {
+func (r *run) place(path string, text []byte, perm fs.FileMode, mark string) error {
 	have, err := os.ReadFile(path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		return false, err
+		return err
 	case string(have) == string(text):
-		return false, nil
+		return nil
 	case !strings.HasPrefix(string(have), mark):
 		aside := asideOf(path)
 		if err := atomicfile.Write(aside, have, 0o600); err != nil {
-			return false, err
+			return err
 		}
 		r.Say("%s existed, but is not hactl's: it was copied to %s", path, aside)
 	}
-	return true, atomicfile.MkdirWrite(path, text, perm, 0o755)
+	return atomicfile.MkdirWrite(path, text, perm, 0o755)
 }
 
 // asideOf is the name for the copy of path.

@@ -4,8 +4,8 @@ import (
 	"context"
 	"net/http"
 
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // kubernetesVersion asks the API server at address which version it runs; empty: it does not say.
@@ -27,9 +27,5 @@ func (c *Collector) kubernetesVersion(ctx context.Context, address string) strin
 
 // asAdmin returns the administrator's client for the API server at address. The caller closes it.
 func (c *Collector) asAdmin(address string) (*apiclient.Client, error) {
-	admin, err := pki.ReadKubeconfig(c.cfg.Layout.Kubeconfig("admin"))
-	if err != nil {
-		return nil, err
-	}
-	return apiclient.New(apiclient.Config{Server: "https://" + address, CA: admin.CA, Cert: admin.Cert, Key: admin.Key})
+	return kube.APIAt(c.cfg.Layout.Kubeconfig("admin"), "https://"+address)
 }

@@ -13,14 +13,12 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -236,14 +234,11 @@ func (m *host) prove(ctx context.Context, r upgrade.Record, part upgrade.Part) e
 	if m.spare {
 		return nil
 	}
-	k, err := pki.ReadKubeconfig(m.Layout.Kubeconfig("admin"))
-	if err != nil {
-		return err
-	}
+	server := ""
 	if part == upgrade.APIServer {
-		k.Server = "https://" + m.cluster.APIServerAddress(m.self)
+		server = "https://" + m.cluster.APIServerAddress(m.self)
 	}
-	client, err := apiclient.New(apiclient.Config{Server: k.Server, CA: k.CA, Cert: k.Cert, Key: k.Key})
+	client, err := kube.APIAt(m.Layout.Kubeconfig("admin"), server)
 	if err != nil {
 		return err
 	}

@@ -2,7 +2,6 @@ package rollout
 
 import (
 	"context"
-	"encoding/pem"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -77,10 +76,7 @@ func serve(t *testing.T, a *apiServer) *apiclient.Client {
 	a.objects = map[string]int{}
 	s := httptest.NewTLSServer(a)
 	t.Cleanup(s.Close)
-	c, err := apiclient.New(apiclient.Config{Server: s.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := apiclient.Over(s.Client(), s.URL)
 	t.Cleanup(c.Close)
 	return c
 }
