@@ -9,22 +9,18 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/hactl/hactl/internal/agent/addons"
-	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
 	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
-	"github.com/hactl/hactl/internal/agent/report"
 	"github.com/hactl/hactl/internal/agent/spare"
 	"github.com/hactl/hactl/internal/agent/storage"
 	"github.com/hactl/hactl/internal/agent/supervise"
-	"github.com/hactl/hactl/internal/agent/telemetry"
-	"github.com/hactl/hactl/internal/agent/upgrades"
 	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
@@ -51,7 +47,9 @@ type Config struct {
 // Agent is the agent of one master. No part has access to it.
 type Agent struct {
 	*shared
-	group *supervise.Group
+	group    *supervise.Group
+	parts    []supervise.Part
+	notifier notifier
 
 	// The parts that the API or another part takes an input from, or whose creation can fail.
 	rotations   *keys.Rotations
@@ -61,24 +59,20 @@ type Agent struct {
 	rendezvous  *peers.Rendezvous
 	rejoiner    *member.Rejoiner
 	upkeep      *member.Upkeep
-	loss        *member.PacketLoss
 	watchdog    *repair.Watchdog
 	quarantine  *repair.Quarantine
 	maintenance *withdraw.Keeper
 	missing     *spare.Missing
 	standby     *spare.Standby // nil: this machine is no spare
-	backups     *backups.Scheduler
-	streamer    *backups.Streamer
-	upgrade     *upgrades.Follower
+	ledger      *ledger.Ledger
 	drills      *drill.Target
-	addons      *addons.Parts
+	addons      *addonParts
 	troubles    *kubetasks.Troubles
 	nodes       *kubetasks.Nodes
 	failover    *nodefailover.Controller // nil: nodeFailover is off, or this machine is a spare
 	cache       *kubetasks.CacheCheck
 	storage     *storage.Controller
-	telemetry   *telemetry.Telemetry
-	failures    *report.PartFailures
+	failures    *partFailures
 }
 
 // New creates an agent's parts without starting them. It returns an error if the master's keys or
@@ -96,14 +90,16 @@ func New(cfg Config) (*Agent, error) {
 	if err != nil {
 		return nil, fmt.Errorf("agent: %w", err)
 	}
+	a.addParts()
+	a.notifier = notifier{Notify: cfg.Notify, Every: cfg.WatchdogEvery, Alive: a.watchdog.Alive}
 	return a, nil
 }
 
 // Run runs the agent until ctx ends or the agent has to be restarted. It returns an error if one of
 // its ports is taken.
 func (a *Agent) Run(ctx context.Context) error {
-	defer a.etcd.Close()
-	tcp, err := net.Listen("tcp", a.Cluster.AgentAddress(a.self))
+	defer a.Etcd.Close()
+	tcp, err := net.Listen("tcp", a.Cluster.AgentAddress(a.Self))
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -113,7 +109,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return fmt.Errorf("agent: %w", err)
 	}
 	defer local.Close()
-	metrics, err := net.Listen("tcp", net.JoinHostPort(a.self.MetricsAddress(), strconv.Itoa(config.AgentMetricsPort)))
+	metrics, err := net.Listen("tcp", net.JoinHostPort(a.Self.MetricsAddress(), strconv.Itoa(config.AgentMetricsPort)))
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
@@ -122,9 +118,10 @@ func (a *Agent) Run(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("agent: %w", err)
 	}
-	return a.group.Run(ctx, append(a.list(),
-		supervise.Part{Name: "metrics", Run: func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }, Essential: true},
-		supervise.Part{Name: "api", Run: server.Run, Essential: true},
-		supervise.Part{Name: "notify", Run: notifier{Notify: a.Notify, Every: a.WatchdogEvery, Alive: a.watchdog.Alive}.Run},
+	serveMetrics := func(ctx context.Context) error { return health.Serve(ctx, metrics, a.endpoints()) }
+	return a.group.Run(ctx, append(a.parts,
+		supervise.Part{Name: "metrics", Runner: supervise.Func(serveMetrics), Essential: true},
+		supervise.Part{Name: "api", Runner: server, Essential: true},
+		supervise.Part{Name: "notify", Runner: a.notifier},
 	)...)
 }

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"syscall"
 	"testing"
 
@@ -29,7 +30,7 @@ func newAgent(t *testing.T, isSpare bool) *Agent {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { _ = a.etcd.Close() })
+	t.Cleanup(func() { _ = a.Etcd.Close() })
 	return a
 }
 
@@ -43,18 +44,25 @@ func TestAnAgentMakesItsOwnCertificates(t *testing.T) {
 // Masters and spares run the watchdog, no part but gossip can take it down, and the status has all
 // its inputs.
 func TestWiring(t *testing.T) {
+	withNotices := regexp.MustCompile("^(rotate-.*|start-upgrade|etcd-upkeep|telemetry)$")
+	withMetrics := regexp.MustCompile("^(standby|check-services|volumes)$")
 	for _, isSpare := range []bool{false, true} {
 		a, names := newAgent(t, isSpare), map[string]bool{}
-		for _, p := range a.list() {
+		for _, p := range a.parts {
 			if names[p.Name] || p.Essential != (p.Name == "gossip") {
 				t.Errorf("%s: listed before: %v, essential: %v", p.Name, names[p.Name], p.Essential)
 			}
 			names[p.Name] = true
+			_, notices := p.Runner.(noticer)
+			_, metrics := p.Runner.(instrumented)
+			if notices != withNotices.MatchString(p.Name) || metrics != withMetrics.MatchString(p.Name) {
+				t.Errorf("%s: notices: %v, metrics: %v", p.Name, notices, metrics)
+			}
 		}
 		if !names["watchdog"] || names["standby"] != isSpare || names["rebuild-member"] == isSpare {
 			t.Errorf("spare: %v; parts: %v", isSpare, names)
 		}
-		if n, err := a.node().Gather(t.Context()); err != nil || n.Watchdog == nil || (n.OwnEtcd.Spare != nil) != isSpare {
+		if n, err := a.status(t.Context()); err != nil || n.Watchdog == nil || (n.OwnEtcd.Spare != nil) != isSpare {
 			t.Errorf("spare: %v; status: %+v, %v", isSpare, n, err)
 		}
 	}
@@ -62,7 +70,7 @@ func TestWiring(t *testing.T) {
 
 func TestATakenPortEndsTheAgent(t *testing.T) {
 	a := newAgent(t, false)
-	other, err := net.Listen("tcp", a.Cluster.AgentAddress(a.self))
+	other, err := net.Listen("tcp", a.Cluster.AgentAddress(a.Self))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -3,18 +3,15 @@ package agent
 import (
 	"bytes"
 	"context"
-	"log/slog"
 	"time"
 
-	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/config/networks"
-	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/units"
 )
 
 // configEvery is the pause between two checks of the configuration.
@@ -24,11 +21,7 @@ const configEvery = 3 * time.Second
 // with the new one, which may have other masters or limits. No other unit is affected. An invalid
 // configuration, or one without this master, is ignored, and so are networks that the cluster cannot bear.
 type configWatch struct {
-	Cluster *config.Cluster // with which the agent runs
-	Self    config.Master
-	Layout  layout.Layout
-	Manager units.Manager
-	Logger  *slog.Logger
+	part.Env
 }
 
 // Run checks until ctx ends. It returns supervise.ErrExit after a change.
@@ -41,10 +34,7 @@ func (w *configWatch) Run(ctx context.Context) error {
 		w.Logger.Warn("could not record the cluster's address ranges", "err", err)
 	}
 	stamp := ""
-	for {
-		if !sleep.For(ctx, beat.Pause(configEvery)) {
-			return nil
-		}
+	for sleep.For(ctx, beat.Pause(configEvery)) {
 		now := atomicfile.Stamp(w.Layout.ConfigFile(), w.Layout.ConfigDropIns(), networks.File(w.Layout), config.KubernetesFile(w.Layout))
 		if now == stamp {
 			continue
@@ -52,14 +42,10 @@ func (w *configWatch) Run(ctx context.Context) error {
 		stamp = now
 		if changed(first, w.Cluster.Kubernetes.Effective(), w.Layout, w.Self) {
 			w.Logger.Info("the configuration has changed: restarting the agent")
-			// systemd counts a process that ends by itself as a failure, and status warns of several.
-			// This call ends the process, unless the supervisor does not answer.
-			if err := w.Manager.Restart(ctx, master.Agent, false); err != nil && ctx.Err() == nil {
-				w.Logger.Warn("could not ask for a restart: the agent ends instead", "err", err)
-			}
-			return supervise.ErrExit
+			return w.RestartAgent(ctx)
 		}
 	}
+	return nil
 }
 
 // changed reports whether there is a valid configuration that differs from text, or in its effective version

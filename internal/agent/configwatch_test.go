@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/logging"
@@ -76,7 +77,7 @@ func TestAChangedConfigurationEndsTheAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		w := configWatch{Cluster: c, Self: c.Masters[0], Layout: l, Manager: deafSupervisor{}, Logger: logging.Discard()}
+		w := configWatch{Env: part.Env{Cluster: c, Self: c.Masters[0], Layout: l, Manager: deafSupervisor{}, Logger: logging.Discard()}}
 		if err := w.Run(ctx); !errors.Is(err, supervise.ErrExit) {
 			t.Errorf("Run = %v, want ErrExit", err)
 		}

@@ -1,20 +1,19 @@
-// Package agent is the daemon of each master. This package creates its parts and connects them;
-// only the two that concern the agent's own process are here (notify.go, configwatch.go).
-// Each part declares its inputs as fields: what all may use (shared.go), and what it takes from
-// other parts (wire.go). parts.go lists those that run. They are grouped by subject:
+// Package agent is the daemon of each master. It runs parts, each of which is a supervise.Runner. parts.go
+// lists them, shared.go creates what all may use (part.Env), and wire.go passes each what it needs of
+// others. api.go and status.go serve what they report.
+//
+// The small parts are files here: addons.go, upgrade.go, drills.go, configwatch.go and notify.go. The others
+// are grouped by subject:
 //
 //	repair      the watchdog, quarantine and reboot
 //	member      the etcd member: learners, rebuilds, upkeep, the stand-in
 //	spare       replacing a lost master with a spare
 //	keys        certificates, and rotations of shared keys
 //	backups     scheduled backups and test restores
-//	upgrades    starts this master's part of an upgrade
 //	kubetasks   role bindings, nodes, kubelets' certificates, the API server's cache
-//	addons      renders the built-in add-ons; on one master at a time, applies all add-ons
 //	telemetry   for the add-ons logging and monitoring: their certificates, and this master's logs (logship)
 //	peers       gossip, clocks, ports, the rendezvous for new machines
 //	observe     events and trends
-//	report      what the API shows: status, dashboard, metrics
 //
 // They share etcdconn (connections to etcd), probe (health checks), command (runs hactl) and supervise.
 //

@@ -1,99 +1,115 @@
 package agent
 
 import (
-	"context"
+	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/agent/backups"
 	"github.com/hactl/hactl/internal/agent/endpoints"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
 	"github.com/hactl/hactl/internal/agent/observe"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/supervise"
+	"github.com/hactl/hactl/internal/agent/telemetry"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/status"
 )
 
-// list returns the parts to run. They are stopped in reverse order, so that none is used after it
-// has stopped: the watchdog stops before gossip, and the events are written last.
-func (a *Agent) list() []supervise.Part {
-	c, l, log, record := a.Cluster, a.Layout, a.Logger, a.events.Record
-	var all []supervise.Part
-	add := func(name string, run func(context.Context) error) {
-		all = append(all, supervise.Part{Name: name, Run: run})
-	}
+// Every part is a supervise.Runner. These interfaces are optional.
+type (
+	// noticer is a part that adds warnings to hactl status.
+	noticer interface{ Notices() []status.WatchNotice }
+	// instrumented is a part whose metrics only exist where it runs.
+	instrumented interface{ Register(prometheus.Registerer) }
+)
 
-	if m, ok := a.Manager.(interface{ Run(context.Context) error }); ok {
-		add("systemd-signals", m.Run)
+// add appends a part. The parts are stopped in reverse order, so that none is used after it has stopped:
+// the watchdog stops before gossip, and the events are written last.
+func (a *Agent) add(name string, r supervise.Runner) {
+	a.parts = append(a.parts, supervise.Part{Name: name, Runner: r})
+	if i, ok := r.(instrumented); ok {
+		i.Register(a.registry)
 	}
-	add("write-events", a.events.Run)
-	add("renew-certificates", a.certificates.Run)
-	add("record-units", (&observe.Units{Manager: a.Manager, Record: record}).Run)
-	add("compare-clocks", a.clocks.Run)
-	add("check-ports", a.ports.Run)
-	all = append(all, supervise.Part{Name: "gossip", Run: a.gossip.Run, Essential: true})
-	add("rendezvous", a.rendezvous.Run)
-	add("backups", a.backups.Run)
-	add("watch-configuration", (&configWatch{Cluster: c, Self: a.self, Layout: l, Manager: a.Manager, Logger: log}).Run)
-	all = append(all, a.rotations.Parts()...)
-	add("watch-upgrade", a.upgrade.Changes.Run)
-	add("start-upgrade", a.upgrade.Run)
-	add("end-drills", a.drills.Run)
-	add("watchdog", a.watchdog.Run)
-	if a.isSpare {
-		add("standby", a.standby.Run)
-		return all
-	}
+}
 
-	add("follow-voters", a.etcd.FollowVoters)
-	add("etcd-stand-in", (&member.StandIn{Cluster: c, Self: a.self, Layout: l, Logger: log}).Run)
-	add("announce-readiness", peers.Announcer{Gossip: a.gossip, APIServerReady: a.probes.APIServerReady, SyncTime: a.upkeep.SyncTime, Lossy: a.loss.Lossy}.Run)
-	add("warn-balancer", a.gossip.WarnBalancer)
-	add("record-backends", (&observe.Backends{Balancer: a.balancer, EventsFile: l.EventsFile(), Record: record}).Run)
-	add("promote-learners", (&member.Learners{Self: a.etcd.Own(), Exist: a.etcd.HasLearner, Admin: a.admin(c.EtcdClientURLs()), TLS: a.etcd.TLS, Logger: log}).Run)
-	add("rebuild-member", a.rejoiner.Run)
-	add("reset-apiserver-cache", (&kubetasks.CacheReset{Layout: l, Manager: a.Manager, Renew: a.certificates.Ensure, Record: record, Logger: log}).Run)
-	add("check-apiserver-cache", a.cache.Run)
-	add("etcd-upkeep", a.upkeep.Run)
-	add("avoid-packet-loss", a.loss.Run)
-	add("record-trends", (&observe.Trends{File: l.TrendsFile(), Member: a.probes.MemberGauges, Balancer: a.balancer.Status, Logger: log}).Run)
-	add("role-bindings", (&kubetasks.Bindings{Bind: a.host.Bind, Troubles: a.troubles, Logger: log}).Run)
-	add("render-addons", a.addons.Render)
-	add("apply-addons", a.addons.Apply)
-	add("check-apiserver-start", (&kubetasks.StartCheck{
-		Layout: l, APIServer: c.APIServerAddress(a.self), Ready: a.probes.APIServerReady, Troubles: a.troubles, Logger: log,
-	}).Run)
-	services := &kubetasks.ServiceCheck{Cluster: c, Self: a.self, Layout: l, Troubles: a.troubles, Logger: log}
-	services.Register(a.registry)
-	add("check-services", services.Run)
-	add("watch-quarantined", a.quarantine.Marks.Run)
-	add("quarantine", a.quarantine.Run)
-	add("watch-maintenance", a.maintenance.Changes.Run)
-	add("maintenance", a.maintenance.Run)
-	add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log}.Run)
-	add("nodes", a.nodes.Run)
-	a.storage.Register(a.registry)
-	add("volumes", a.storage.Run)
-	add("security", kubetasks.Security{Cluster: c, Layout: l, Member: a.etcd.Own(), Troubles: a.troubles, Logger: log}.Run)
+// addParts adds the parts of every machine, and then those of a spare or a master.
+func (a *Agent) addParts() {
+	if m, ok := a.Manager.(supervise.Runner); ok {
+		a.add("systemd-signals", m)
+	}
+	a.add("write-events", a.events)
+	a.add("renew-certificates", a.certificates)
+	a.add("record-units", &observe.Units{Env: a.Env})
+	a.add("compare-clocks", a.clocks)
+	a.add("check-ports", a.ports)
+	a.parts = append(a.parts, supervise.Part{Name: "gossip", Runner: a.gossip, Essential: true})
+	a.add("rendezvous", a.rendezvous)
+	a.add("backups", backups.NewScheduler(a.Env, a.ledger, a.missing.ToReplace))
+	a.add("watch-configuration", &configWatch{Env: a.Env})
+	a.parts = append(a.parts, a.rotations.Parts()...)
+	upgrade := newUpgradeFollower(a.Env)
+	a.add("watch-upgrade", upgrade.Changes)
+	a.add("start-upgrade", upgrade)
+	a.add("end-drills", a.drills)
+	a.add("watchdog", a.watchdog)
+	if a.IsSpare {
+		a.add("standby", a.standby)
+		return
+	}
+	a.addMasterParts()
+}
+
+// addMasterParts adds the parts that need an etcd member or an API server.
+func (a *Agent) addMasterParts() {
+	c, l, log, record := a.Cluster, a.Layout, a.Logger, a.Record
+	loss := &member.PacketLoss{Balancer: a.Balancer.StatusAfter, Own: a.Etcd.Own(), Others: a.Etcd.Others(), PeerLossy: a.gossip.Lossy, Record: record}
+	a.add("follow-voters", supervise.Func(a.Etcd.FollowVoters))
+	a.add("etcd-stand-in", &member.StandIn{Env: a.Env})
+	a.add("announce-readiness", peers.Announcer{Gossip: a.gossip, APIServerReady: a.Probes.APIServerReady, SyncTime: a.upkeep.SyncTime, Lossy: loss.Lossy})
+	a.add("warn-balancer", supervise.Func(a.gossip.WarnBalancer))
+	a.add("record-backends", &observe.Backends{Env: a.Env})
+	a.add("promote-learners", &member.Learners{Env: a.Env, Admin: a.upkeep.Admin})
+	a.add("rebuild-member", a.rejoiner)
+	a.add("reset-apiserver-cache", &kubetasks.CacheReset{Layout: l, Manager: a.Manager, Renew: a.certificates.Ensure, Record: record, Logger: log})
+	a.add("check-apiserver-cache", a.cache)
+	a.add("etcd-upkeep", a.upkeep)
+	a.add("avoid-packet-loss", loss)
+	a.add("record-trends", &observe.Trends{File: l.TrendsFile(), Member: a.Probes.MemberGauges, Balancer: a.Balancer.Status, Logger: log})
+	a.add("role-bindings", &kubetasks.Bindings{Bind: a.host.Bind, Troubles: a.troubles, Logger: log})
+	a.add("render-addons", supervise.Func(a.addons.render))
+	a.add("apply-addons", supervise.Func(a.addons.apply))
+	a.add("check-apiserver-start", &kubetasks.StartCheck{
+		Layout: l, APIServer: c.APIServerAddress(a.Self), Ready: a.Probes.APIServerReady, Troubles: a.troubles, Logger: log,
+	})
+	a.add("check-services", &kubetasks.ServiceCheck{Cluster: c, Self: a.Self, Layout: l, Troubles: a.troubles, Logger: log})
+	a.add("watch-quarantined", a.quarantine.Marks)
+	a.add("quarantine", a.quarantine)
+	a.add("watch-maintenance", a.maintenance.Changes)
+	a.add("maintenance", a.maintenance)
+	a.add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log})
+	a.add("nodes", a.nodes)
+	a.add("volumes", a.storage)
+	a.add("security", kubetasks.Security{Cluster: c, Layout: l, Member: a.Etcd.Own(), Troubles: a.troubles, Logger: log})
 	if c.Tunnels() {
-		add("tunnel-nodes", kubetasks.TunnelNodes{Layout: l, Logger: log}.Run)
+		a.add("tunnel-nodes", kubetasks.TunnelNodes{Layout: l, Logger: log})
 	}
 	if a.failover != nil {
-		add("node-failover", a.failover.Run)
+		a.add("node-failover", a.failover)
 	}
 	if c.Failover() == config.FailoverFence {
-		add("witness", a.failover.Witness)
+		a.add("witness", supervise.Func(a.failover.Witness))
 	}
-	add("telemetry", a.telemetry.Run)
+	a.add("telemetry", &telemetry.Telemetry{Cluster: c, Self: a.Self, Layout: l, Journal: a.UnderSystemd, Addons: telemetry.AddonsIn(a.Etcd.Own()), Logger: log})
 	if _, chosen := c.APIServer.ExtraArgs["audit-log-maxbackup"]; !chosen {
-		add("limit-audit-logs", kubetasks.AuditLimit{Dir: l.Logs(), Logger: log}.Run)
+		a.add("limit-audit-logs", kubetasks.AuditLimit{Dir: l.Logs(), Logger: log})
 	}
 	if c.PodAccess() != config.PodsStock {
-		add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.self, Layout: l, Balancer: a.balancer, Logger: log}.Run)
+		a.add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.Self, Layout: l, Balancer: a.Balancer, Logger: log})
 	}
 	if c.Etcd.Backup.Continuous {
-		add("continuous-backup", a.streamer.Run)
+		a.add("continuous-backup", backups.NewStreamer(a.Env, a.ledger))
 	}
 	if c.HasSpares() {
-		add("count-missing-masters", a.missing.Run)
+		a.add("count-missing-masters", a.missing)
 	}
-	return all
 }

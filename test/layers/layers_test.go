@@ -138,7 +138,7 @@ func TestHelpersOfTestsAreBelowTest(t *testing.T) {
 	}
 }
 
-// The body of a command and a part of the agent are packages whatever their size, so that their callers only wire them.
+// The body of a command is a package whatever its size, so that cmd/hactl only wires it.
 func TestSmallPackagesHaveSeveralCallers(t *testing.T) {
 	const small = 150 // lines
 	lines, callers := map[string]int{}, map[string][]string{}
@@ -149,7 +149,7 @@ func TestSmallPackagesHaveSeveralCallers(t *testing.T) {
 		}
 	}
 	for pkg, n := range lines {
-		if by := callers[module+pkg]; n < small && len(by) == 1 && by[0] != "cmd/hactl" && by[0] != "internal/agent" {
+		if by := callers[module+pkg]; n < small && len(by) == 1 && by[0] != "cmd/hactl" {
 			t.Errorf("%s has %d lines, and only %s imports it: fold it into that", pkg, n, by[0])
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/hactl/hactl/internal/agent/command"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -16,22 +15,13 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Command returns what runs the backup commands of a Scheduler.
-func Command(c *config.Cluster, l layout.Layout, underSystemd bool) command.Func {
-	return command.Hactl(underSystemd, func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
-}
-
-// StreamCommand returns what runs the command of a Streamer.
-func StreamCommand(c *config.Cluster, l layout.Layout, underSystemd bool) command.Func {
-	return command.Service(underSystemd, "continuous-backup", func(self string, args []string) ([]string, error) { return properties(c, l, self, args[1]) })
-}
-
-// properties are the properties of the unit that runs a backup command. It ends with the
-// agent.
-func properties(c *config.Cluster, l layout.Layout, self, command string) ([]string, error) {
-	box, named := sandbox(command, c, l)
-	confined, err := systemd.Confined(box, append([]string{self}, named...)...)
-	return append(confined, "--property=PartOf=hactl-agent.service"), err
+// properties returns the properties of the unit that runs a backup command. It ends with the agent.
+func properties(c *config.Cluster, l layout.Layout) func(self string, args []string) ([]string, error) {
+	return func(self string, args []string) ([]string, error) {
+		box, named := sandbox(args[1], c, l)
+		confined, err := systemd.Confined(box, append([]string{self}, named...)...)
+		return append(confined, "--property=PartOf=hactl-agent.service"), err
+	}
 }
 
 // sandbox returns the sandbox of a backup command, and the configured paths that it can

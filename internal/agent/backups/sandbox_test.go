@@ -18,7 +18,7 @@ func TestBackupUnits(t *testing.T) {
 	const ours, theirs = "--property=InaccessiblePaths=", "/etc/kubernetes/pki/"
 	unit := func(command string) []string {
 		t.Helper()
-		list, err := properties(c, layout.Layout{}, "/usr/local/bin/hactl", command)
+		list, err := properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", command})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -105,7 +105,7 @@ func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 		}
 		c := config.Default()
 		test.change(c)
-		args, err := properties(c, layout.Layout{}, "/usr/local/bin/hactl", "save")
+		args, err := properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", "save"})
 		if err != nil || !slices.Contains(args, test.has) || slices.Contains(args, test.lacks) {
 			t.Errorf("%s: %q, %v", name, args, err)
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/command"
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -54,10 +55,10 @@ type Scheduler struct {
 	Plan    config.Backup
 	Name    string           // of this master
 	Self    *clientv3.Client // connected to this master's member
-	Hactl   command.Func     // see Command
-	IsSpare bool             // a spare makes no backups
-	Copy    bool             // there are other masters to copy backups from
-	Urgent  bool             // a spare may wait for a test restore, so that is not throttled
+	Hactl   command.Func
+	IsSpare bool // a spare makes no backups
+	Copy    bool // there are other masters to copy backups from
+	Urgent  bool // a spare may wait for a test restore, so that is not throttled
 	// Lost returns the masters that a spare is about to replace. That requires a recent test
 	// restore.
 	Lost func(ctx context.Context) []string
@@ -73,6 +74,16 @@ type Scheduler struct {
 	testing     atomic.Bool
 	background  sync.WaitGroup // test restores and copies
 	neededSince time.Time      // when the test restore for Lost was first found to be missing; zero: it is not
+}
+
+// NewScheduler returns this master's Scheduler.
+func NewScheduler(env part.Env, book *ledger.Ledger, lost func(context.Context) []string) *Scheduler {
+	c, l := env.Cluster, env.Layout
+	return &Scheduler{
+		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: env.Self.Name, Self: env.Etcd.Own(), Hactl: command.Hactl(env.UnderSystemd, properties(c, l)),
+		IsSpare: env.IsSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: lost,
+		Calm: env.Deferral("test restore"), Record: env.Record, Logger: env.Logger, Metrics: env.Registerer,
+	}
 }
 
 // Run checks until ctx ends. The first check comes after a pause, since a machine that has just
@@ -124,10 +135,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 		b.save(ctx, s.Tried)
 		return nil
 	}
-	has := false
-	for _, p := range s.Destinations {
-		has = has || p.Master == b.Name && p.Made.Equal(s.Last())
-	}
+	has := slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Master == b.Name && p.Made.Equal(s.Last()) })
 	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))))
 	if !b.Calm.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/agent/command"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/backup/stream"
@@ -24,11 +25,21 @@ type Streamer struct {
 	Ledger *ledger.Ledger
 	Layout layout.Layout
 	Plan   config.Backup
-	Name   string       // of this master
-	Hactl  command.Func // see StreamCommand
+	Name   string // of this master
+	Hactl  command.Func
 	Logger *slog.Logger
 
 	state atomic.Pointer[ledger.State]
+}
+
+// NewStreamer returns this master's Streamer, and registers its metrics.
+func NewStreamer(env part.Env, book *ledger.Ledger) *Streamer {
+	s := &Streamer{
+		Ledger: book, Layout: env.Layout, Plan: env.Cluster.Etcd.Backup, Name: env.Self.Name, Logger: env.Logger,
+		Hactl: command.Service(env.UnderSystemd, "continuous-backup", properties(env.Cluster, env.Layout)),
+	}
+	env.Registerer.MustRegister(s)
+	return s
 }
 
 // Run returns an error if the command ends, so that the agent reports that, and starts it again.

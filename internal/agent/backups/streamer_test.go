@@ -89,8 +89,8 @@ func TestAStreamThatEndsIsAFailure(t *testing.T) {
 
 // It reads what a backup reads, but at the usual priority.
 func TestTheStreamsUnit(t *testing.T) {
-	save, err := properties(config.Default(), layout.Layout{}, "/usr/bin/hactl", "save")
-	stream, err2 := properties(config.Default(), layout.Layout{}, "/usr/bin/hactl", "stream")
+	save, err := properties(config.Default(), layout.Layout{})("/usr/bin/hactl", []string{"backup", "save"})
+	stream, err2 := properties(config.Default(), layout.Layout{})("/usr/bin/hactl", []string{"backup", "stream"})
 	if want := slices.DeleteFunc(save, func(p string) bool { return p == "--property=Nice=19" }); err != nil || err2 != nil || !slices.Equal(stream, want) {
 		t.Errorf("got %q\nwant %q: %v, %v", stream, want, err, err2)
 	}

@@ -30,7 +30,8 @@ const Timeout = 2 * time.Second
 // Conn has a separate connection to each member: one that hangs must not affect the others'
 // results. Only members of this machine's generation answer.
 type Conn struct {
-	members []*clientv3.Client // one for each member
+	masters []config.Master
+	members []*clientv3.Client // one for each master
 	own     int                // the index of this master's among them
 	// Cluster uses any voter but our own, if there are others: etcd's client sends a member that
 	// hangs its share of the requests for ten seconds, and ours may have to be restarted meanwhile.
@@ -61,7 +62,7 @@ func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 			),
 		})
 	}
-	c := &Conn{own: own, TLS: tlsConfig}
+	c := &Conn{masters: cluster.Masters, own: own, TLS: tlsConfig}
 	for _, m := range cluster.Masters {
 		cl, err := dial(m.EtcdClientURL())
 		if err != nil {
@@ -80,8 +81,30 @@ func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 // Own returns the connection to this master's member.
 func (c *Conn) Own() *clientv3.Client { return c.members[c.own] }
 
-// Member returns the connection to the member of the master with that index.
-func (c *Conn) Member(index int) *clientv3.Client { return c.members[index] }
+// Others returns the connections to the other masters' members, by name.
+func (c *Conn) Others() map[string]*clientv3.Client {
+	others := map[string]*clientv3.Client{}
+	for i, m := range c.masters {
+		if i != c.own {
+			others[m.Name] = c.members[i]
+		}
+	}
+	return others
+}
+
+// IsLeader reports whether this master's member responds and is the leader.
+func (c *Conn) IsLeader(ctx context.Context) bool { return Leads(ctx, c.Own()) }
+
+// Voters returns this master, and the others whose members vote. Until that is known, it returns all.
+func (c *Conn) Voters() []config.Master {
+	others := c.Cluster.Endpoints()
+	return slices.DeleteFunc(slices.Clone(c.masters), func(m config.Master) bool {
+		return m.Name != c.masters[c.own].Name && !slices.Contains(others, m.EtcdClientURL())
+	})
+}
+
+// HasOneVoter reports whether the cluster is known to have a single voter.
+func (c *Conn) HasOneVoter() bool { return c.Present(len(c.masters)) == 1 }
 
 // HasLearner reports whether this master's member knew of a learner when it last answered.
 func (c *Conn) HasLearner() bool { return c.learner.Load() }

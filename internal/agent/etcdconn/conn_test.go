@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/testwait"
@@ -102,6 +103,7 @@ func TestOthersOf(t *testing.T) {
 func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	etcd, absent := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
 	a := &Conn{members: []*clientv3.Client{etcd.Client()}, Cluster: absent.Client()}
+	a.masters = []config.Master{{Name: "m1"}, {Name: "m2"}, {Name: "m3"}}
 	a.Cluster.ActiveConnection().Connect()
 	absent.Members[0].Stop()
 	if _, err := etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}); err != nil {
@@ -118,10 +120,10 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	if _, err := a.Cluster.Get(ctx, layout.KeyProbe); err != nil {
 		t.Fatal(err)
 	}
-	if n := a.Present(3); n != 1 {
-		t.Errorf("%d of 3 masters are present, want 1", n)
+	if n := a.Present(3); n != 1 || !a.HasOneVoter() || len(a.Voters()) != 1 {
+		t.Errorf("%d of 3 masters are present, want 1; the voters are %v", n, a.Voters())
 	}
-	if known, leads := a.HasLearner(), Leads(t.Context(), a.Own()); !known || !leads {
+	if known, leads := a.HasLearner(), a.IsLeader(t.Context()); !known || !leads {
 		t.Errorf("nobody would promote the learner: it is known: %v, our member leads: %v", known, leads)
 	}
 	etcd.Members[0].Stop()

@@ -24,8 +24,7 @@ func (r *Rotations) followRenewals(ctx context.Context) error {
 	_ = supervise.Every(ctx, renewalsEvery, func(ctx context.Context) error { // it ends with ctx
 		err := r.applyRenewals(ctx, applied, time.Now())
 		if errors.Is(err, errRestartAgent) {
-			r.restartAgent(ctx)
-			end(supervise.ErrExit)
+			end(r.restartForKeys(ctx))
 		}
 		return err
 	}, func(why string) { r.Logger.Warn("a renewed CA is not in use yet", "err", why) })
@@ -67,7 +66,7 @@ func (r *Rotations) restartAtOnce(ctx context.Context, file string) error {
 	if file == "etcd/ca.crt" {
 		readers = append(readers, master.Etcd, master.VIP)
 	}
-	for _, name := range r.singletons() {
+	for _, name := range r.Singletons() {
 		readers = append(readers, master.Podmaster+name)
 	}
 	renewal := file + pki.BeforeRenewal

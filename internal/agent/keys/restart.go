@@ -14,7 +14,7 @@ func (r *Rotations) reread(ctx context.Context, want converge.Fresh, files ...st
 	if want.Since, err = r.lastChange(files); err != nil {
 		return err
 	}
-	processes := converge.Processes{Manager: r.Manager, Etcd: r.Etcd, Safety: r.Safety, APIServerReady: r.Probes.APIServerReady, Logger: r.Logger}
+	processes := converge.Processes{Manager: r.Manager, Etcd: r.Etcd.Cluster, Safety: r.Safety, APIServerReady: r.Probes.APIServerReady, Logger: r.Logger}
 	return processes.Converge(ctx, want)
 }
 

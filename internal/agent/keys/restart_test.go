@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units"
@@ -58,7 +60,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			return err
 		})
 	}
-	r := &Rotations{Manager: m, Layout: layout.Layout{Root: t.TempDir()}}
+	r := &Rotations{Env: part.Env{Manager: m, Etcd: &etcdconn.Conn{}, Layout: layout.Layout{Root: t.TempDir()}}}
 	file := filepath.Join(r.Layout.PKI(), "ca.crt")
 	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
 		t.Fatal(err)

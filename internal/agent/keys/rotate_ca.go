@@ -27,20 +27,13 @@ func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Spec) error {
 		return err
 	}
 	units := []string{master.Etcd, master.APIServer, master.VIP}
-	for _, name := range r.singletons() { // podmaster itself is a client of etcd
+	for _, name := range r.Singletons() { // podmaster itself is a client of etcd
 		units = append(units, master.Podmaster+name)
 	}
 	if err := r.reread(ctx, converge.Fresh{Units: units}, file); err != nil {
 		return err
 	}
 	return r.checkStartedAfter(file)
-}
-
-func (r *Rotations) singletons() (names []string) {
-	for _, s := range r.Cluster.Singletons {
-		names = append(names, s.Name)
-	}
-	return names
 }
 
 // checkStartedAfter returns errRestartAgent if this agent started before the file changed.

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/etcdclient"
@@ -29,7 +31,9 @@ import (
 
 // masterWith returns the agent of a master that has the shared keys of first, or new ones.
 func masterWith(t *testing.T, name string, first *Rotations) (*Rotations, *pki.Store) {
-	r := &Rotations{Cluster: config.Default(), Self: config.Master{Name: name}, Layout: layout.Layout{Root: t.TempDir()}, Record: func(event.Event) {}, Logger: logging.Discard()}
+	r := &Rotations{Env: part.Env{
+		Cluster: config.Default(), Etcd: &etcdconn.Conn{}, Self: config.Master{Name: name}, Layout: layout.Layout{Root: t.TempDir()}, Record: func(event.Event) {}, Logger: logging.Discard(),
+	}}
 	if first == nil {
 		must.Get(master.EnsureSecrets(r.Layout, r.Cluster))(t)
 	} else if err := master.WriteSecrets(r.Layout, r.Cluster, must.Get(master.ReadSecrets(first.Layout, r.Cluster))(t)); err != nil {
@@ -105,7 +109,7 @@ func TestOnlyAnExpiredCARestartsUnitsAtOnce(t *testing.T) {
 	}
 
 	// Before the expiry, a unit that is due needs the restart lock, and there is no etcd to grant it.
-	manager.restarted, r.Etcd = nil, must.Get(etcdclient.New(etcdclient.Config{Endpoints: []string{"unix://" + filepath.Join(t.TempDir(), "none")}}))(t)
+	manager.restarted, r.Etcd.Cluster = nil, must.Get(etcdclient.New(etcdclient.Config{Endpoints: []string{"unix://" + filepath.Join(t.TempDir(), "none")}}))(t)
 	defer r.Etcd.Close()
 	ended, cancel := context.WithCancel(t.Context())
 	cancel()

@@ -36,7 +36,7 @@ func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Spec) erro
 	if o.Stage != rotation.Trust {
 		// Clients only check for new certificates of their own every few minutes. No server uses the new
 		// CA before the next stage, so until then they need not know it.
-		singletons = r.singletons()
+		singletons = r.Singletons()
 	}
 	if err := r.reread(ctx, converge.Fresh{Singletons: singletons}, file, pki.SignerFile); err != nil {
 		return err

@@ -4,19 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"maps"
-	"slices"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -24,7 +18,6 @@ import (
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/units"
 )
 
 const sourceRotation = "rotation"
@@ -35,21 +28,10 @@ const metricsTime = 10 * time.Second
 
 // Rotations brings this master to each stage of a rotation of shared keys.
 type Rotations struct {
-	Cluster      *config.Cluster
-	Self         config.Master
-	Layout       layout.Layout
-	Manager      units.Manager
-	IsSpare      bool // a spare has no API server
-	Etcd         *clientv3.Client
-	Key          []byte // the gossip key, which protects the specs in etcd
+	part.Env
 	Certificates *Certificates
-	Probes       *probe.Probes
 	Safety       *restart.Probes             // decides whether the cluster can do without a unit
 	Publish      func(context.Context) error // publishes the CA for nodes
-	Record       func(event.Event)
-	Logger       *slog.Logger
-
-	orders orders
 }
 
 // Parts returns a part for each thing that can be rotated. One returns supervise.ErrExit if the
@@ -62,46 +44,63 @@ func (r *Rotations) Parts() []supervise.Part {
 		r.part(master.FrontProxyRotation, r.applyFrontProxyCA),
 		r.part(master.KubernetesRotation, r.applyKubernetesCA),
 		r.part(rotation.Gossip, r.applyGossip),
-		{Name: "follow-renewed-cas", Run: r.followRenewals},
+		{Name: "follow-renewed-cas", Runner: supervise.Func(r.followRenewals)},
 	}
 }
 
 func (r *Rotations) part(what string, apply func(context.Context, rotation.Spec) error) supervise.Part {
-	return supervise.Part{Name: "rotate-" + what, Run: func(ctx context.Context) error {
-		store, err := rotation.NewStore(r.Etcd, r.Key, r.Cluster.Name, what)
-		if err != nil {
-			return err
+	return supervise.Part{Name: "rotate-" + what, Runner: &follower{Rotations: r, what: what, apply: apply}}
+}
+
+// follower follows the rotations of one key or CA.
+type follower struct {
+	*Rotations
+	what  string
+	apply func(context.Context, rotation.Spec) error
+	last  atomic.Pointer[rotation.Spec]
+}
+
+// Run applies each stage until ctx ends.
+func (f *follower) Run(ctx context.Context) error {
+	store, err := rotation.NewStore(f.Etcd.Cluster, f.Key, f.Cluster.Name, f.what)
+	if err != nil {
+		return err
+	}
+	ctx, end := context.WithCancelCause(ctx)
+	defer end(nil)
+	store.Follow(ctx, f.Self.Name, func(ctx context.Context, o rotation.Spec) error {
+		f.last.Store(&o)
+		err := f.install(ctx, f.what, o)
+		if err == nil {
+			err = f.apply(ctx, o)
 		}
-		ctx, end := context.WithCancelCause(ctx)
-		defer end(nil)
-		store.Follow(ctx, r.Self.Name, func(ctx context.Context, o rotation.Spec) error {
-			r.orders.add(what, o)
-			err := r.install(ctx, what, o)
-			if err == nil {
-				err = apply(ctx, o)
-			}
-			if errors.Is(err, errRestartAgent) {
-				r.restartAgent(ctx)
-				end(supervise.ErrExit)
-			}
-			return err
-		})
-		return context.Cause(ctx)
+		if errors.Is(err, errRestartAgent) {
+			end(f.restartForKeys(ctx))
+		}
+		return err
+	})
+	return context.Cause(ctx)
+}
+
+// remindAfter is how long both keys may be valid before the user is reminded: rotating the service
+// accounts' key takes a day anyway.
+const remindAfter = 26 * time.Hour
+
+// Notices reports a rotation that was last continued on this master, and seems to have been forgotten.
+func (f *follower) Notices() []status.WatchNotice {
+	o := f.last.Load()
+	if o == nil || o.Stage == rotation.Done || o.By != f.Self.Name || time.Since(o.At) <= remindAfter+o.Pause {
+		return nil
+	}
+	return []status.WatchNotice{{
+		Name: f.what, Code: status.CodeKeyChange, Since: o.At,
+		Text: fmt.Sprintf("the rotation of a key or CA (%s) was started but not finished: the old one is still accepted", f.what),
 	}}
 }
 
-// restartAgent ends this process, unless the supervisor does not answer. An agent that ends by itself
-// counts as a failure, and status warns of several.
-func (r *Rotations) restartAgent(ctx context.Context) {
+func (r *Rotations) restartForKeys(ctx context.Context) error {
 	r.Logger.Info("a CA or key has changed: restarting the agent")
-	if err := r.Manager.Restart(ctx, master.Agent, false); err != nil && ctx.Err() == nil {
-		r.Logger.Warn("could not ask for a restart: the agent ends instead", "err", err)
-	}
-}
-
-// Notices reports rotations that were started on this master, and seem to have been forgotten.
-func (r *Rotations) Notices() []status.WatchNotice {
-	return r.orders.unfinished(r.Self.Name, time.Now())
+	return r.RestartAgent(ctx)
 }
 
 // install updates the shared files according to the spec.
@@ -145,40 +144,4 @@ func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Spec) error {
 		return err
 	}
 	return r.reread(ctx, converge.Fresh{Singletons: []string{config.KubeControllerManager}}, "sa.key")
-}
-
-// forgotten is how long both keys may be valid before the user is reminded: rotating the service
-// accounts' key takes a day anyway.
-const forgotten = 26 * time.Hour
-
-// orders are the last specs, by what they rotate.
-type orders struct {
-	mu   sync.Mutex
-	last map[string]rotation.Spec
-}
-
-func (l *orders) add(what string, o rotation.Spec) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.last == nil {
-		l.last = map[string]rotation.Spec{}
-	}
-	l.last[what] = o
-}
-
-// unfinished reports rotations that self last continued a long time ago.
-func (l *orders) unfinished(self string, now time.Time) []status.WatchNotice {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	var notices []status.WatchNotice
-	for _, what := range slices.Sorted(maps.Keys(l.last)) {
-		o := l.last[what]
-		if o.Stage != rotation.Done && o.By == self && now.Sub(o.At) > forgotten+o.Pause {
-			notices = append(notices, status.WatchNotice{
-				Name: what, Code: status.CodeKeyChange, Since: o.At,
-				Text: fmt.Sprintf("the rotation of a key or CA (%s) was started but not finished: the old one is still accepted", what),
-			})
-		}
-	}
-	return notices
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki/rotation"
 )
 
@@ -22,12 +24,12 @@ func TestUnfinishedRotations(t *testing.T) {
 		{"on another master", rotation.Spec{Stage: rotation.Issue, By: "m2", At: now.Add(-48 * time.Hour)}, 0},
 		{"done", rotation.Spec{Stage: rotation.Done, By: "m1", At: now.Add(-48 * time.Hour)}, 0},
 	} {
-		var l orders
-		if got := l.unfinished("m1", now); len(got) != 0 {
+		f := follower{Rotations: &Rotations{Env: part.Env{Self: config.Master{Name: "m1"}}}, what: "secrets"}
+		if got := f.Notices(); len(got) != 0 {
 			t.Errorf("%s: before there was one: %v", c.name, got)
 		}
-		l.add("secrets", c.Spec)
-		if got := l.unfinished("m1", now); len(got) != c.told {
+		f.last.Store(&c.Spec)
+		if got := f.Notices(); len(got) != c.told {
 			t.Errorf("%s: %v", c.name, got)
 		}
 	}

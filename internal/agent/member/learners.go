@@ -5,15 +5,12 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/url"
 	"slices"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
-	"github.com/hactl/hactl/internal/agent/etcdconn"
-	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/agent/part"
+	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
@@ -33,34 +30,21 @@ const (
 // caught up, and removes those that never started or died, so that a machine that dies while
 // joining leaves nothing behind.
 type Learners struct {
-	Self   *clientv3.Client // connected to this master's member
-	Exist  func() bool      // reports whether that knows of a learner
-	Admin  *etcdadmin.Admin
-	TLS    *tls.Config
-	Logger *slog.Logger
+	part.Env
+	Admin *etcdadmin.Admin
 	learnerRules
 }
 
 // Run checks until ctx ends.
 func (l *Learners) Run(ctx context.Context) error {
-	last := ""
-	for range beat.Rounds(ctx, learnersEvery) {
-		err := l.check(ctx)
-		if text := fmt.Sprint(err); err != nil && text != last && ctx.Err() == nil {
-			l.Logger.Warn("cannot promote or remove an etcd learner", "err", err)
-			last = text
-		} else if err == nil {
-			last = ""
-		}
-	}
-	return nil
+	return supervise.Every(ctx, learnersEvery, l.check, func(why string) { l.Logger.Warn("cannot promote or remove an etcd learner", "err", why) })
 }
 
 // check does one step for a learner, if there is one and this master's member leads.
 func (l *Learners) check(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	if !l.Exist() || !etcdconn.Leads(ctx, l.Self) {
+	if !l.Etcd.HasLearner() || !l.Etcd.IsLeader(ctx) {
 		l.forget()
 		return nil
 	}
@@ -85,7 +69,7 @@ func (l *Learners) answering(ctx context.Context, ms []etcdadmin.MemberStatus) m
 	heard := map[string]bool{}
 	for _, m := range ms {
 		if m.Role == etcdadmin.Learner && m.IDText != "" {
-			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.TLS) })
+			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.Etcd.TLS) })
 		}
 	}
 	return heard

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"sync/atomic"
 	"time"
 
@@ -27,10 +28,11 @@ type PacketLoss struct {
 	// Balancer returns the status of this master's balancer, once it has changed since known.
 	Balancer func(ctx context.Context, known time.Time) (lb.Status, error)
 	Own      *clientv3.Client
-	// Others returns the members of the masters that do not say that they lose packets, too, by name.
-	// Their connections are open: a handshake would take seconds now.
-	Others func() map[string]*clientv3.Client
-	Record func(event.Event)
+	// Others are the other masters' members, by name. Their connections are open: a handshake would take
+	// seconds now.
+	Others    map[string]*clientv3.Client
+	PeerLossy func(name string) bool // reports whether that master says that it loses packets, too
+	Record    func(event.Event)
 
 	lossy atomic.Bool
 	rule  upkeep.Loss
@@ -89,13 +91,14 @@ type candidate struct {
 	id   uint64
 }
 
-// askOthers yields the status of each of the others as it arrives.
+// askOthers yields the status of each of the others as it arrives. One that loses packets is no candidate.
 func (p *PacketLoss) askOthers(ctx context.Context) iter.Seq2[string, *etcdserverpb.StatusResponse] {
 	type answer struct {
 		name   string
 		status *etcdserverpb.StatusResponse // nil: none
 	}
-	others := p.Others()
+	others := maps.Clone(p.Others)
+	maps.DeleteFunc(others, func(name string, _ *clientv3.Client) bool { return p.PeerLossy(name) })
 	answers := make(chan answer, len(others))
 	for name, member := range others {
 		go func() {

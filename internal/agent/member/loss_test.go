@@ -32,7 +32,7 @@ func TestLeadershipLeavesAHostThatLosesPackets(t *testing.T) {
 			Balancer: func(context.Context, time.Time) (lb.Status, error) {
 				return lb.Status{Backends: []lb.BackendStatus{{}, {Lossy: true}, {Lossy: true}}}, nil
 			},
-			Own: c.Client(own), Others: func() map[string]*clientv3.Client { return others },
+			Own: c.Client(own), Others: others, PeerLossy: func(string) bool { return false },
 			Record: func(e event.Event) {
 				if last = e; e.Result == "ok" {
 					cancel()
@@ -48,6 +48,12 @@ func TestLeadershipLeavesAHostThatLosesPackets(t *testing.T) {
 	next := c.Leader()
 	if next == first || last.Action != "move-leader" || last.Detail != "to "+next.Name || !p.Lossy() {
 		t.Fatalf("%s leads after %s; event %+v, lossy %v", next.Name, first.Name, last, p.Lossy())
+	}
+
+	p = lossy(next)
+	p.PeerLossy = func(string) bool { return true }
+	for name := range p.askOthers(t.Context()) {
+		t.Errorf("%s is a candidate, although it loses packets", name)
 	}
 
 	// The next one loses packets, too, while a member is down.

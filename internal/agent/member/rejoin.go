@@ -2,6 +2,7 @@ package member
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -12,6 +13,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -41,9 +44,9 @@ const (
 type Rejoiner struct {
 	Cluster     *config.Cluster
 	Etcd        etcdconf.Config
-	Self        *clientv3.Client                                // connected to this master's member
-	Admin       *etcdadmin.Admin                                // for the other members
-	AdminOf     func(func(config.Master) bool) *etcdadmin.Admin // for some of the other members
+	Self        *clientv3.Client // connected to this master's member
+	Admin       *etcdadmin.Admin // for the other members
+	TLS         *tls.Config      // for etcd
 	Generations func(ctx context.Context) []etcddata.ReportedGeneration
 	Master      config.Master // this master, according to its own configuration
 	Manager     units.Manager
@@ -58,6 +61,29 @@ type Rejoiner struct {
 
 	doubted time.Time // when it was last unclear whether this member is the wrong one
 	settled time.Time // when it last compared the members for the alarm CORRUPT
+}
+
+// NewRejoiner returns the Rejoiner of this master's member.
+func NewRejoiner(env part.Env) (*Rejoiner, error) {
+	c, l, name := env.Cluster, env.Layout, env.Self.Name
+	own, err := etcdconf.FromConfig(c, l, name)
+	r := &Rejoiner{
+		Cluster: c, Etcd: own, Self: env.Etcd.Own(), TLS: env.Etcd.TLS, Master: env.Self, Manager: env.Manager, Record: env.Record, Logger: env.Logger,
+		Generations: func(ctx context.Context) []etcddata.ReportedGeneration { return api.Generations(ctx, c, l, name) },
+	}
+	r.Admin = r.adminOf(c.MasterNames())
+	return r, err
+}
+
+// adminOf returns a client for the members of the named masters, except this one.
+func (r *Rejoiner) adminOf(names []string) *etcdadmin.Admin {
+	var endpoints []string
+	for _, m := range r.Cluster.OtherMasters(r.Master.Name) {
+		if slices.Contains(names, m.Name) {
+			endpoints = append(endpoints, m.EtcdClientURL())
+		}
+	}
+	return etcdadmin.New(etcdadmin.Config{Endpoints: endpoints, TLS: r.TLS, Logger: r.Logger})
 }
 
 // Run checks until ctx ends.
@@ -117,12 +143,12 @@ func (r *Rejoiner) check(ctx context.Context) error {
 // others returns a client for the members of the cluster that this member should join.
 func (r *Rejoiner) others(s situation) *etcdadmin.Admin {
 	if s.keep != nil {
-		return r.AdminOf(func(m config.Master) bool { return slices.Contains(s.keep, m.Name) })
+		return r.adminOf(s.keep)
 	}
 	if s.overtaken == nil {
 		return r.Admin
 	}
-	return r.AdminOf(func(m config.Master) bool { return slices.Contains(s.mastersIn, m.Name) }) // other masters may still be in the old cluster
+	return r.adminOf(s.mastersIn) // other masters may still be in the old cluster
 }
 
 // Follows reports whether the member had a leader at the last check.

@@ -4,13 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"path/filepath"
 	"strings"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
@@ -18,10 +17,7 @@ import (
 
 // StandIn answers this master's API server while its etcd member does not run.
 type StandIn struct {
-	Cluster *config.Cluster
-	Self    config.Master
-	Layout  layout.Layout
-	Logger  *slog.Logger
+	part.Env
 }
 
 // Run serves until ctx ends. It returns an error if the keys or certificates cannot be read.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 	"slices"
 	"syscall"
 	"time"
@@ -12,11 +13,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/probe"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/kube/eviction"
 	"github.com/hactl/hactl/internal/ops/restart"
@@ -66,6 +70,18 @@ type Upkeep struct {
 	full         time.Time // since when etcd has been out of space; zero: it is not
 	growth       growth
 	disk         diskPace
+}
+
+// NewUpkeep returns the Upkeep of this master's member.
+func NewUpkeep(env part.Env, otherDisks func() []upkeep.Disk) (*Upkeep, error) {
+	c, l := env.Cluster, env.Layout
+	share, err := c.Etcd.DefragShare()
+	return &Upkeep{
+		Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: env.Etcd.TLS, Logger: env.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c)}),
+		Client: env.Etcd.Cluster, Self: env.Self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
+		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: env.Probes.MemberGauges, OtherDisks: otherDisks,
+		Calm: env.Deferral("defragmentation"), Record: env.Record, Logger: env.Logger,
+	}, err
 }
 
 // SyncTime returns about how long the member's disk takes to sync a write; 0: unknown.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
@@ -21,14 +22,12 @@ const (
 // Backends records when this master's balancer ejects an API server, and when it sends clients
 // there again.
 type Backends struct {
-	Balancer   *lb.Client
-	EventsFile string // has the events that were recorded earlier
-	Record     func(event.Event)
+	part.Env
 }
 
 // Run records until ctx ends.
 func (b *Backends) Run(ctx context.Context) error {
-	before, _ := event.Read(b.EventsFile, event.Query{}) // without them, none is known to be ejected
+	before, _ := event.Read(b.Layout.EventsFile(), event.Query{}) // without them, none is known to be ejected
 	ejected, first := stillEjected(before), true
 	var changed time.Time
 	for range beat.Rounds(ctx, backendsEvery) {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status/event"
@@ -22,8 +23,7 @@ const sourceSupervisor, unknownReason = "supervisor", "not known why"
 // are the supervisor's doing. It asks a supervisor that sends signals after each of them, and any
 // other once a second.
 type Units struct {
-	Manager units.Manager
-	Record  func(event.Event)
+	part.Env
 }
 
 // Run records until ctx ends.

@@ -8,20 +8,16 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
-	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
 )
 
 // Clocks compares this master's clock with the others'.
 type Clocks struct {
-	Cluster *config.Cluster
-	Self    config.Master
-	Layout  layout.Layout
+	part.Env
 
 	mu  sync.Mutex
 	off map[string]time.Duration // by master: the certain part of its clock's lead over ours
@@ -42,7 +38,7 @@ func (c *Clocks) Run(ctx context.Context) error {
 			client.Close()
 		}
 	}()
-	for {
+	for range beat.Rounds(ctx, clockEvery) {
 		var wg sync.WaitGroup
 		for _, m := range c.Cluster.OtherMasters(c.Self.Name) {
 			client, err := others[m.Name], error(nil)
@@ -59,10 +55,8 @@ func (c *Clocks) Run(ctx context.Context) error {
 			})
 		}
 		wg.Wait()
-		if !sleep.For(ctx, beat.Pause(clockEvery)) {
-			return nil
-		}
 	}
+	return nil
 }
 
 // clockOf returns how far another master's clock is ahead of ours.

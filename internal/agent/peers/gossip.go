@@ -2,19 +2,16 @@ package peers
 
 import (
 	"context"
-	"log/slog"
 	"slices"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/version"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
-	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/mesh/gossip"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -22,31 +19,20 @@ import (
 // needs that quickly.
 const readyEvery = 5 * time.Second
 
-// GossipConfig has the inputs of Gossip.
-type GossipConfig struct {
-	Cluster    *config.Cluster
-	Self       config.Master
-	Key        []byte
-	Accepted   [][]byte   // further keys, during a rotation
-	Balancer   *lb.Client // this master's
-	Logger     *slog.Logger
-	Registerer prometheus.Registerer
-}
-
 // Gossip is this master's gossip node, and what the agent tells it and learns from it.
 type Gossip struct {
 	*gossip.Node
-	cfg       GossipConfig
+	env       part.Env
 	announced gossip.Meta
 }
 
-// NewGossip creates the node without starting it.
-func NewGossip(cfg GossipConfig) (*Gossip, error) {
-	c, g := cfg.Cluster, &Gossip{cfg: cfg}
+// NewGossip creates the node without starting it. During a rotation, ring has several active keys.
+func NewGossip(env part.Env, ring pki.Keyring) (*Gossip, error) {
+	c, g := env.Cluster, &Gossip{env: env}
 	g.announced = g.meta()
 	node := gossip.Config{
-		Name: cfg.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(cfg.Self), Key: cfg.Key, Accepted: cfg.Accepted, Meta: g.announced,
-		Logger: cfg.Logger, Registerer: cfg.Registerer,
+		Name: env.Self.Name, Cluster: c.Name, Bind: c.GossipAddress(env.Self), Key: ring.Active[0], Accepted: ring.Active[1:], Meta: g.announced,
+		Logger: env.Logger, Registerer: env.Registerer,
 	}
 	for _, m := range c.Masters {
 		node.Peers = append(node.Peers, gossip.Seed{Name: m.Name, Address: c.GossipAddress(m)})
@@ -58,7 +44,7 @@ func NewGossip(cfg GossipConfig) (*Gossip, error) {
 
 // meta is what this master tells the others until an Announcer knows more.
 func (g *Gossip) meta() gossip.Meta {
-	c, self := g.cfg.Cluster, g.cfg.Self
+	c, self := g.env.Cluster, g.env.Self
 	return gossip.Meta{Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self), Agent: c.AgentAddress(self)}
 }
 
@@ -81,7 +67,7 @@ func (a Announcer) Run(ctx context.Context) error {
 		}
 		g.announced = now
 		return g.SetMeta(now)
-	}, func(why string) { g.cfg.Logger.Warn("the API server's new state could not be gossiped", "err", why) })
+	}, func(why string) { g.env.Logger.Warn("the API server's new state could not be gossiped", "err", why) })
 }
 
 // WarnBalancer makes this master's balancer probe a backend immediately if its master looks ill to
@@ -108,8 +94,8 @@ func (g *Gossip) WarnBalancer(ctx context.Context) error {
 func (g *Gossip) suspect(ctx context.Context, name string) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := g.cfg.Balancer.Suspect(ctx, name); err != nil {
-		g.cfg.Logger.Debug("the balancer did not get the hint about a backend", "backend", name, "err", err)
+	if err := g.env.Balancer.Suspect(ctx, name); err != nil {
+		g.env.Logger.Debug("the balancer did not get the hint about a backend", "backend", name, "err", err)
 	}
 }
 
@@ -125,10 +111,16 @@ func (g *Gossip) Report(context.Context) ([]status.Peer, error) {
 	return peers, nil
 }
 
-// Alive reports whether the named master has not been declared dead or left.
-func (g *Gossip) Alive(name string) bool {
-	peers, _ := g.Peers()
-	return slices.ContainsFunc(peers, func(p gossip.Peer) bool {
+// Liveness combines two independent signs that another master's agent is alive.
+type Liveness struct {
+	Gossip *Gossip
+	Clocks *Clocks
+}
+
+// Alive reports whether the named master's agent answers, or gossip has not declared it dead or left.
+func (l Liveness) Alive(name string) bool {
+	peers, _ := l.Gossip.Peers()
+	return l.Clocks.Answers(name) || slices.ContainsFunc(peers, func(p gossip.Peer) bool {
 		return p.Name == name && (p.State == gossip.Alive || p.State == gossip.Suspect)
 	})
 }

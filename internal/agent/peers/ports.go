@@ -3,18 +3,16 @@ package peers
 import (
 	"context"
 	"crypto/tls"
-	"log/slog"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -24,11 +22,7 @@ import (
 // Ports knows which ports of the other masters cannot be reached from here. Open connections
 // survive a new firewall rule, so nobody else notices until they end.
 type Ports struct {
-	Cluster      *config.Cluster
-	Self         config.Master
-	Layout       layout.Layout
-	APIServerTLS *tls.Config // verifies API servers
-	Logger       *slog.Logger
+	part.Env
 
 	mu     sync.Mutex
 	closed []status.Blocked
@@ -85,8 +79,8 @@ func (p *Ports) portsOfOthers() []port {
 		all = append(all,
 			port{m.Name, strings.TrimPrefix(m.EtcdClientURL(), "https://"), member},
 			port{m.Name, strings.TrimPrefix(m.EtcdPeerURL(), "https://"), member},
-			port{m.Name, c.APIServerAddress(m), p.APIServerTLS},
-			port{m.Name, c.BalancerAddress(m), p.APIServerTLS},
+			port{m.Name, c.APIServerAddress(m), p.Probes.TLS},
+			port{m.Name, c.BalancerAddress(m), p.Probes.TLS},
 			port{m.Name, c.AgentAddress(m), agent},
 		)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -18,7 +19,7 @@ func TestPortsAreCheckedEveryMinute(t *testing.T) {
 			var log strings.Builder
 			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			ctx, cancel := context.WithTimeout(t.Context(), d)
-			err := (&Ports{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}).Run(ctx)
+			err := (&Ports{Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}}).Run(ctx)
 			cancel()
 			if got := strings.Count(log.String(), "cannot check"); err != nil || got != want {
 				t.Errorf("%d checks in %v, want %d; %v", got, d, want, err)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,14 +12,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
@@ -42,16 +39,10 @@ const sourceRendezvous = "rendezvous"
 // Rendezvous keeps this master's rendezvous open while there is a valid token, so that new
 // machines always find somebody. It also updates the token file according to the spec in etcd.
 type Rendezvous struct {
-	Layout     layout.Layout
-	Cluster    *config.Cluster // at the start: for ports and the path of the token file
-	Self       config.Master
-	Machine    string
-	Tokens     *token.Store
-	Logger     *slog.Logger
-	Registerer prometheus.Registerer
-	Now        func() time.Time
-
-	Record func(event.Event)
+	part.Env
+	Machine string
+	Tokens  *token.Store
+	Now     func() time.Time
 
 	news    chan struct{} // has an element when a spec has come
 	foreign string        // the machines with another cluster's keys that were reported last
@@ -62,6 +53,16 @@ type Rendezvous struct {
 	known  bool        // closed is valid
 	stamp  string      // identifies the versions of the files from which last was made
 	last   rendezvous.Card
+}
+
+// NewRendezvous returns this master's Rendezvous.
+func NewRendezvous(env part.Env) (*Rendezvous, error) {
+	machine, err := rendezvous.MachineID(env.Layout)
+	if err != nil {
+		return nil, err
+	}
+	tokens, err := token.New(env.Etcd.Cluster, env.Key, env.Cluster.Name)
+	return &Rendezvous{Env: env, Machine: machine, Tokens: tokens, Now: time.Now}, err
 }
 
 // Report reports whether the rendezvous is open; nil: not known yet.

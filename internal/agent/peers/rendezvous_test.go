@@ -16,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -80,9 +81,8 @@ func (mc *rendezvousCluster) addMaster(i int, text string) {
 	must(mc.T, err)
 	log := &meshtest.Log{}
 	m := &Rendezvous{
-		Layout: l, Cluster: mc.config, Self: mc.config.Masters[i], Registerer: prometheus.NewRegistry(),
-		Logger: slog.New(slog.NewTextHandler(log, nil)),
-		Now:    func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
+		Env: part.Env{Layout: l, Cluster: mc.config, Self: mc.config.Masters[i], Registerer: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(log, nil))},
+		Now: func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
 	}
 	m.Machine, err = rendezvous.MachineID(l)
 	must(mc.T, err)
@@ -364,7 +364,7 @@ func TestWithoutEtcdNoSecrets(t *testing.T) {
 // seconds.
 func TestForeignMachinesAreReportedOnce(t *testing.T) {
 	var told []event.Event
-	m := &Rendezvous{Logger: logging.Discard(), Record: func(e event.Event) { told = append(told, e) }}
+	m := &Rendezvous{Env: part.Env{Logger: logging.Discard(), Record: func(e event.Event) { told = append(told, e) }}}
 	seen := func(name, ca string, here bool) rendezvous.Seen {
 		return rendezvous.Seen{Card: rendezvous.Card{Name: name, Address: "10.0.0.9", CA: ca}, Alive: here}
 	}

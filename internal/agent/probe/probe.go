@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -28,6 +29,7 @@ type Probes struct {
 	Admin     *http.Client // may read an API server's metrics
 	Etcd      *http.Client
 	TLS       *tls.Config // verifies API servers
+	AdminTLS  *tls.Config // also has Admin's certificate
 }
 
 // New reads the certificates that the probes need.
@@ -45,7 +47,8 @@ func New(c *config.Cluster, self config.Master, l layout.Layout) (*Probes, error
 		return nil, err
 	}
 	return &Probes{
-		cluster: c, self: self, APIServer: health.NewClient(tlsConfig), Admin: health.NewClient(adminConfig), Etcd: health.NewClient(nil), TLS: tlsConfig,
+		cluster: c, self: self, APIServer: health.NewClient(tlsConfig), Admin: health.NewClient(adminConfig.Clone()), Etcd: health.NewClient(nil),
+		TLS: tlsConfig, AdminTLS: adminConfig,
 	}, nil
 }
 
@@ -53,17 +56,20 @@ func New(c *config.Cluster, self config.Master, l layout.Layout) (*Probes, error
 func (p *Probes) APIServerReady(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	return watchdog.HTTP(p.APIServer, kube.APIServerHealth(p.cluster, p.self).Ready)(ctx)
+	return p.ready(ctx, p.self)
 }
 
 // Handshake returns a probe that needs a verified TLS handshake at address, directly or through a
 // balancer.
 func (p *Probes) Handshake(address string) health.Check { return watchdog.Handshake(p.TLS, address) }
 
-// Ready asks one master's API server whether it is ready.
-func (p *Probes) Ready(ctx context.Context, m config.Master) error {
+// ready asks one master's API server whether it is ready.
+func (p *Probes) ready(ctx context.Context, m config.Master) error {
 	return watchdog.HTTP(p.APIServer, kube.APIServerHealth(p.cluster, m).Ready)(ctx)
 }
+
+// OtherAPIServerReady returns nil if another master's API server is ready.
+func (p *Probes) OtherAPIServerReady(ctx context.Context) error { return p.anyOther(ctx, p.ready) }
 
 // AnyAPIServer returns nil if any API server can be reached directly: our own or, if that is
 // slow, another one.
@@ -73,40 +79,33 @@ func (p *Probes) AnyAPIServer(ctx context.Context) error {
 	if p.Handshake(p.cluster.APIServerAddress(p.self))(own) == nil {
 		return nil
 	}
-	return p.Others(ctx, func(ctx context.Context, m config.Master) error {
+	return p.anyOther(ctx, func(ctx context.Context, m config.Master) error {
 		return p.Handshake(p.cluster.APIServerAddress(m))(ctx)
 	})
 }
 
-// Others returns nil if check succeeds for one of the other masters. It asks all in parallel.
-func (p *Probes) Others(ctx context.Context, check func(context.Context, config.Master) error) error {
+// anyOther returns nil if check succeeds for one of the other masters. It asks all in parallel.
+func (p *Probes) anyOther(ctx context.Context, check func(context.Context, config.Master) error) error {
+	others := p.cluster.OtherMasters(p.self.Name)
+	if len(others) == 0 {
+		return errors.New("there is no other master")
+	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var (
-		wg   sync.WaitGroup
-		mu   sync.Mutex
-		good bool
-		errs []error
-	)
-	for _, m := range p.cluster.OtherMasters(p.self.Name) {
+	errs := make([]error, len(others))
+	var wg sync.WaitGroup
+	for i, m := range others {
 		wg.Go(func() {
-			err := check(ctx, m)
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				good = true
-				cancel()
+			if err := check(ctx, m); err != nil {
+				errs[i] = fmt.Errorf("%s: %w", m.Name, err)
 				return
 			}
-			errs = append(errs, fmt.Errorf("%s: %w", m.Name, err))
+			cancel()
 		})
 	}
 	wg.Wait()
-	if good {
+	if slices.Contains(errs, nil) {
 		return nil
-	}
-	if errs == nil {
-		return errors.New("there is no other master")
 	}
 	return errors.Join(errs...)
 }

@@ -14,10 +14,12 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/majority"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lb"
@@ -87,6 +89,21 @@ type Quarantine struct {
 	refused     string                        // why the mark was not written
 }
 
+// NewQuarantine returns this host's Quarantine. hasLeader reports whether its etcd member follows a leader.
+func NewQuarantine(env part.Env, w *Watchdog, hasLeader func() bool) *Quarantine {
+	c, l, client := env.Cluster, env.Layout, env.Etcd.Cluster
+	q := &Quarantine{
+		Client: client, Marks: &etcdconn.Changes{Client: client, Prefix: markPrefix},
+		Self: env.Self.Name, Masters: func() int { return env.Etcd.Present(c.Seats()) }, Singletons: env.Singletons(),
+		File: l.QuarantineFile(), StateDir: l.State(), Units: w.Units, Manager: env.Manager, Balancer: env.Balancer, Record: env.Record,
+		Outsider: &Outsider{Layout: l, Units: master.UnitNames(c), Client: client, Manager: env.Manager, Follows: hasLeader, Record: env.Record},
+	}
+	if c.Watchdog.Reboot == config.RebootAllowed {
+		q.Reboot = Reboot{Client: client, Self: env.Self.Name, Manager: env.Manager, Permit: w.permits.Reboot}.Do
+	}
+	return q
+}
+
 // Reason returns why this host is quarantined; empty: it is not.
 func (q *Quarantine) Reason() string {
 	if mark := q.marked.Load(); mark != nil {
@@ -123,7 +140,11 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 	q.state.Mark = before.Next(policy, map[string]bool{master.Etcd: true, master.APIServer: true}, unlessRemoved(q.StateDir, q.Units()), now)
 	mark := q.state.Mark
 	if mark.On != before.On {
-		q.record("mark", "unmark", q.state.Mark.On, q.state.Mark.Reason+before.Reason, nil)
+		action := "unmark"
+		if mark.On {
+			action = "mark"
+		}
+		q.record(action, mark.Reason+before.Reason, nil)
 		_ = q.save()
 	}
 	confirmed := q.confirm(ctx, now)
@@ -179,7 +200,7 @@ func (q *Quarantine) confirm(ctx context.Context, now time.Time) bool {
 func (q *Quarantine) refuse(err error) {
 	if q.state.Mark.On && !q.published && err.Error() != q.refused {
 		q.refused = err.Error()
-		q.record("hold", "", true, q.state.Mark.Reason, err)
+		q.record("hold", q.state.Mark.Reason, err)
 	}
 }
 
@@ -195,7 +216,7 @@ func (q *Quarantine) publish(ctx context.Context, now time.Time) bool {
 		return false
 	}
 	if !q.published {
-		q.record("drain", "", true, q.state.Mark.Reason, nil)
+		q.record("drain", q.state.Mark.Reason, nil)
 		q.Marks.ReadAgain()
 	}
 	q.published, q.publishedAt, q.refused = true, now, ""
@@ -377,15 +398,11 @@ func (q *Quarantine) tryReboot(ctx context.Context, now time.Time) {
 		q.state.Rebooted = now.Add(inject.Timer(time.Minute) - minRebootInterval)
 		_ = q.save()
 	}
-	q.record("reboot", "", true, q.state.Mark.Reason, err)
+	q.record("reboot", q.state.Mark.Reason, err)
 }
 
-func (q *Quarantine) record(on, off string, is bool, reason string, err error) {
-	e := event.Event{Source: sourceWatchdog, Unit: "host", Action: on, Reason: reason, Result: event.ResultOf(err)}
-	if !is {
-		e.Action = off
-	}
-	q.Record(e)
+func (q *Quarantine) record(action, reason string, err error) {
+	q.Record(event.Event{Source: sourceWatchdog, Unit: "host", Action: action, Reason: reason, Result: event.ResultOf(err)})
 }
 
 // save writes the file. Most callers continue if that fails: at worst, the next agent does not

@@ -45,15 +45,7 @@ func noticeCode(r watchdog.Reason) string {
 // held reports whether the watchdog wants to restart a unit but may not. Waiting for a failed
 // dependency, or for the supervisor's answer, does not count.
 func held(a watchdog.Action) bool {
-	if a.Kind != watchdog.Hold {
-		return false
-	}
-	switch a.Reason {
-	case watchdog.BudgetUsed, watchdog.Refused, watchdog.Paused:
-		return true
-	default:
-		return false
-	}
+	return a.Kind == watchdog.Hold && (a.Reason == watchdog.BudgetUsed || a.Reason == watchdog.Refused || a.Reason == watchdog.Paused)
 }
 
 // decided turns a watchdog decision into an event.

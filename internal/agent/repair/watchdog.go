@@ -3,20 +3,17 @@ package repair
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"path/filepath"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
-	"github.com/hactl/hactl/internal/agent/probe"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
 )
@@ -30,18 +27,10 @@ var errStuck = errors.New("the watchdog's loop is stuck")
 
 // WatchdogConfig has the inputs of a Watchdog.
 type WatchdogConfig struct {
-	Cluster      *config.Cluster
-	Self         config.Master
-	Layout       layout.Layout
-	Manager      units.Manager
-	Probes       *probe.Probes
-	Quorum       health.Check // of etcd
-	Clocks       health.Check // fails while the masters' clocks differ
-	Certificates health.Check // fails while they cannot be renewed
-	Permit       watchdog.Permit
-	Record       func(event.Event)
-	Logger       *slog.Logger
-	Registerer   prometheus.Registerer
+	part.Env
+	Clocks       health.Check    // fails while the masters' clocks differ
+	Certificates health.Check    // fails while they cannot be renewed
+	Safety       *restart.Probes // decides whether the cluster can do without a unit
 }
 
 // Watchdog is the watchdog of a master's units.
@@ -49,13 +38,18 @@ type Watchdog struct {
 	*watchdog.Watchdog
 	supervisor supervisor
 	policy     config.Watchdog
+	permits    *restart.Permits
 }
 
 // NewWatchdog creates the watchdog without starting it.
 func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 	w := &Watchdog{supervisor: supervisor{Manager: cfg.Manager}, policy: cfg.Cluster.Watchdog}
+	w.permits = restart.NewPermits(restart.PermitsConfig{
+		Client: cfg.Etcd.Cluster, Self: cfg.Self.Name, Turns: watchdog.Turns{Index: cfg.Safety.Own, Masters: len(cfg.Cluster.Masters)}, Probes: cfg.Safety,
+		Window: w.policy.Window, Budget: w.policy.ClusterBudget, File: filepath.Join(cfg.Layout.State(), layout.RestartsAloneName),
+	})
 	all := targets(cfg.Cluster, cfg.Self, cfg.Probes)
-	needs := map[string]health.Check{needsEtcd: cfg.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer}
+	needs := map[string]health.Check{needsEtcd: cfg.Etcd.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer}
 	if host, ok := cfg.Manager.(stater); ok && cfg.Cluster.StaticPods() {
 		needs[needsRuntime] = runtimeAnswers(cfg.Layout)
 		all, w.supervisor.node = append(all, nodeTargets(needs[needsRuntime], kubeletHealth)...), host
@@ -71,7 +65,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 		Overload:     needsCPU,
 		Supervisor:   &w.supervisor,
 		Policy:       watchdog.PolicyOf(w.policy),
-		Permit:       cfg.Permit,
+		Permit:       w.permits.Permit,
 		StateFile:    filepath.Join(cfg.Layout.State(), layout.WatchdogName),
 		Logger:       cfg.Logger, Registerer: cfg.Registerer,
 	})

@@ -14,6 +14,7 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -30,12 +31,9 @@ const (
 
 // MissingConfig has the inputs of Missing.
 type MissingConfig struct {
-	Cluster    *config.Cluster
-	Self       config.Master
-	Etcd       *etcdconn.Conn
+	part.Env
 	ConfigHash func() string          // of this master's configuration; see api.Missing
 	AgentAlive func(name string) bool // reports whether another master's agent is alive
-	Registerer prometheus.Registerer
 }
 
 // Missing measures how long other masters have been lost: neither their agents nor anything else

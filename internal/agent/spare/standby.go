@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/agent/command"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -31,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/internal/status/event"
@@ -46,18 +47,14 @@ const (
 // Standby waits, on a spare, for a lost master, and runs `hactl join` to replace it. Once this
 // machine is a member, the agent exits, and its supervisor starts it again as a master's.
 type Standby struct {
-	Cluster     *config.Cluster
-	Layout      layout.Layout
-	Self        config.Master
+	part.Env
 	Busy        func(ctx context.Context) (bool, error) // somebody holds the restart lock
 	Backups     func(ctx context.Context) (ledger.State, error)
 	Members     func(ctx context.Context) ([]etcdadmin.MemberStatus, error)
 	Missing     func(ctx context.Context) api.Witnesses
 	Maintenance func(ctx context.Context) (downtime.Roster, error) // nil: no machine is
 	ConfigHash  func() string                                      // of this machine's configuration
-	Hactl       command.Func                                       // see Command
-	Record      func(event.Event)
-	Logger      *slog.Logger
+	Hactl       command.Func
 
 	reported    atomic.Pointer[status.Spare]
 	unfit       string
@@ -67,11 +64,20 @@ type Standby struct {
 	why         string    // the reason of that failure
 }
 
-// Command returns what runs the commands of a Standby.
-func Command(underSystemd bool) command.Func {
-	return command.Hactl(underSystemd, func(string, []string) ([]string, error) {
-		return []string{"--property=Nice=19", "--property=OOMScoreAdjust=500"}, nil
-	})
+// NewStandby returns a spare's Standby.
+func NewStandby(env part.Env, backups *ledger.Ledger, configHash func() string) *Standby {
+	c, etcd := env.Cluster, env.Etcd
+	others := slices.DeleteFunc(c.EtcdClientURLs(), func(url string) bool { return url == env.Self.EtcdClientURL() })
+	return &Standby{
+		Env: env, Backups: backups.State, ConfigHash: configHash,
+		Members:     etcdadmin.New(etcdadmin.Config{Endpoints: others, TLS: etcd.TLS, Logger: env.Logger}).Members,
+		Busy:        func(ctx context.Context) (bool, error) { return restart.Taken(ctx, etcd.Cluster) },
+		Missing:     func(ctx context.Context) api.Witnesses { return api.AskWitnesses(ctx, c, env.Layout, env.Logger) },
+		Maintenance: func(ctx context.Context) (downtime.Roster, error) { return downtime.Read(ctx, etcd.Cluster) },
+		Hactl: command.Hactl(env.UnderSystemd, func(string, []string) ([]string, error) {
+			return []string{"--property=Nice=19", "--property=OOMScoreAdjust=500"}, nil
+		}),
+	}
 }
 
 // Report returns the result of the last check.

@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/ledger"
@@ -45,10 +46,11 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	members := lostForTwoHours().members
 	members[1].Reachable = true
 	s := &Standby{
-		Cluster: c, Layout: l, Self: c.Masters[3], ConfigHash: func() string { return "c" },
-		Busy:    func(context.Context) (bool, error) { return busy, nil },
-		Backups: func(context.Context) (ledger.State, error) { return backups, nil },
-		Members: func(context.Context) ([]etcdadmin.MemberStatus, error) { return slices.Clone(members), nil },
+		Env:        part.Env{Cluster: c, Layout: l, Self: c.Masters[3], Record: func(e event.Event) { reported = append(reported, e) }, Logger: logging.Discard()},
+		ConfigHash: func() string { return "c" },
+		Busy:       func(context.Context) (bool, error) { return busy, nil },
+		Backups:    func(context.Context) (ledger.State, error) { return backups, nil },
+		Members:    func(context.Context) ([]etcdadmin.MemberStatus, error) { return slices.Clone(members), nil },
 		Missing: func(context.Context) api.Witnesses {
 			reported := api.Missing{Config: "c", For: map[string]status.Seconds{"m2": missed}}
 			return api.Witnesses{"m1": reported, "m3": reported}
@@ -67,7 +69,6 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 			}
 			return nil, broken
 		},
-		Record: func(e event.Event) { reported = append(reported, e) }, Logger: logging.Discard(),
 	}
 	// see runs one check, and expects the spare to report this about the lost master.
 	see := func(what, against string, lost string) {

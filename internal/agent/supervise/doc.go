@@ -1,4 +1,4 @@
-// Package supervise runs the parts of a process. A part is a function run(ctx) error that works in
+// Package supervise runs the parts of a process. A part is a Runner, which works in
 // the caller's goroutine until ctx ends. What it means if it returns earlier:
 //
 //	ErrDone                      it has nothing to do; the others continue

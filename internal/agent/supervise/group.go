@@ -26,11 +26,22 @@ const (
 	stableAfter = 5 * time.Minute
 )
 
-// Part is a part of a process.
+// Runner is the interface of every part.
+type Runner interface {
+	// Run works until ctx ends. It is called again after a failure.
+	Run(ctx context.Context) error
+}
+
+// Func adapts a function to Runner.
+type Func func(context.Context) error
+
+// Run calls f.
+func (f Func) Run(ctx context.Context) error { return f(ctx) }
+
+// Part is a Runner in a Group.
 type Part struct {
 	Name string
-	// Run works until ctx ends. It is called again after a failure.
-	Run func(ctx context.Context) error
+	Runner
 	// Essential makes a failure end the Group. It is for parts that cannot be run twice.
 	Essential bool
 }

@@ -38,17 +38,17 @@ func (j *journal) want(t *testing.T, lines ...string) {
 
 // good returns a part that runs until it is stopped, and takes took for that.
 func (j *journal) good(name string, took time.Duration) Part {
-	return Part{Name: name, Run: func(ctx context.Context) error {
+	return Part{Name: name, Runner: Func(func(ctx context.Context) error {
 		<-ctx.Done()
 		time.Sleep(took)
 		j.add("-" + name)
 		return ctx.Err()
-	}}
+	})}
 }
 
 // after returns a part that returns err after a second.
 func after(name string, err error) Part {
-	return Part{Name: name, Run: func(context.Context) error { time.Sleep(time.Second); return err }}
+	return Part{Name: name, Runner: Func(func(context.Context) error { time.Sleep(time.Second); return err })}
 }
 
 func within(t *testing.T, d time.Duration) context.Context {
@@ -72,7 +72,7 @@ func TestGroupEndsWithAnEssentialPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j, b := &journal{}, after("b", errBroken)
 		b.Essential = true
-		err := new(Group).Run(within(t, time.Hour), j.good("a", 0), b, Part{Name: "c", Run: func(ctx context.Context) error { <-ctx.Done(); return errors.New("flush") }})
+		err := new(Group).Run(within(t, time.Hour), j.good("a", 0), b, Part{Name: "c", Runner: Func(func(ctx context.Context) error { <-ctx.Done(); return errors.New("flush") })})
 		if !errors.Is(err, errBroken) || err.Error() != "c: flush\nb: broken" {
 			t.Errorf("Run = %q", err)
 		}
@@ -99,7 +99,7 @@ func TestGroupNamesWhatDidNotStop(t *testing.T) {
 		j, began, release := &journal{}, time.Now(), make(chan struct{})
 		defer close(release)
 		hang := func(context.Context) error { <-release; return nil }
-		err := new(Group).Run(within(t, time.Second), Part{Name: "slow", Run: hang}, j.good("a", time.Second), Part{Name: "hung", Run: hang})
+		err := new(Group).Run(within(t, time.Second), Part{Name: "slow", Runner: Func(hang)}, j.good("a", time.Second), Part{Name: "hung", Runner: Func(hang)})
 		if fmt.Sprint(err) != "did not stop in time: hung, slow" || time.Since(began) != 2*time.Second+2*stopTimeout {
 			t.Errorf("Run = %v after %v", err, time.Since(began))
 		}
@@ -123,7 +123,7 @@ func restartFault(t *testing.T, message string, mutate func(*Part)) (fault strin
 		var starts []time.Time
 		var news, watchdogs int
 		var log strings.Builder
-		part := Part{Name: "backups", Run: func(ctx context.Context) error {
+		part := Part{Name: "backups", Runner: Func(func(ctx context.Context) error {
 			mu.Lock()
 			starts = append(starts, time.Now())
 			n := len(starts)
@@ -133,7 +133,7 @@ func restartFault(t *testing.T, message string, mutate func(*Part)) (fault strin
 			}
 			<-ctx.Done()
 			return nil
-		}}
+		})}
 		mutate(&part)
 		g := Group{Logger: slog.New(slog.NewTextHandler(&log, nil)), Failed: func(_ Failure, repeated bool) {
 			if !repeated {
@@ -145,12 +145,12 @@ func restartFault(t *testing.T, message string, mutate func(*Part)) (fault strin
 		var wg sync.WaitGroup
 		wg.Go(func() { time.Sleep(time.Minute); soon = g.Failures(); time.Sleep(stableAfter); later = g.Failures() })
 		began := time.Now()
-		err := g.Run(within(t, time.Hour), part, Part{Name: "watchdog", Run: func(ctx context.Context) error {
+		err := g.Run(within(t, time.Hour), part, Part{Name: "watchdog", Runner: Func(func(ctx context.Context) error {
 			watchdogs++
 			<-ctx.Done()
 			lasted = time.Since(began)
 			return nil
-		}})
+		})})
 		wg.Wait()
 		switch {
 		case err != nil || watchdogs != 1 || lasted != time.Hour:
@@ -182,7 +182,7 @@ func TestRestartMutants(t *testing.T) {
 	returning := func(result error) func(*Part) {
 		return func(p *Part) {
 			run := p.Run
-			p.Run = func(ctx context.Context) error { _ = Call(ctx, run); return result }
+			p.Runner = Func(func(ctx context.Context) error { _ = Call(ctx, run); return result })
 		}
 	}
 	for what, mutate := range map[string]func(*Part){
@@ -202,15 +202,15 @@ func TestRestartMutants(t *testing.T) {
 func ExampleGroup() {
 	var g Group
 	err := g.Run(context.Background(),
-		Part{Name: "store", Run: func(ctx context.Context) error {
+		Part{Name: "store", Runner: Func(func(ctx context.Context) error {
 			<-ctx.Done()
 			fmt.Println("store down")
 			return nil
-		}},
-		Part{Name: "configuration", Run: func(context.Context) error {
+		})},
+		Part{Name: "configuration", Runner: Func(func(context.Context) error {
 			fmt.Println("it has changed")
 			return ErrExit
-		}},
+		})},
 	)
 	fmt.Println(err)
 	// Output:

@@ -13,13 +13,20 @@ import (
 	"sync/atomic"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
@@ -54,6 +61,25 @@ type Keeper struct {
 	owed    bool     // units may have been stopped, and have not all been seen running since
 	busy    sync.Map // the jobs in progress
 	jobs    sync.WaitGroup
+}
+
+// New returns this master's Keeper. admin reaches all etcd members.
+func New(env part.Env, admin *etcdadmin.Admin) *Keeper {
+	c, l, etcd := env.Cluster, env.Layout, env.Etcd
+	return &Keeper{
+		Self: env.Self.Name, Changes: &etcdconn.Changes{Client: etcd.Cluster, Prefix: layout.KeyMaintenance},
+		Read: func(ctx context.Context) (downtime.Roster, error) { return downtime.Read(ctx, etcd.Cluster) },
+		Peek: func(ctx context.Context) (downtime.Roster, error) {
+			return downtime.Read(ctx, etcd.Own(), clientv3.WithSerializable())
+		},
+		Report: func(ctx context.Context) (*status.Report, error) { return api.ClusterReport(ctx, c, l) },
+		MoveLeader: func(ctx context.Context) error {
+			_, err := admin.MoveLeader(ctx, "")
+			return err
+		},
+		Outside: func() bool { return collect.ReadOutside(l).Why != "" },
+		Manager: env.Manager, Record: env.Record, Marker: l.WithdrawnFile(),
+	}
 }
 
 // Master returns the master that is in maintenance, as of about a second ago; empty: none is.

@@ -1,12 +1,8 @@
-// Package addons has the agent's parts for add-ons. On every master, Render keeps the built-in ones in
-// step with the masters' versions, and Apply competes for the lease under which one master applies all of
-// them. While there are no add-ons, each only watches etcd, and reads it once a minute.
-package addons
+package agent
 
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"strings"
 	"sync"
 	"time"
@@ -14,10 +10,12 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/settings"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/status/event"
@@ -34,30 +32,29 @@ const (
 	retryTime   = 2 * time.Second
 )
 
-// Parts has the inputs of both parts.
-type Parts struct {
-	Settings   settings.Config
-	Lock       etcdlock.Config
-	Kubeconfig string // its path
-	Record     func(event.Event)
-	Logger     *slog.Logger
+// addonParts are the two parts for add-ons. On every master, render keeps the built-in ones in step with the
+// masters' versions, and apply competes for the lease under which one master applies all of them. While there
+// are no add-ons, each only watches etcd, and reads it once a minute.
+type addonParts struct {
+	part.Env
+	store *addons.Store
 }
 
-// Render runs until ctx ends. It also disarms the records that the applier of an earlier hactl has left armed.
-func (p *Parts) Render(ctx context.Context) error {
-	s := settings.New(p.Settings)
+// render runs until ctx ends. It also disarms the records that the applier of an earlier hactl has left armed.
+func (p *addonParts) render(ctx context.Context) error {
+	s := settings.New(settings.Config{Client: p.Etcd.Cluster, Store: p.store, Master: p.Self.Name, Cluster: p.Cluster})
 	return p.onChange(ctx, layout.KeyAddonsSettings, "render", func(ctx context.Context, _ <-chan struct{}) error {
 		ctx, cancel := context.WithTimeout(ctx, requestTime)
 		defer cancel()
-		return errors.Join(p.Settings.Store.Disarm(ctx), s.Follow(ctx))
+		return errors.Join(p.store.Disarm(ctx), s.Follow(ctx))
 	})
 }
 
-// Apply runs until ctx ends.
-func (p *Parts) Apply(ctx context.Context) error {
+// apply runs until ctx ends.
+func (p *addonParts) apply(ctx context.Context) error {
 	return p.onChange(ctx, layout.KeyAddonsWanted, "apply", func(ctx context.Context, changed <-chan struct{}) error {
 		asked, cancel := context.WithTimeout(ctx, requestTime)
-		all, err := p.Settings.Store.List(asked)
+		all, err := p.store.List(asked)
 		cancel()
 		if err != nil || !applier.Needed(all) {
 			return err
@@ -67,8 +64,8 @@ func (p *Parts) Apply(ctx context.Context) error {
 }
 
 // campaign returns nil when it has had the lease, and found nothing left to do.
-func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
-	client, err := etcdlock.Dial(p.Lock)
+func (p *addonParts) campaign(ctx context.Context, changed <-chan struct{}) error {
+	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: p.Cluster.EtcdClientURLs(), TLS: p.Etcd.TLS, Pin: new(etcddata.Pin(p.Layout.State()))})
 	if err != nil {
 		return err
 	}
@@ -78,13 +75,13 @@ func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
 		return err
 	}
 	elector, err := lease.New(lease.Config{
-		Lock: lock, Holder: p.Settings.Master, TTL: leaseTTL, RenewEvery: renewEvery, StopTime: stopTime, Logger: p.Logger.With("lease", "addons"),
+		Lock: lock, Holder: p.Self.Name, TTL: leaseTTL, RenewEvery: renewEvery, StopTime: stopTime, Logger: p.Logger.With("lease", "addons"),
 	})
 	if err != nil {
 		return err
 	}
 	a := &applier.Applier{
-		Store: p.Settings.Store, Kubeconfig: p.Kubeconfig, Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
+		Store: p.store, Kubeconfig: p.Layout.Kubeconfig("super-admin"), Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
 		Overloaded: func() bool { return pressure.Busy() != nil },
 	}
 	err = elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
@@ -102,11 +99,11 @@ func (p *Parts) campaign(ctx context.Context, changed <-chan struct{}) error {
 	return err
 }
 
-func (p *Parts) entered(name string, s addons.Status) {
+func (p *addonParts) entered(name string, s addons.Status) {
 	p.Record(event.Event{Source: "addons", Unit: "addon:" + name, Action: string(s.State), Reason: s.Message})
 }
 
-func (p *Parts) repaired(name string, repairs []addons.Repair) {
+func (p *addonParts) repaired(name string, repairs []addons.Repair) {
 	var names []string
 	for _, r := range repairs[:min(len(repairs), addons.MaxListed)] {
 		names = append(names, strings.Join(append([]string{r.String()}, r.Fields...), " "))
@@ -116,16 +113,16 @@ func (p *Parts) repaired(name string, repairs []addons.Repair) {
 
 // onChange calls do whenever keys with the prefix may have changed, and again if it fails, until ctx ends.
 // While it runs, do may wait for further changes itself.
-func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(context.Context, <-chan struct{}) error) error {
+func (p *addonParts) onChange(ctx context.Context, prefix, task string, do func(context.Context, <-chan struct{}) error) error {
 	changed := make(chan struct{}, 1)
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	signal := func() { latest.Wake(changed) }
-	watching.Go(func() { etcdrecord.Notify(ctx, p.Settings.Client, prefix, signal) })
+	watching.Go(func() { etcdrecord.Notify(ctx, p.Etcd.Cluster, prefix, signal) })
 	var retry <-chan time.Time
-	for said := ""; ; {
+	for logged := ""; ; {
 		select {
 		case <-ctx.Done():
 			return nil
@@ -134,10 +131,10 @@ func (p *Parts) onChange(ctx context.Context, prefix, task string, do func(conte
 		}
 		switch err := do(ctx, changed); {
 		case err == nil || ctx.Err() != nil:
-			said, retry = "", nil
-		case err.Error() != said:
+			logged, retry = "", nil
+		case err.Error() != logged:
 			p.Logger.Warn("a task for the add-ons has failed", "task", task, "err", err)
-			said = err.Error()
+			logged = err.Error()
 			fallthrough
 		default:
 			retry = time.After(retryTime)

@@ -1,4 +1,4 @@
-package report
+package agent
 
 import (
 	"io"
@@ -28,7 +28,7 @@ func TestAProgramsMetricsArePassedOn(t *testing.T) {
 	_ = silent.Close()
 	for _, k := range []struct {
 		what, address string
-		mayMiss       bool
+		optional      bool
 		code          int
 		body          string
 	}{
@@ -40,7 +40,7 @@ func TestAProgramsMetricsArePassedOn(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer secret")
 		r.Header.Set("Accept", "text/plain")
 		w := httptest.NewRecorder()
-		passOn(config.MetricsSource{Program: "x", Address: k.address}, nil, k.mayMiss, logging.Discard()).ServeHTTP(w, r)
+		proxyMetrics(config.MetricsSource{Program: "x", Address: k.address}, nil, k.optional, logging.Discard()).ServeHTTP(w, r)
 		if body := w.Body.String(); w.Code != k.code || !strings.HasPrefix(body, k.body) || k.body == "" && body != "" {
 			t.Errorf("%s: %d %q, want %d %q", k.what, w.Code, body, k.code, k.body)
 		}

@@ -1,4 +1,4 @@
-package upgrades
+package agent
 
 import (
 	"context"
@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -23,9 +24,9 @@ import (
 // upgradeEvery is the pause between two checks whether this master is next.
 const upgradeEvery = 2 * time.Second
 
-// Follower follows the cluster's upgrade, and starts this master's part when it is next. A
+// upgradeFollower follows the cluster's upgrade, and starts this master's part when it is next. A
 // separate process does the work, since it also restarts the agent.
-type Follower struct {
+type upgradeFollower struct {
 	Name   string
 	Read   func(context.Context) (upgrade.Record, error)
 	Start  func(context.Context) error // returns when the command has ended
@@ -40,12 +41,23 @@ type Follower struct {
 	err   error          // of the last read
 }
 
+func newUpgradeFollower(env part.Env) *upgradeFollower {
+	name, store := env.Self.Name, upgrade.Store{Client: env.Etcd.Own()}
+	if env.IsSpare {
+		store.Client = env.Etcd.Cluster // a spare has no member, but is upgraded, too
+	}
+	return &upgradeFollower{
+		Name: name, Kubernetes: env.Cluster.Kubernetes, Read: store.Peek, Changes: &etcdconn.Changes{Client: store.Client, Prefix: upgrade.Key},
+		Start: func(ctx context.Context) error { return startUpgrade(ctx, env.UnderSystemd, env.Layout, name) }, Logger: env.Logger,
+	}
+}
+
 // upgradeUnit survives this process, which restarts when the configuration changes.
 const upgradeUnit = master.Upgrade + ".service"
 
-// Start runs the command that upgrades the named master in its own unit, unless it is
+// startUpgrade runs the command that upgrades the named master in its own unit, unless it is
 // already running.
-func Start(ctx context.Context, underSystemd bool, l layout.Layout, name string) error {
+func startUpgrade(ctx context.Context, underSystemd bool, l layout.Layout, name string) error {
 	// The command takes no --root, and a restored backup of a real cluster may contain its upgrade.
 	if !underSystemd || len(l.RootArgs()) > 0 {
 		return errors.New("masters without systemd or with --root are not upgraded: the command would upgrade this machine itself")
@@ -66,13 +78,13 @@ func Start(ctx context.Context, underSystemd bool, l layout.Layout, name string)
 }
 
 // Run checks until ctx ends.
-func (u *Follower) Run(ctx context.Context) error {
+func (u *upgradeFollower) Run(ctx context.Context) error {
 	return supervise.Every(ctx, upgradeEvery, u.check, func(why string) {
 		u.Logger.Warn("this master's part of the upgrade does not continue", "err", why)
 	})
 }
 
-func (u *Follower) check(ctx context.Context) error {
+func (u *upgradeFollower) check(ctx context.Context) error {
 	if u.Changes.Due(time.Now()) {
 		r, err := u.Read(ctx)
 		u.mu.Lock()
@@ -95,7 +107,7 @@ func (u *Follower) check(ctx context.Context) error {
 
 // Notices returns a notice about an upgrade that has not ended. Only the upgrade's first master
 // does this. Each master reports one that is not finalized.
-func (u *Follower) Notices() []status.WatchNotice {
+func (u *upgradeFollower) Notices() []status.WatchNotice {
 	now := time.Now()
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -1,4 +1,4 @@
-package report
+package agent
 
 import (
 	"fmt"
@@ -10,16 +10,16 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// PartFailures reports the agent's parts that fail: as a metric, as events, and in the status.
-type PartFailures struct {
+// partFailures reports the agent's parts that fail: as a metric, as events, and in the status.
+type partFailures struct {
 	group  *supervise.Group
 	record func(event.Event)
 	count  *prometheus.CounterVec
 }
 
-// NewPartFailures sets group.Failed.
-func NewPartFailures(group *supervise.Group, record func(event.Event), r prometheus.Registerer) *PartFailures {
-	p := &PartFailures{group: group, record: record, count: prometheus.NewCounterVec(prometheus.CounterOpts{
+// newPartFailures sets group.Failed.
+func newPartFailures(group *supervise.Group, record func(event.Event), r prometheus.Registerer) *partFailures {
+	p := &partFailures{group: group, record: record, count: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "hactl_agent_part_failures_total", Help: "How often a part of the agent has failed and was restarted.",
 	}, []string{"part"})}
 	r.MustRegister(p.count)
@@ -27,7 +27,7 @@ func NewPartFailures(group *supervise.Group, record func(event.Event), r prometh
 	return p
 }
 
-func (p *PartFailures) failed(f supervise.Failure, repeated bool) {
+func (p *partFailures) failed(f supervise.Failure, repeated bool) {
 	p.count.WithLabelValues(f.Part).Inc()
 	if !repeated {
 		p.record(event.Event{Source: "agent", Unit: "agent/" + f.Part, Action: "restart", Reason: "it failed", Detail: f.Err.Error(), Result: "ok"})
@@ -35,7 +35,7 @@ func (p *PartFailures) failed(f supervise.Failure, repeated bool) {
 }
 
 // Notices returns one for each part that has failed recently.
-func (p *PartFailures) Notices() (notices []status.WatchNotice) {
+func (p *partFailures) Notices() (notices []status.WatchNotice) {
 	for _, f := range p.group.Failures() {
 		notices = append(notices, status.WatchNotice{
 			Name: f.Part, Code: status.CodeAgentPartFailing, Since: f.Since,

@@ -1,4 +1,4 @@
-package upgrades
+package agent
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func TestUpgradeStartsOnTheNextMaster(t *testing.T) {
 		{"etcd is silent", "m2", begun, errors.New("silent"), false},
 	} {
 		starts := false
-		u := Follower{
+		u := upgradeFollower{
 			Name: c.self, Logger: logging.Discard(),
 			Read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
 			Start: func(context.Context) error { starts = true; return nil },
@@ -78,7 +78,7 @@ func TestUpgradeIsReported(t *testing.T) {
 		{"ended", "m2", ended, nil, ""},
 		{"none", "m2", upgrade.Record{}, upgrade.ErrNone, ""},
 	} {
-		u := Follower{
+		u := upgradeFollower{
 			Name: c.self, Logger: logging.Discard(),
 			Read:  func(context.Context) (upgrade.Record, error) { return c.record, c.err },
 			Start: func(context.Context) error { return nil },
@@ -108,7 +108,7 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 	}
 	t.Setenv("PATH", dir)
 	for underSystemd, l := range map[bool]layout.Layout{false: {}, true: {Root: dir}} {
-		err := Start(t.Context(), underSystemd, l, "m1")
+		err := startUpgrade(t.Context(), underSystemd, l, "m1")
 		if _, missing := os.Stat(called); err == nil || missing == nil {
 			t.Errorf("root %q: %v; systemd was asked: %v", l.Root, err, missing == nil)
 		}
@@ -116,7 +116,7 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 }
 
 func TestAnEmulationIsReportedBetweenTheSteps(t *testing.T) {
-	u := &Follower{Name: "m2", Kubernetes: config.Kubernetes{Version: "v1.37.3", Emulation: config.Emulating("v1.36.3")}}
+	u := &upgradeFollower{Name: "m2", Kubernetes: config.Kubernetes{Version: "v1.37.3", Emulation: config.Emulating("v1.36.3")}}
 	if got := u.Notices(); len(got) != 1 || got[0].Code != status.CodeUpgradeNotFinal {
 		t.Errorf("%+v", got)
 	}
