@@ -41,7 +41,7 @@ func newShared(cfg Config) (*shared, error) {
 	}
 	s := &shared{index: index, registry: prometheus.NewRegistry(), events: event.NewRecorder(l.EventsFile(), cfg.Name, cfg.Logger)}
 	s.Env = part.Env{
-		Cluster: c, Self: c.Masters[index], Layout: l, IsSpare: spare.StandsBy(c, l), Manager: cfg.Manager, Balancer: lb.NewClient(l.LBAdminSocket()),
+		Cluster: c, Self: c.Masters[index], Layout: l, IsSpare: spare.IsSpare(c, l), Manager: cfg.Manager, Balancer: lb.NewClient(l.LBAdminSocket()),
 		Record: s.events.Record, Logger: cfg.Logger, Registerer: s.registry,
 	}
 	_, s.UnderSystemd = cfg.Manager.(staticpod.Host)

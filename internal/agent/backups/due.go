@@ -46,23 +46,23 @@ func testDue(s ledger.State, b config.Backup, now time.Time) bool {
 	return since >= every || since < -every
 }
 
-// proofNeeded reports whether the newest backup has to be test-restored early, because a spare
+// earlyTestNeeded reports whether the newest backup has to be test-restored early, because a spare
 // may only replace a lost master after that. A failed one is tried again later.
-func proofNeeded(s ledger.State, b config.Backup, now time.Time, lost []string) bool {
+func earlyTestNeeded(s ledger.State, b config.Backup, now time.Time, lost []string) bool {
 	failed := s.TestRestore != nil && s.TestRestore.Error != "" && now.Sub(s.TestRestore.Ended()).Abs() < retryAfter
 	if newest := s.Newest().Newest; newest == "" || newest == s.Proven || failed {
 		return false
 	}
 	return slices.ContainsFunc(lost, func(name string) bool {
-		made, there := Proven(s, name)
-		return !there || !Fresh(made, b.Every, now)
+		made, available := Proven(s, name)
+		return !available || !Fresh(made, b.Every, now)
 	})
 }
 
 // Proven returns when the last successfully test-restored backup was made, and whether it is
 // available without the master called lost. A destination that does not work now may be a share on that
 // master.
-func Proven(s ledger.State, lost string) (made time.Time, there bool) {
+func Proven(s ledger.State, lost string) (made time.Time, available bool) {
 	e, ok := backup.ParseName(s.Proven, 0)
 	return e.Made, ok && slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool {
 		if p.OwnDisk { // every master's directory only has that master's backups

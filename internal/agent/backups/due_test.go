@@ -96,7 +96,7 @@ func TestABackupIsTestedBeforeAReplacement(t *testing.T) {
 		{"it failed some time ago", waited, []string{"m2"}, true},
 		{"another one was restored a moment ago", proven, []string{"m2"}, true},
 	} {
-		if got := proofNeeded(c.s, plan, now, c.lost); got != c.want {
+		if got := earlyTestNeeded(c.s, plan, now, c.lost); got != c.want {
 			t.Errorf("%s: %v", c.what, got)
 		}
 	}

@@ -62,11 +62,11 @@ type Scheduler struct {
 	// Lost returns the masters that a spare is about to replace. That requires a recent test
 	// restore.
 	Lost func(ctx context.Context) []string
-	// Calm lets a scheduled test restore wait, since it starts a second etcd and API server.
-	Calm    pressure.Deferral
-	Record  func(event.Event)
-	Logger  *slog.Logger
-	Metrics prometheus.Registerer
+	// Deferral lets a scheduled test restore wait, since it starts a second etcd and API server.
+	Deferral pressure.Deferral
+	Record   func(event.Event)
+	Logger   *slog.Logger
+	Metrics  prometheus.Registerer
 
 	state       atomic.Pointer[ledger.State]
 	copies      copying
@@ -82,7 +82,7 @@ func NewScheduler(env part.Env, book *ledger.Ledger, lost func(context.Context) 
 	return &Scheduler{
 		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: env.Self.Name, Self: env.Etcd.Own(), Hactl: command.Hactl(env.UnderSystemd, properties(c, l)),
 		IsSpare: env.IsSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: lost,
-		Calm: env.Deferral("test restore"), Record: env.Record, Logger: env.Logger, Metrics: env.Registerer,
+		Deferral: env.Deferral("test restore"), Record: env.Record, Logger: env.Logger, Metrics: env.Registerer,
 	}
 }
 
@@ -137,11 +137,11 @@ func (b *Scheduler) check(ctx context.Context) error {
 	}
 	has := slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Master == b.Name && p.Made.Equal(s.Last()) })
 	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))))
-	if !b.Calm.Waits(short, due && !b.testing.Load(), now) && due {
+	if !b.Deferral.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)
 		return nil
 	}
-	switch needed := proofNeeded(s, b.Plan, now, b.Lost(short)); {
+	switch needed := earlyTestNeeded(s, b.Plan, now, b.Lost(short)); {
 	case !needed:
 		b.neededSince = time.Time{}
 	case b.neededSince.IsZero():

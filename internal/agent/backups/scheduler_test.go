@@ -124,7 +124,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	}
 	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - 2*time.Minute) })
 	busy := errors.New("the API server is not ready")
-	b.Calm.Busy, b.Calm.Logger = func(context.Context) error { return busy }, b.Logger
+	b.Deferral.Busy, b.Deferral.Logger = func(context.Context) error { return busy }, b.Logger
 	check(func(s *ledger.State) {
 		s.Tried = time.Now()
 		s.Destinations = []ledger.Destination{{URL: b.Plan.To[0], Made: time.Now().Add(-time.Hour), Master: "m1"}}
@@ -133,7 +133,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	if check(func(*ledger.State) {}); len(ran) != 1 {
 		t.Errorf("a machine that was busy a moment ago ran %v", ran)
 	}
-	b.Calm = pressure.Deferral{}
+	b.Deferral = pressure.Deferral{}
 	check(func(*ledger.State) {})
 	if len(ran) != 2 || ran[0] != "save" || ran[1] != "verify" || len(told) != 2 || !strings.Contains(told[0].Result, "s3://b: away") || told[1].Result != "the backup is damaged" {
 		t.Errorf("ran %v, told %+v", ran, told)
@@ -213,9 +213,9 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 	defer release()
 	gone := exitcode.Errorf(exitcode.Failed, "%w", backup.ErrNotFound).WithReason(exitcode.BackupNotFound)
 	for name, c := range map[string]struct {
-		noted, there string // ids: of the ledger's newest backup, and of the backups in the places
-		none         error  // the command's error if it finds none
-		want         string // the error
+		noted, available string // ids: of the ledger's newest backup, and of the backups in the places
+		none             error  // the command's error if it finds none
+		want             string // the error
 	}{
 		"its own":                          {own, own, gone, ""},
 		"restored":                         {second, second, gone, ""},
@@ -234,7 +234,7 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 				if owner, err := book.Owner(t.Context()); err != nil || !slices.ContainsFunc(owner.Wanted, func(name string) bool { return strings.Contains(name, c.noted) }) {
 					t.Errorf("%s: the backup may be removed during its test: %+v, %v", name, owner, err)
 				}
-				if !slices.Contains(args, c.there) {
+				if !slices.Contains(args, c.available) {
 					return nil, c.none
 				}
 				return []byte(`{"backup": "s3://b/new", "restored": {"keys": 7, "apiServer": "v1.36.3"}}`), nil

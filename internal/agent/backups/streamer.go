@@ -45,11 +45,11 @@ func NewStreamer(env part.Env, book *ledger.Ledger) *Streamer {
 // Run returns an error if the command ends, so that the agent reports that, and starts it again.
 func (s *Streamer) Run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
-	var looking sync.WaitGroup
-	defer looking.Wait()
+	var reading sync.WaitGroup
+	defer reading.Wait()
 	defer cancel()
-	looking.Go(func() {
-		_ = supervise.Every(ctx, stream.Goal, s.look, func(why string) { s.Logger.Warn("cannot check the continuous backup", "err", why) }) // it ends with ctx
+	reading.Go(func() {
+		_ = supervise.Every(ctx, stream.Goal, s.readState, func(why string) { s.Logger.Warn("cannot check the continuous backup", "err", why) }) // it ends with ctx
 	})
 	_, err := s.Hactl(ctx, slices.Concat([]string{"backup", "stream", "--name", s.Name}, s.Layout.RootArgs())...)
 	if ctx.Err() != nil {
@@ -58,8 +58,8 @@ func (s *Streamer) Run(ctx context.Context) error {
 	return errors.Join(errors.New("the continuous backup has ended"), err)
 }
 
-// look reads the state for the metrics.
-func (s *Streamer) look(ctx context.Context) error {
+// readState reads the state for the metrics.
+func (s *Streamer) readState(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, stream.Goal)
 	defer cancel()
 	now, err := s.Ledger.State(ctx)

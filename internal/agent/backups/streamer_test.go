@@ -104,7 +104,7 @@ func TestAMissingEndFailsTheTestRestore(t *testing.T) {
 		{URL: "s3://c", ID: "ffffffff", Master: "m2", Revision: 70},
 	}}
 	for destination, least := range map[string]int64{"s3://b/": 50, "dir:///b": 40, "s3://c": 0} {
-		if cutShort(all, "m1", destination+"/"+name, least) != nil || least > 0 && cutShort(all, "m1", destination+"/"+name, least-1) == nil {
+		if checkTruncation(all, "m1", destination+"/"+name, least) != nil || least > 0 && checkTruncation(all, "m1", destination+"/"+name, least-1) == nil {
 			t.Errorf("%s must reach exactly revision %d", destination, least)
 		}
 	}

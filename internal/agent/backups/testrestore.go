@@ -55,7 +55,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	v, err := b.verifyNewest(ctx, ids, b.Plan.Continuous)
 	proven := err == nil
 	if b.Plan.Continuous && proven {
-		err = cutShort(streams, b.Name, v.Backup, v.To.Revision)
+		err = checkTruncation(streams, b.Name, v.Backup, v.To.Revision)
 	} else if b.Plan.Continuous { // a spare only needs the full backup, which may be intact
 		var alone error
 		v, alone = b.verifyNewest(ctx, ids, false)
@@ -108,13 +108,13 @@ func (b *Scheduler) verifyNewest(ctx context.Context, ids []string, withChanges 
 	return v, err
 }
 
-// cutShort returns an error if the test restore of the backup at this location ended before a revision that was
+// checkTruncation returns an error if the test restore of the backup at this location ended before a revision that was
 // stored in its destination. The chain itself cannot show that its end is missing.
-func cutShort(all ledger.Streams, self, location string, reached int64) error {
+func checkTruncation(all ledger.Streams, self, location string, reached int64) error {
 	base, _ := backup.ParseName(path.Base(location), 0)
 	for _, s := range all.All {
-		there := s.ID == base.ID && (!s.OwnDisk || s.Master == self) && location == s.URL+"/"+base.Name
-		if there && s.Revision > reached {
+		available := s.ID == base.ID && (!s.OwnDisk || s.Master == self) && location == s.URL+"/"+base.Name
+		if available && s.Revision > reached {
 			return exitcode.Errorf(exitcode.Failed, "the changes in %s end at revision %d, but %s had stored them up to %d", s.URL, reached, s.Master, s.Revision).
 				WithHint("hactl backup save; then find out what removes files there")
 		}

@@ -34,9 +34,9 @@ func TestTroubleWithBackupsIsRecordedOnce(t *testing.T) {
 		{"and still", made(9*time.Hour, away), config.Backup{Every: time.Hour}, nil},
 	} {
 		step.state.Troubles = told
-		troubles, news := troubleNews(step.state, step.plan, now)
+		troubles, events := troubleEvents(step.state, step.plan, now)
 		var got []string
-		for _, e := range news {
+		for _, e := range events {
 			got = append(got, e.Action+" "+e.Reason)
 		}
 		if !slices.Equal(got, step.want) {

@@ -70,7 +70,7 @@ func (r *Rotations) restartAtOnce(ctx context.Context, file string) error {
 		readers = append(readers, master.Podmaster+name)
 	}
 	renewal := file + pki.BeforeRenewal
-	if err := r.reread(ctx, converge.Fresh{Broken: readers}, renewal); err != nil {
+	if err := r.restartStale(ctx, converge.Fresh{Broken: readers}, renewal); err != nil {
 		return err
 	}
 	return r.checkStartedAfter(renewal)

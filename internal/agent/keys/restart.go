@@ -9,8 +9,8 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 )
 
-// reread restarts those of the wanted processes that started before one of the files in the PKI directory changed.
-func (r *Rotations) reread(ctx context.Context, want converge.Fresh, files ...string) (err error) {
+// restartStale restarts those of the wanted processes that started before one of the files in the PKI directory changed.
+func (r *Rotations) restartStale(ctx context.Context, want converge.Fresh, files ...string) (err error) {
 	if want.Since, err = r.lastChange(files); err != nil {
 		return err
 	}

@@ -74,7 +74,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 		m.restarted = nil
-		if err := r.reread(t.Context(), converge.Fresh{Singletons: []string{"stopped", "standby", "holder"}}, "ca.crt"); err != nil || !slices.Equal(m.restarted, c.want) {
+		if err := r.restartStale(t.Context(), converge.Fresh{Singletons: []string{"stopped", "standby", "holder"}}, "ca.crt"); err != nil || !slices.Equal(m.restarted, c.want) {
 			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)
 		}
 	}

@@ -30,7 +30,7 @@ func (r *Rotations) applyEtcdCA(ctx context.Context, _ rotation.Spec) error {
 	for _, name := range r.Singletons() { // podmaster itself is a client of etcd
 		units = append(units, master.Podmaster+name)
 	}
-	if err := r.reread(ctx, converge.Fresh{Units: units}, file); err != nil {
+	if err := r.restartStale(ctx, converge.Fresh{Units: units}, file); err != nil {
 		return err
 	}
 	return r.checkStartedAfter(file)
@@ -55,7 +55,7 @@ func (r *Rotations) applyFrontProxyCA(ctx context.Context, _ rotation.Spec) erro
 	if err := r.renewCertificates(ctx); err != nil {
 		return err
 	}
-	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil || r.IsSpare {
+	if err := r.restartStale(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil || r.IsSpare {
 		return err
 	}
 	text, err := os.ReadFile(filepath.Join(r.Layout.PKI(), file))

@@ -38,24 +38,24 @@ func (r *Rotations) applyKubernetesCA(ctx context.Context, o rotation.Spec) erro
 		// CA before the next stage, so until then they need not know it.
 		singletons = r.Singletons()
 	}
-	if err := r.reread(ctx, converge.Fresh{Singletons: singletons}, file, pki.SignerFile); err != nil {
+	if err := r.restartStale(ctx, converge.Fresh{Singletons: singletons}, file, pki.SignerFile); err != nil {
 		return err
 	}
-	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil {
+	if err := r.restartStale(ctx, converge.Fresh{Units: []string{master.APIServer}}, file); err != nil {
 		return err
 	}
 	if err := r.checkStartedAfter(file); err != nil || r.IsSpare {
 		return err
 	}
-	if err := r.showsItsCertificate(ctx); err != nil {
+	if err := r.checkServingCertificate(ctx); err != nil {
 		return err
 	}
 	return r.Publish(ctx)
 }
 
-// showsItsCertificate returns an error while this master's API server uses another certificate
+// checkServingCertificate returns an error while this master's API server uses another certificate
 // than its file has. The API server checks when the file changes, or a minute later.
-func (r *Rotations) showsItsCertificate(ctx context.Context) error {
+func (r *Rotations) checkServingCertificate(ctx context.Context) error {
 	text, err := os.ReadFile(filepath.Join(r.Layout.PKI(), "apiserver.crt"))
 	if err != nil {
 		return err

@@ -140,8 +140,8 @@ func (r *Rotations) applyEncryption(ctx context.Context, o rotation.Spec) error 
 // applyTokens returns an error while a process uses other keys for service accounts' tokens than
 // the files have. The controller manager signs the tokens that are stored in Secrets.
 func (r *Rotations) applyTokens(ctx context.Context, _ rotation.Spec) error {
-	if err := r.reread(ctx, converge.Fresh{Units: []string{master.APIServer}}, "sa.key", "sa.pub"); err != nil {
+	if err := r.restartStale(ctx, converge.Fresh{Units: []string{master.APIServer}}, "sa.key", "sa.pub"); err != nil {
 		return err
 	}
-	return r.reread(ctx, converge.Fresh{Singletons: []string{config.KubeControllerManager}}, "sa.key")
+	return r.restartStale(ctx, converge.Fresh{Singletons: []string{config.KubeControllerManager}}, "sa.key")
 }

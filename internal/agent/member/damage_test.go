@@ -156,7 +156,7 @@ func promoteAndRead(t *testing.T, rs []*Rejoiner) error {
 	if err != nil {
 		return err
 	}
-	if step, due := new(learnerRules).next(ms, heardOf(ms), time.Now()); due {
+	if step, due := new(learnerRules).next(ms, respondingOf(ms), time.Now()); due {
 		_, err = rs[0].Admin.Do(ctx, step)
 	}
 	if healthy, _ := etcdadmin.Voters(ms); err != nil || healthy < len(rs) {
@@ -176,12 +176,12 @@ func promoteAndRead(t *testing.T, rs []*Rejoiner) error {
 	return put(t, rs[0].Self, "other", "v")
 }
 
-func heardOf(ms []etcdadmin.MemberStatus) map[string]bool {
-	heard := map[string]bool{}
+func respondingOf(ms []etcdadmin.MemberStatus) map[string]bool {
+	responding := map[string]bool{}
 	for _, m := range ms {
-		heard[m.IDText] = m.Reachable
+		responding[m.IDText] = m.Reachable
 	}
-	return heard
+	return responding
 }
 
 // An alarm outlasts the member that raised it.

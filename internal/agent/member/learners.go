@@ -66,13 +66,13 @@ func (l *Learners) check(ctx context.Context) error {
 // answering returns the learners that answer in any way. One that fetches a snapshot may not serve
 // clients for a long time, but its process still accepts connections from its peers.
 func (l *Learners) answering(ctx context.Context, ms []etcdadmin.MemberStatus) map[string]bool {
-	heard := map[string]bool{}
+	responding := map[string]bool{}
 	for _, m := range ms {
 		if m.Role == etcdadmin.Learner && m.IDText != "" {
-			heard[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.Etcd.TLS) })
+			responding[m.IDText] = m.Reachable || slices.ContainsFunc(m.PeerURLs, func(u string) bool { return answersPeers(ctx, u, l.Etcd.TLS) })
 		}
 	}
-	return heard
+	return responding
 }
 
 // answersPeers reports whether a process answers a TLS handshake at a peer URL, with any
@@ -104,7 +104,7 @@ func (n *learnerRules) forget() { n.since = nil }
 
 // next returns the step that is due now; false: none is. heard are the learners that answer, even
 // if only to their peers.
-func (n *learnerRules) next(ms []etcdadmin.MemberStatus, heard map[string]bool, now time.Time) (etcdadmin.Step, bool) {
+func (n *learnerRules) next(ms []etcdadmin.MemberStatus, responding map[string]bool, now time.Time) (etcdadmin.Step, bool) {
 	waiting := map[string]time.Time{}
 	defer func() { n.since = waiting }()
 	for _, m := range ms {
@@ -115,7 +115,7 @@ func (n *learnerRules) next(ms []etcdadmin.MemberStatus, heard map[string]bool, 
 		if len(m.PeerURLs) > 0 {
 			s.Peer.URL = m.PeerURLs[0]
 		}
-		if !heard[m.IDText] {
+		if !responding[m.IDText] {
 			first, known := n.since[m.IDText]
 			if !known {
 				first = now

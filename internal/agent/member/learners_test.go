@@ -20,28 +20,28 @@ func TestLearnersArePromotedOrRemoved(t *testing.T) {
 	start := time.Unix(1000, 0)
 
 	var n learnerRules
-	expect := func(after time.Duration, learner etcdadmin.MemberStatus, heard bool, want etcdadmin.StepKind) {
+	expect := func(after time.Duration, learner etcdadmin.MemberStatus, responding bool, want etcdadmin.StepKind) {
 		t.Helper()
-		s, do := n.next([]etcdadmin.MemberStatus{lead, learner}, map[string]bool{"b": heard}, start.Add(after))
+		s, do := n.next([]etcdadmin.MemberStatus{lead, learner}, map[string]bool{"b": responding}, start.Add(after))
 		if do != (want != "") || s.Kind != want || (do && s.ID != "b") {
 			t.Errorf("after %v: %v %v, want %q about b", after, do, s, want)
 		}
 	}
-	const silent, heard = false, true
+	const silent, responding = false, true
 	expect(0, unstarted, silent, "")
 	expect(learnerDeadline-time.Second, unstarted, silent, "")
 	expect(learnerDeadline, unstarted, silent, etcdadmin.Remove)
 
 	// A learner that answers gets all the time that it needs, even if only its peers can reach it
 	// because it fetches a snapshot.
-	expect(learnerDeadline, behind, heard, "")
-	expect(3*learnerDeadline, unstarted, heard, "")
-	expect(5*learnerDeadline, down, heard, "")
-	expect(5*learnerDeadline, caughtUp, heard, etcdadmin.Promote)
+	expect(learnerDeadline, behind, responding, "")
+	expect(3*learnerDeadline, unstarted, responding, "")
+	expect(5*learnerDeadline, down, responding, "")
+	expect(5*learnerDeadline, caughtUp, responding, etcdadmin.Promote)
 
 	// A learner that ran but is gone is removed after the deadline, counted from its last answer.
 	expect(6*learnerDeadline, down, silent, "")
-	expect(7*learnerDeadline-time.Second, down, heard, "")
+	expect(7*learnerDeadline-time.Second, down, responding, "")
 	expect(7*learnerDeadline, down, silent, "")
 	expect(8*learnerDeadline-time.Second, down, silent, "")
 	expect(8*learnerDeadline, down, silent, etcdadmin.Remove)

@@ -18,7 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// lossEvery is the shortest pause between two looks at the balancer.
+// lossEvery is the shortest pause between two requests to the balancer.
 const lossEvery = 250 * time.Millisecond
 
 // PacketLoss moves etcd's leadership away from this master while it loses packets, which its balancer
@@ -49,7 +49,7 @@ func (p *PacketLoss) Run(ctx context.Context) error {
 		p.lossy.Store(err == nil && s.LosesPackets())
 		known = s.Changed
 		if p.Lossy() {
-			known = time.Time{} // the member may become the leader without any news
+			known = time.Time{} // the member may become the leader while the balancer's status stays the same
 			p.check(ctx, time.Now())
 		}
 	}
@@ -124,17 +124,17 @@ func successor(leader *etcdserverpb.StatusResponse, members []*etcdserverpb.Memb
 			voters++
 		}
 	}
-	sound := map[uint64]bool{} // one member may answer for another
+	healthy := map[uint64]bool{} // one member may answer for another
 	for name, s := range others {
 		if !canSucceed(s, leader) {
 			continue
 		}
 		id := s.Header.GetMemberId()
-		if len(sound) == 0 {
+		if len(healthy) == 0 {
 			first = candidate{name, id}
 		}
-		sound[id] = true
-		if len(sound) > voters/2 {
+		healthy[id] = true
+		if len(healthy) > voters/2 {
 			return first, true
 		}
 	}

@@ -32,9 +32,9 @@ const (
 	// rejoinTimeout is how long one attempt may take, since other changes of members have to
 	// finish first.
 	rejoinTimeout = time.Minute
-	// doubtRetry is how long to wait after it was doubtful which member is wrong, and minRebuildInterval
+	// confirmRetry is how long to wait after it was doubtful which member is wrong, and minRebuildInterval
 	// the minimum time between two rebuilds of a damaged member.
-	doubtRetry         = 30 * time.Second
+	confirmRetry       = 30 * time.Second
 	minRebuildInterval = 24 * time.Hour
 )
 
@@ -53,14 +53,14 @@ type Rejoiner struct {
 	Record      func(event.Event)
 	Logger      *slog.Logger
 
-	looked    atomic.Bool               // alone is valid
-	alone     atomic.Pointer[time.Time] // since when the member has had no leader; nil: it has one
-	why       atomic.Pointer[string]    // why the member is being replaced; nil: it is not
-	leftOut   atomic.Pointer[situation] // the situation in which the member stays out until somebody acts; nil: there is none
-	lastError string                    // the last obstacle that was logged
+	checked         atomic.Bool               // leaderlessSince is valid
+	leaderlessSince atomic.Pointer[time.Time] // since when the member has had no leader; nil: it has one
+	why             atomic.Pointer[string]    // why the member is being replaced; nil: it is not
+	leftOut         atomic.Pointer[situation] // the situation in which the member stays out until somebody acts; nil: there is none
+	lastError       string                    // the last obstacle that was logged
 
-	doubted time.Time // when it was last unclear whether this member is the wrong one
-	settled time.Time // when it last compared the members for the alarm CORRUPT
+	unconfirmedAt time.Time // when it was last unclear whether this member is the wrong one
+	settled       time.Time // when it last compared the members for the alarm CORRUPT
 }
 
 // NewRejoiner returns the Rejoiner of this master's member.
@@ -152,21 +152,21 @@ func (r *Rejoiner) others(s situation) *etcdadmin.Admin {
 }
 
 // Follows reports whether the member had a leader at the last check.
-func (r *Rejoiner) Follows() bool { return r.looked.Load() && r.alone.Load() == nil }
+func (r *Rejoiner) Follows() bool { return r.checked.Load() && r.leaderlessSince.Load() == nil }
 
 // noteLeader records since when the member has had no leader.
 func (r *Rejoiner) noteLeader(serves bool) {
-	defer r.looked.Store(true)
+	defer r.checked.Store(true)
 	if serves {
-		r.alone.Store(nil)
-	} else if r.alone.Load() == nil {
+		r.leaderlessSince.Store(nil)
+	} else if r.leaderlessSince.Load() == nil {
 		now := time.Now().UTC().Truncate(time.Second)
-		r.alone.Store(&now)
+		r.leaderlessSince.Store(&now)
 	}
 }
 
 func (r *Rejoiner) situation(ctx context.Context) situation {
-	s := situation{away: !etcdconf.OwnsAddress(r.Etcd), interrupted: etcddata.Rejoining(r.Etcd.StateDir)}
+	s := situation{wrongAddress: !etcdconf.OwnsAddress(r.Etcd), interrupted: etcddata.Rejoining(r.Etcd.StateDir)}
 	s.manual = !r.Etcd.Uses(config.AutoRebuild)
 	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	st, err := etcdconn.Status(asked, r.Self)
@@ -174,7 +174,7 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 	s.serves = err == nil && st.Leader != 0
 	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdadmin.Corrupt) })
 	s.keep = etcddata.Discarded(r.Etcd.StateDir)
-	if s.away || s.keep != nil || s.serves && !s.alarmed {
+	if s.wrongAddress || s.keep != nil || s.serves && !s.alarmed {
 		return s
 	}
 	in, err := etcddata.ReadIntent(r.Etcd.StateDir)
@@ -197,7 +197,7 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 			if etcddata.Diverged(r.Etcd.StateDir) != "" {
 				return s // it has the only copy of some writes
 			}
-			s.rolledBack, s.spared = r.rolledBack(ctx, in)
+			s.rolledBack, s.dispensable = r.rolledBack(ctx, in)
 			if s.rolledBack != "" {
 				return s
 			}
@@ -211,10 +211,10 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 	if err != nil {
 		return s
 	}
-	s.corrupt, s.spared = etcdadmin.MayRebuild(ms, in.MemberID, r.Etcd.PeerURL)
+	s.corrupt, s.dispensable = etcdadmin.MayRebuild(ms, in.MemberID, r.Etcd.PeerURL)
 	s.canReturn = s.interrupted != "" && etcdadmin.CanReturn(ms, in.MemberID, r.Etcd)
-	if s.interrupted == "" && s.spared && (s.corrupt || s.fault != "") {
-		s.spared = r.isWrong(ctx, ms, in.MemberID)
+	if s.interrupted == "" && s.dispensable && (s.corrupt || s.fault != "") {
+		s.dispensable = r.damageConfirmed(ctx, ms, in.MemberID)
 	}
 	return s
 }
@@ -234,11 +234,11 @@ func (r *Rejoiner) mastersOf(g etcddata.Generation, reported []etcddata.Reported
 	return names, unnamed
 }
 
-// isWrong reports whether this member's data is what must be discarded: a majority has other data, and it
+// damageConfirmed reports whether this member's data is what must be discarded: a majority has other data, and it
 // was not replaced recently. After a negative result it waits for a while, since the check reads
 // every key.
-func (r *Rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
-	if time.Since(r.doubted) < doubtRetry {
+func (r *Rejoiner) damageConfirmed(ctx context.Context, ms []etcdadmin.MemberStatus, id string) bool {
+	if time.Since(r.unconfirmedAt) < confirmRetry {
 		return false
 	}
 	why := "no majority confirms the damage"
@@ -247,7 +247,7 @@ func (r *Rejoiner) isWrong(ctx context.Context, ms []etcdadmin.MemberStatus, id 
 	} else if r.Admin.Agree(ctx, ms, id) {
 		return true
 	}
-	r.doubted = time.Now()
+	r.unconfirmedAt = time.Now()
 	r.Logger.Warn("the etcd member is said to be damaged, but is not replaced automatically", "reason", why)
 	return false
 }
@@ -296,7 +296,7 @@ func aside(dir string) string {
 func (r *Rejoiner) Report() *status.OwnEtcd {
 	state, why := etcddata.InspectData(r.Etcd.StateDir, r.Etcd.DataDir)
 	o := &status.OwnEtcd{Data: string(state), Why: why, Diverged: etcddata.Diverged(r.Etcd.StateDir), Rewound: etcddata.Rewound(r.Etcd.StateDir)}
-	if since := r.alone.Load(); since != nil {
+	if since := r.leaderlessSince.Load(); since != nil {
 		o.AloneSince = *since
 	}
 	if why := r.why.Load(); why != nil {
@@ -311,7 +311,7 @@ func (r *Rejoiner) Report() *status.OwnEtcd {
 
 // rolledBack returns why the member, which does not serve, cannot continue with data from an older disk
 // image, or "". It also reports whether the others can spare it.
-func (r *Rejoiner) rolledBack(ctx context.Context, in etcddata.Intent) (why string, spared bool) {
+func (r *Rejoiner) rolledBack(ctx context.Context, in etcddata.Intent) (why string, dispensable bool) {
 	why, id := etcddata.Outdated(r.Etcd.StateDir), in.MemberID
 	if why == "" && in.State != etcddata.Removed {
 		return "", false
@@ -323,6 +323,6 @@ func (r *Rejoiner) rolledBack(ctx context.Context, in etcddata.Intent) (why stri
 	if successor, ok := etcdadmin.Successor(ms, in, r.Etcd); ok {
 		why, id = "its data is from before it was last rebuilt, as after a return to an older disk image", successor
 	}
-	_, spared = etcdadmin.MayRebuild(ms, id, r.Etcd.PeerURL)
-	return why, spared
+	_, dispensable = etcdadmin.MayRebuild(ms, id, r.Etcd.PeerURL)
+	return why, dispensable
 }

@@ -22,18 +22,18 @@ var situations = map[string]struct {
 	"but it has later writes":                       {situation{overtaken: generation(etcddata.Recovering), hasLaterWrites: true}, false},
 	"the cluster was restored from a backup":        {situation{overtaken: generation(etcddata.Restoring)}, false},
 	"its own cluster still has a quorum":            {situation{serves: true, overtaken: generation(etcddata.Recovering)}, false},
-	"its data differ":                               {situation{serves: true, corrupt: true, spared: true}, true},
+	"its data differ":                               {situation{serves: true, corrupt: true, dispensable: true}, true},
 	"its data differ, and the others are no quorum": {situation{serves: true, corrupt: true}, false},
-	"its database is damaged":                       {situation{fault: "damaged", spared: true}, true},
+	"its database is damaged":                       {situation{fault: "damaged", dispensable: true}, true},
 	"and another one is being made anew":            {situation{fault: "damaged"}, false},
 	"it was cut off in the middle":                  {situation{interrupted: "damaged"}, true},
 	"cut off, and the others cannot do without it":  {situation{interrupted: "damaged", canReturn: true}, false},
-	"cut off, and they can":                         {situation{interrupted: "damaged", canReturn: true, spared: true}, true},
-	"a copy of its disk, elsewhere":                 {situation{away: true, overtaken: generation(etcddata.Recovering)}, false},
-	"such a copy that was made in the middle":       {situation{away: true, interrupted: "damaged"}, false},
-	"its disk was rolled back":                      {situation{rolledBack: "older", spared: true}, true},
+	"cut off, and they can":                         {situation{interrupted: "damaged", canReturn: true, dispensable: true}, true},
+	"a copy of its disk, elsewhere":                 {situation{wrongAddress: true, overtaken: generation(etcddata.Recovering)}, false},
+	"such a copy that was made in the middle":       {situation{wrongAddress: true, interrupted: "damaged"}, false},
+	"its disk was rolled back":                      {situation{rolledBack: "older", dispensable: true}, true},
 	"rolled back, and needed for a quorum":          {situation{rolledBack: "older"}, false},
-	"rolled back, with rebuilds off":                {situation{rolledBack: "older", spared: true, manual: true}, false},
+	"rolled back, with rebuilds off":                {situation{rolledBack: "older", dispensable: true, manual: true}, false},
 	"a person chose the other cluster":              {situation{serves: true, manual: true, keep: []string{"m2"}}, true},
 	"it is done":                                    {situation{interrupted: "damaged", serves: true}, false},
 }
@@ -49,7 +49,7 @@ func TestRejoins(t *testing.T) {
 // A mutant breaks a rule by changing the state, and at least one case must detect it.
 func TestRejoinMutants(t *testing.T) {
 	for what, mistake := range map[string]func(*situation){
-		"the others need not be a quorum": func(s *situation) { s.spared = true },
+		"the others need not be a quorum": func(s *situation) { s.dispensable = true },
 		"a restored cluster takes everybody in": func(s *situation) {
 			if s.overtaken != nil {
 				s.overtaken = &etcddata.Generation{Cause: etcddata.Recovering}
@@ -57,7 +57,7 @@ func TestRejoinMutants(t *testing.T) {
 		},
 		"a member that works is given up":        func(s *situation) { s.serves = false },
 		"what was cut off stays so":              func(s *situation) { s.interrupted = "" },
-		"a copy acts for the original":           func(s *situation) { s.away = false },
+		"a copy acts for the original":           func(s *situation) { s.wrongAddress = false },
 		"the cluster needs it, and it goes on":   func(s *situation) { s.canReturn = false },
 		"a replaced master comes back by itself": func(s *situation) { s.unnamed = "" },
 		"writes are given up":                    func(s *situation) { s.hasLaterWrites = false },

@@ -9,22 +9,22 @@ import (
 
 // situation is everything that decides whether this master's member has to be replaced.
 type situation struct {
-	manual      bool     // the configuration has turned automatic rebuilds off
-	away        bool     // this machine does not have its master's configured address
-	interrupted string   // the reason of an interrupted attempt; empty: there was none
-	serves      bool     // the member answers and has a leader
-	alarmed     bool     // the cluster has the alarm CORRUPT, whichever member that names
-	corrupt     bool     // the members report that its data differs from the others'
-	fault       string   // why it does not start with its data; empty: it is usable
-	rolledBack  string   // why its data, from an older disk image, cannot catch up; empty: it can
-	keep        []string // the masters whose data a person has chosen instead of its own; nil: none
+	manual       bool     // the configuration has turned automatic rebuilds off
+	wrongAddress bool     // this machine does not have its master's configured address
+	interrupted  string   // the reason of an interrupted attempt; empty: there was none
+	serves       bool     // the member answers and has a leader
+	alarmed      bool     // the cluster has the alarm CORRUPT, whichever member that names
+	corrupt      bool     // the members report that its data differs from the others'
+	fault        string   // why it does not start with its data; empty: it is usable
+	rolledBack   string   // why its data, from an older disk image, cannot catch up; empty: it can
+	keep         []string // the masters whose data a person has chosen instead of its own; nil: none
 	// overtaken is the newer generation of the cluster in which other masters are; nil: there is
 	// none.
 	overtaken      *etcddata.Generation
 	mastersIn      []string // the masters that report to be in it
 	unnamed        string   // one of them whose configuration has no master with this name and address
 	hasLaterWrites bool     // the member served when that generation began, and has writes that it lacks
-	spared         bool     // the others have a quorum without it, and no other member is being replaced
+	dispensable    bool     // the others have a quorum without it, and no other member is being replaced
 	canReturn      bool     // an attempt was started, but the member can still continue with its old data
 }
 
@@ -41,13 +41,13 @@ func (s situation) mustRejoin() (why string, do bool) {
 // needsRebuild is mustRejoin with automatic rebuilds on.
 func (s situation) needsRebuild() (why string, do bool) {
 	switch {
-	case s.away:
+	case s.wrongAddress:
 		return "", false
 	case s.keep != nil:
 		return "hactl recover --keep chose the data of " + strings.Join(s.keep, " and "), true
-	case s.corrupt && s.spared:
+	case s.corrupt && s.dispensable:
 		return "its data differs from the others'", true
-	case s.interrupted != "" && !s.serves && (s.spared || !s.canReturn):
+	case s.interrupted != "" && !s.serves && (s.dispensable || !s.canReturn):
 		return s.interrupted, true
 	case s.serves:
 		return "", false
@@ -61,9 +61,9 @@ func (s situation) needsRebuild() (why string, do bool) {
 		}
 		// A restore goes back in time on purpose, and asks the user of each master.
 		return why, s.overtaken.Cause == etcddata.Recovering
-	case s.rolledBack != "" && s.spared:
+	case s.rolledBack != "" && s.dispensable:
 		return s.rolledBack, true
-	case s.fault != "" && s.spared:
+	case s.fault != "" && s.dispensable:
 		return s.fault, true
 	}
 	return "", false

@@ -61,7 +61,7 @@ type Upkeep struct {
 	// Gauges reads the member's metrics.
 	Gauges     func(ctx context.Context, names ...string) (map[string]float64, error)
 	OtherDisks func() []upkeep.Disk
-	Calm       pressure.Deferral // lets a defragmentation wait while the quota is far
+	Deferral   pressure.Deferral // lets a defragmentation wait while the quota is far
 	Record     func(event.Event)
 	Logger     *slog.Logger
 
@@ -69,7 +69,7 @@ type Upkeep struct {
 	compacted    time.Time // when this master last compacted all history
 	full         time.Time // since when etcd has been out of space; zero: it is not
 	growth       growth
-	disk         diskPace
+	disk         syncLatency
 }
 
 // NewUpkeep returns the Upkeep of this master's member.
@@ -80,7 +80,7 @@ func NewUpkeep(env part.Env, otherDisks func() []upkeep.Disk) (*Upkeep, error) {
 		Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: env.Etcd.TLS, Logger: env.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c)}),
 		Client: env.Etcd.Cluster, Self: env.Self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
 		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: env.Probes.MemberGauges, OtherDisks: otherDisks,
-		Calm: env.Deferral("defragmentation"), Record: env.Record, Logger: env.Logger,
+		Deferral: env.Deferral("defragmentation"), Record: env.Record, Logger: env.Logger,
 	}, err
 }
 
@@ -134,9 +134,9 @@ func (k *Upkeep) check(ctx context.Context) error {
 	v.Leading = leading
 	// The lock's own writes are among the few that a full etcd accepts. Without any writes, it
 	// does not notice the pages that a compaction has freed.
-	stir := v.Compacted && upkeep.IsOutOfSpace(v.Members)
+	needsWrite := v.Compacted && upkeep.IsOutOfSpace(v.Members)
 	next := upkeep.Next(v)
-	if k.Calm.Waits(ctx, canWait(v, next), now) || next.Kind == upkeep.Nothing && !stir {
+	if k.Deferral.Waits(ctx, canWait(v, next), now) || next.Kind == upkeep.Nothing && !needsWrite {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)

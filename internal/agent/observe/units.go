@@ -130,8 +130,8 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 		now[s.Name] = s
 		before, seen := known[s.Name]
 		if !seen {
-			if duty, which := dutyOf(s); duty != "" { // it may have had this role for long
-				events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: duty, Reason: "as found", Detail: which, Result: "ok"})
+			if role, which := roleOf(s); role != "" { // it may have had this role for long
+				events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: role, Reason: "as found", Detail: which, Result: "ok"})
 			}
 			continue
 		}
@@ -147,11 +147,11 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 				Detail: fmt.Sprintf("pid %d, restarts %d", s.MainPID, s.Restarts), Result: "ok",
 			})
 		}
-		had, old := dutyOf(before)
-		switch duty, which := dutyOf(s); {
+		had, old := roleOf(before)
+		switch role, which := roleOf(s); {
 		case which == old:
-		case duty != "":
-			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: duty, Reason: "elected", Detail: which, Result: "ok"})
+		case role != "":
+			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: role, Reason: "elected", Detail: which, Result: "ok"})
 		case had != "" && before.MainPID == s.MainPID:
 			events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: "yields", Reason: cmp.Or(s.Status, unknownReason), Detail: old})
 		}
@@ -159,9 +159,9 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 	return now, events
 }
 
-// dutyOf returns a unit's current role in the cluster, from its own status line: an etcd member
+// roleOf returns a unit's current role in the cluster, from its own status line: an etcd member
 // "leads" in "term 5", a podmaster "holds" its singleton with "token 4001".
-func dutyOf(s units.State) (duty, which string) {
+func roleOf(s units.State) (role, which string) {
 	parts := strings.Split(s.Status, ", ")
 	switch {
 	case s.Name == master.Etcd && len(parts) == 3 && parts[0] == "leader": // leader, 3 members, term 5

@@ -54,7 +54,7 @@ func TestMaintenanceIsRecorded(t *testing.T) {
 			return []units.State{{Name: c.unit, Active: units.Active, MainPID: 7, Status: status}}
 		}
 		known, first := unitEvents(nil, state(c.before))
-		if duty, _ := dutyOf(state(c.before)[0]); (duty != "") != (len(first) == 1 && first[0].Reason == "as found") {
+		if role, _ := roleOf(state(c.before)[0]); (role != "") != (len(first) == 1 && first[0].Reason == "as found") {
 			t.Errorf("%s: %q at the first look: %+v", c.unit, c.before, first)
 		}
 		_, events := unitEvents(known, state(c.now))

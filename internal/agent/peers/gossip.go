@@ -70,18 +70,18 @@ func (a Announcer) Run(ctx context.Context) error {
 	}, func(why string) { g.env.Logger.Warn("the API server's new state could not be gossiped", "err", why) })
 }
 
-// WarnBalancer makes this master's balancer probe a backend immediately if its master looks ill to
-// gossip, until ctx ends. Only the balancer's own probe decides.
+// WarnBalancer makes this master's balancer probe a backend immediately if gossip suspects its
+// master, until ctx ends. Only the balancer's own probe decides.
 func (g *Gossip) WarnBalancer(ctx context.Context) error {
-	ill := map[string]bool{}
+	suspected := map[string]bool{}
 	for {
 		peers, changed := g.Peers()
 		for _, p := range peers {
 			now := p.State == gossip.Suspect || p.State == gossip.Dead || p.State == gossip.Left
-			if now && !ill[p.Name] {
+			if now && !suspected[p.Name] {
 				g.suspect(ctx, p.Name)
 			}
-			ill[p.Name] = now
+			suspected[p.Name] = now
 		}
 		select {
 		case <-ctx.Done():

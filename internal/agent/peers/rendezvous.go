@@ -44,7 +44,7 @@ type Rendezvous struct {
 	Tokens  *token.Store
 	Now     func() time.Time
 
-	news    chan struct{} // has an element when a spec has come
+	updated chan struct{} // has an element when a spec has come
 	foreign string        // the machines with another cluster's keys that were reported last
 
 	mu     sync.Mutex
@@ -81,7 +81,7 @@ func (m *Rendezvous) Run(ctx context.Context) error {
 	defer watch.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel() // after a panic, too
-	m.news = make(chan struct{}, 1)
+	m.updated = make(chan struct{}, 1)
 	watch.Go(func() { m.Tokens.Watch(ctx, m.receive, m.logWatchErrors()) })
 	for ctx.Err() == nil {
 		text, err := m.token()
@@ -105,7 +105,7 @@ func (m *Rendezvous) receive(o token.Spec) {
 	if !same {
 		m.Logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
 	}
-	latest.Wake(m.news)
+	latest.Wake(m.updated)
 }
 
 // logWatchErrors returns a function that logs errors of the watch, once for each change.
@@ -127,11 +127,11 @@ func (m *Rendezvous) setClosed(err error) {
 		why = err.Error()
 	}
 	m.mu.Lock()
-	news := why != m.closed
+	updated := why != m.closed
 	m.closed, m.known = why, true
 	m.mu.Unlock()
 	switch {
-	case !news || why == "":
+	case !updated || why == "":
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrNotGood):
 		m.Logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
 	default:
@@ -142,7 +142,7 @@ func (m *Rendezvous) setClosed(err error) {
 func (m *Rendezvous) wait(ctx context.Context) {
 	select {
 	case <-ctx.Done():
-	case <-m.news:
+	case <-m.updated:
 	case <-beat.After(recheckEvery):
 	}
 }
@@ -209,7 +209,7 @@ func (m *Rendezvous) open(ctx context.Context, text string) error {
 		select {
 		case err := <-done: // too early: the port is taken
 			return err
-		case <-m.news:
+		case <-m.updated:
 		case <-beat.After(recheckEvery):
 		}
 		now, err := m.token()

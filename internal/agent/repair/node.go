@@ -28,8 +28,8 @@ const (
 // NodeUnits returns the two units. The watchdog asks for their states in each round.
 func NodeUnits() []string { return []string{runtimeUnit, kubeletUnit} }
 
-// stater is a units.Manager that knows other units than its own.
-type stater interface {
+// stateReader is a units.Manager that knows other units than its own.
+type stateReader interface {
 	State(ctx context.Context, unit string) (units.State, error)
 }
 

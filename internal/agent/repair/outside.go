@@ -78,7 +78,7 @@ func (o *Outsider) step(ctx context.Context, now time.Time) bool {
 		return o.out // nobody has answered
 	}
 	known := collect.ReadOutside(o.Layout)
-	sight := membershipAnswer{
+	answer := membershipAnswer{
 		foreign: fmt.Sprintf("%x", list.Header.GetClusterId()) != in.ClusterID,
 		removed: in.State == etcddata.Removed,
 		stopped: o.out || known.Why != "",
@@ -90,13 +90,13 @@ func (o *Outsider) step(ctx context.Context, now time.Time) bool {
 		if fmt.Sprintf("%x", m.ID) != in.MemberID {
 			continue
 		}
-		sight.listed = true
+		answer.listed = true
 		if at := etcdlock.Elsewhere(asked, m.PeerURLs, o.local); at != "" {
-			sight.copied = true
+			answer.copied = true
 			why = fmt.Sprintf("member %s answers at %s: this machine has a copy of its disk", in.MemberID, at)
 		}
 	}
-	switch o.decide(&o.history, sight, now) {
+	switch o.decide(&o.history, answer, now) {
 	case stopUnits:
 		o.out = true
 		slices.Sort(names)

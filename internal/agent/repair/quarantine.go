@@ -176,7 +176,7 @@ func (s markState) mayReboot(after time.Duration, now time.Time) bool {
 	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= minRebootInterval
 }
 
-// confirm reports whether an ill host that has no mark in etcd has gone on failing for markConfirm
+// confirm reports whether a failing host that has no mark in etcd has gone on failing for markConfirm
 // while it could have had one.
 func (q *Quarantine) confirm(ctx context.Context, now time.Time) bool {
 	if q.published || q.state.Mark.IllSince.IsZero() {
@@ -274,7 +274,7 @@ func (q *Quarantine) put(ctx context.Context) error {
 func (q *Quarantine) stopSingletons(ctx context.Context) {
 	for _, name := range q.Singletons {
 		unit := master.Podmaster + name
-		if slices.Contains(q.state.Stopped, unit) || !q.running(ctx, unit) || !q.awaited(ctx, name) {
+		if slices.Contains(q.state.Stopped, unit) || !q.running(ctx, unit) || !q.hasOtherCandidate(ctx, name) {
 			continue
 		}
 		q.state.Stopped = append(q.state.Stopped, unit)
@@ -293,8 +293,8 @@ func (q *Quarantine) running(ctx context.Context, unit string) bool {
 	return err == nil && slices.ContainsFunc(states, func(s units.State) bool { return s.Name == unit && s.MainPID != 0 })
 }
 
-// awaited reports whether another master would take the singleton.
-func (q *Quarantine) awaited(ctx context.Context, name string) bool {
+// hasOtherCandidate reports whether another master would take the singleton.
+func (q *Quarantine) hasOtherCandidate(ctx context.Context, name string) bool {
 	prefix, err := etcdlock.Prefix(name)
 	if err != nil {
 		return false

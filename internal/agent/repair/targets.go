@@ -32,7 +32,7 @@ func targets(c *config.Cluster, self config.Master, p *probe.Probes) []watchdog.
 	limits := c.Watchdog.Limits
 	all := []watchdog.Target{
 		// The probe does not use the port for clients, which is closed until there is a quorum: a
-		// member that waits for one is not ill.
+		// member that waits for one has not failed.
 		{
 			Unit: master.Etcd, Needs: []string{needsCPU}, Probe: p.Member(), Grace: etcdGrace,
 			Limits: limitsOf(limits, limits.Etcd), Goroutines: watchdog.Goroutines(p.Etcd, p.MetricsURL(config.EtcdMetricsPort, "/metrics")),

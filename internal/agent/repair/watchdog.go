@@ -50,7 +50,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 	})
 	all := targets(cfg.Cluster, cfg.Self, cfg.Probes)
 	needs := map[string]health.Check{needsEtcd: cfg.Etcd.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer}
-	if host, ok := cfg.Manager.(stater); ok && cfg.Cluster.StaticPods() {
+	if host, ok := cfg.Manager.(stateReader); ok && cfg.Cluster.StaticPods() {
 		needs[needsRuntime] = runtimeAnswers(cfg.Layout)
 		all, w.supervisor.node = append(all, nodeTargets(needs[needsRuntime], kubeletHealth)...), host
 	}
@@ -90,7 +90,7 @@ func (w *Watchdog) Units() []watchdog.TargetStatus {
 // it does once a round.
 type supervisor struct {
 	units.Manager
-	node  stater // nil: the kubelet and its runtime are not watched
+	node  stateReader // nil: the kubelet and its runtime are not watched
 	asked atomic.Pointer[time.Time]
 }
 

@@ -51,9 +51,9 @@ func missedFault(t *testing.T, mistake func(*Missing)) string {
 		now = now.Add(s.after)
 		agent, on, follows = s.agent, s.on, s.follows
 		m.check(t.Context(), now)
-		told, err := m.Answer(t.Context())
-		if got := told.For["m2"].Duration(); err != nil || got != s.want || told.Config != "c" {
-			return fmt.Sprintf("%s: missed for %v, want %v (%+v, %v)", s.what, got, s.want, told, err)
+		reported, err := m.Answer(t.Context())
+		if got := reported.For["m2"].Duration(); err != nil || got != s.want || reported.Config != "c" {
+			return fmt.Sprintf("%s: missed for %v, want %v (%+v, %v)", s.what, got, s.want, reported, err)
 		}
 		if s.want > 0 && len(m.longerThan(s.want)) != 1 || len(m.longerThan(s.want+1)) != 0 {
 			return fmt.Sprintf("%s: longer than %v: %v", s.what, s.want, m.longerThan(s.want))

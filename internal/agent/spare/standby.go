@@ -40,8 +40,8 @@ import (
 const (
 	// standbyEvery is the pause between a spare's checks for lost masters.
 	standbyEvery = 15 * time.Second
-	// fitEvery is the pause between two checks whether this machine could be a master.
-	fitEvery = time.Hour
+	// preflightEvery is the pause between two checks whether this machine could be a master.
+	preflightEvery = time.Hour
 )
 
 // Standby waits, on a spare, for a lost master, and runs `hactl join` to replace it. Once this
@@ -56,12 +56,12 @@ type Standby struct {
 	ConfigHash  func() string                                      // of this machine's configuration
 	Hactl       command.Func
 
-	reported    atomic.Pointer[status.Spare]
-	unfit       string
-	checked     time.Time // when unfit was determined
-	retry       backoff.Backoff
-	pausedUntil time.Time // after a failure, do not try again before this time
-	why         string    // the reason of that failure
+	reported       atomic.Pointer[status.Spare]
+	preflightError string
+	checked        time.Time // when preflightError was determined
+	retry          backoff.Backoff
+	pausedUntil    time.Time // after a failure, do not try again before this time
+	why            string    // the reason of that failure
 }
 
 // NewStandby returns a spare's Standby.
@@ -99,9 +99,9 @@ func (s *Standby) Register(r prometheus.Registerer) {
 		func(s *status.Spare) bool { return s.Against != "" })
 }
 
-// StandsBy reports whether this machine is a spare: the cluster has spares, and this machine
+// IsSpare reports whether this machine is a spare: the cluster has spares, and this machine
 // neither is nor is about to be a member.
-func StandsBy(c *config.Cluster, l layout.Layout) bool {
+func IsSpare(c *config.Cluster, l layout.Layout) bool {
 	_, err := etcddata.ReadIntent(l.State())
 	return c.HasSpares() && (errors.Is(err, fs.ErrNotExist) || replacing(l) != "")
 }
@@ -139,10 +139,10 @@ func (s *Standby) check(ctx context.Context) bool {
 	case err == nil:
 		s.reported.Store(&status.Spare{Lost: lost, Takes: true})
 		return time.Now().After(s.pausedUntil) && s.replace(ctx, lost, "the previous attempt was interrupted")
-	case time.Since(s.checked) >= fitEvery:
-		s.checkFit(ctx)
+	case time.Since(s.checked) >= preflightEvery:
+		s.preflight(ctx)
 	}
-	now := status.Spare{Why: s.unfit, After: status.In(s.replaceAfter())}
+	now := status.Spare{Why: s.preflightError, After: status.In(s.replaceAfter())}
 	v, err := s.view(ctx)
 	if err != nil {
 		now.Why = err.Error()
@@ -150,24 +150,24 @@ func (s *Standby) check(ctx context.Context) bool {
 		return false
 	}
 	o := v.decide()
-	now.Lost, now.LostFor, now.Against, now.Takes = o.lost, status.In(o.gone), o.against, o.ready()
+	now.Lost, now.LostFor, now.Against, now.Takes = o.lost, status.In(o.gone), o.obstacle, o.ready()
 	before := s.Report()
 	s.reported.Store(&now)
-	if o.due && o.against != "" && o.against != before.Against {
-		s.recordEvent("hold", o.lost, o.against, "", 0)
+	if o.due && o.obstacle != "" && o.obstacle != before.Against {
+		s.recordEvent("hold", o.lost, o.obstacle, "", 0)
 	}
 	return o.ready() && s.replace(ctx, o.lost, fmt.Sprintf("it has been lost for %s", plain.About(o.gone)))
 }
 
-// checkFit finds out whether the join command would work here.
-func (s *Standby) checkFit(ctx context.Context) {
+// preflight finds out whether the join command would work here.
+func (s *Standby) preflight(ctx context.Context) {
 	_, err := s.Hactl(ctx, "join", "--dry-run", "--allow-even", "--name", s.Self.Name, "-o", "json")
 	if ctx.Err() != nil {
 		return
 	}
-	s.checked, s.unfit = time.Now(), ""
+	s.checked, s.preflightError = time.Now(), ""
 	if err != nil {
-		s.unfit = command.Details(err) // the message only counts the failed checks
+		s.preflightError = command.Details(err) // the message only counts the failed checks
 	}
 }
 
@@ -179,10 +179,10 @@ func (s *Standby) view(ctx context.Context) (vacancy, error) {
 	v := vacancy{
 		after: s.replaceAfter(), every: s.Cluster.Etcd.Backup.Every, slots: s.Cluster.Seats(),
 		self: etcddata.Peer{Name: s.Self.Name, URL: s.Self.EtcdPeerURL()}, config: s.ConfigHash(),
-		unfit: s.unfit,
+		preflightError: s.preflightError,
 	}
 	if time.Now().Before(s.pausedUntil) {
-		v.unfit = "the last attempt failed: " + s.why
+		v.preflightError = "the last attempt failed: " + s.why
 	}
 	for _, m := range s.Cluster.OtherMasters(s.Self.Name) {
 		v.masters = append(v.masters, m.Name)

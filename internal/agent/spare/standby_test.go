@@ -60,7 +60,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 			if args[1] == "--dry-run" {
 				return nil, nil
 			}
-			if replacing(l) != "m2" || !StandsBy(c, l) {
+			if replacing(l) != "m2" || !IsSpare(c, l) {
 				t.Error("nothing would go on if it was cut off now")
 			}
 			if broken == nil {
@@ -71,12 +71,12 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 		},
 	}
 	// see runs one check, and expects the spare to report this about the lost master.
-	see := func(what, against string, lost string) {
+	see := func(what, obstacle string, lost string) {
 		t.Helper()
 		if s.check(t.Context()) {
 			t.Fatalf("%s: it is a member", what)
 		}
-		if now := s.reported.Load(); now.Lost != lost || !strings.Contains(now.Against, against) || (against == "") != (now.Against == "") || now.Why != "" {
+		if now := s.reported.Load(); now.Lost != lost || !strings.Contains(now.Against, obstacle) || (obstacle == "") != (now.Against == "") || now.Why != "" {
 			t.Errorf("%s: it tells %+v", what, *now)
 		}
 	}
@@ -101,7 +101,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	broken = nil
 	time.Sleep(min(time.Until(s.pausedUntil), 2*time.Minute) - time.Millisecond) // the first check is just too early
 	began := time.Now()
-	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) || time.Since(began) != 15*time.Second || replacing(l) != "" || StandsBy(c, l) {
+	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) || time.Since(began) != 15*time.Second || replacing(l) != "" || IsSpare(c, l) {
 		t.Errorf("Run = %v after %v, and it reports %+v; want a member after 15s", err, time.Since(began), *s.reported.Load())
 	}
 	if err := s.Run(t.Context()); !errors.Is(err, supervise.ErrExit) {
@@ -123,7 +123,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 		t.Fatal(err)
 	}
 	broken = errors.New("etcd does not start")
-	if s.check(t.Context()) || replacing(l) != "m2" || !StandsBy(c, l) {
+	if s.check(t.Context()) || replacing(l) != "m2" || !IsSpare(c, l) {
 		t.Error("a command that was cut off is forgotten")
 	}
 }

@@ -25,25 +25,25 @@ type vacancy struct {
 	self    etcddata.Peer // the member that this machine would become
 	config  string        // the hash of its configuration
 
-	members []etcdadmin.MemberStatus // as seen from this machine
-	missing api.Witnesses
-	backups ledger.State
-	busy    bool   // a restart or another change is in progress, according to the restart lock
-	unfit   string // why this machine cannot be a master; empty: it can
+	members        []etcdadmin.MemberStatus // as seen from this machine
+	missing        api.Witnesses
+	backups        ledger.State
+	busy           bool   // a restart or another change is in progress, according to the restart lock
+	preflightError string // why this machine cannot be a master; empty: it can
 
 	maintenance downtime.Roster
 }
 
 // opening is a member slot that is free, or belongs to a lost master.
 type opening struct {
-	lost    string        // the lost master; empty: none is
-	gone    time.Duration // how long all healthy voters have not seen that master
-	due     bool          // that is long enough
-	against string        // why the slot cannot be taken now
+	lost     string        // the lost master; empty: none is
+	gone     time.Duration // how long all healthy voters have not seen that master
+	due      bool          // that is long enough
+	obstacle string        // why the slot cannot be taken now
 }
 
 // ready reports whether the spare should replace the master now.
-func (o opening) ready() bool { return o.due && o.against == "" }
+func (o opening) ready() bool { return o.due && o.obstacle == "" }
 
 // decide finds the slot that has been without its master for longest, and the reason against
 // taking it.
@@ -52,10 +52,10 @@ func (v vacancy) decide() opening {
 	if o.lost == "" {
 		o = v.free()
 	}
-	if o.lost == "" || o.against != "" || v.after == 0 || o.gone < v.after {
+	if o.lost == "" || o.obstacle != "" || v.after == 0 || o.gone < v.after {
 		return o
 	}
-	o.due, o.against = true, v.against(o.lost)
+	o.due, o.obstacle = true, v.obstacle(o.lost)
 	return o
 }
 
@@ -79,7 +79,7 @@ func (v vacancy) lost() (o opening) {
 		}
 		switch gone, err := v.missing.LostFor(m.Name, v.members); {
 		case err != nil && o.lost == "":
-			o = opening{lost: m.Name, against: err.Error()}
+			o = opening{lost: m.Name, obstacle: err.Error()}
 		case err == nil && gone > o.gone:
 			o = opening{lost: m.Name, gone: gone}
 		}
@@ -106,7 +106,7 @@ func (v vacancy) free() (o opening) {
 		}
 		switch gone, err := v.missing.LostFor(name, v.members); {
 		case err != nil:
-			return opening{lost: name, against: err.Error()}
+			return opening{lost: name, obstacle: err.Error()}
 		case gone > 0 && (o.lost == "" || gone < o.gone):
 			o = opening{lost: name, gone: gone}
 		}
@@ -114,8 +114,8 @@ func (v vacancy) free() (o opening) {
 	return o
 }
 
-// against says why the lost master must not be replaced now; empty: it can be.
-func (v vacancy) against(lost string) string {
+// obstacle says why the lost master must not be replaced now; empty: it can be.
+func (v vacancy) obstacle(lost string) string {
 	for _, name := range []string{lost, v.self.Name} {
 		if _, is := v.maintenance.Of(name); is {
 			return name + " is in maintenance"
@@ -124,18 +124,18 @@ func (v vacancy) against(lost string) string {
 	if why := v.quorum(lost); why != "" {
 		return why
 	}
-	if why := v.proof(lost); why != "" {
+	if why := v.backupObstacle(lost); why != "" {
 		return why
 	}
 	for _, m := range v.members {
-		if told, answers := v.missing[m.Name]; answers && told.Config != v.config {
+		if reported, answers := v.missing[m.Name]; answers && reported.Config != v.config {
 			return fmt.Sprintf("%s has a different configuration from this machine", m.Name)
 		}
 	}
 	if v.busy {
 		return "a restart or another change of etcd's members is in progress"
 	}
-	return v.unfit
+	return v.preflightError
 }
 
 // quorum says why the other members have no healthy quorum, or would not accept a new member now.
@@ -161,8 +161,8 @@ func reason(err error) string {
 	return err.Error()
 }
 
-// proof says what is wrong with the last backup that passed a test restore.
-func (v vacancy) proof(lost string) string {
+// backupObstacle says what is wrong with the last backup that passed a test restore.
+func (v vacancy) backupObstacle(lost string) string {
 	made, there := backups.Proven(v.backups, lost)
 	switch {
 	case v.backups.Proven == "":

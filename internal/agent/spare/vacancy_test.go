@@ -52,11 +52,11 @@ func inMaintenance(name string) func(*vacancy) {
 
 // vacancies are changes to this situation, and what the spare then does.
 var vacancies = []struct {
-	what    string
-	change  func(*vacancy)
-	lost    string
-	ready   bool
-	against string
+	what     string
+	change   func(*vacancy)
+	lost     string
+	ready    bool
+	obstacle string
 }{
 	{"lost for long", func(*vacancy) {}, "m2", true, ""},
 	{"only a person decides", func(v *vacancy) { v.after = 0 }, "m2", false, ""},
@@ -95,7 +95,7 @@ var vacancies = []struct {
 	{"another one is", inMaintenance("m3"), "m2", true, ""},
 	{"somebody restarts", func(v *vacancy) { v.busy = true }, "m2", false, "in progress"},
 	{"another configuration", func(v *vacancy) { v.config = "old" }, "m2", false, "m1 has a different configuration"},
-	{"this machine is not fit", func(v *vacancy) { v.unfit = "no kube-apiserver" }, "m2", false, "no kube-apiserver"},
+	{"this machine is not fit", func(v *vacancy) { v.preflightError = "no kube-apiserver" }, "m2", false, "no kube-apiserver"},
 }
 
 // Each of vacancyMistakes breaks one rule by changing the situation.
@@ -136,8 +136,8 @@ func vacancyFault(i int, mistake func(*vacancy)) string {
 	c, v := vacancies[i], lostForTwoHours()
 	c.change(&v)
 	mistake(&v)
-	if o := v.decide(); o.lost != c.lost || o.ready() != c.ready || !strings.Contains(o.against, c.against) || (o.against == "") != (c.against == "") {
-		return c.what + ": " + o.lost + ", " + o.against
+	if o := v.decide(); o.lost != c.lost || o.ready() != c.ready || !strings.Contains(o.obstacle, c.obstacle) || (o.obstacle == "") != (c.obstacle == "") {
+		return c.what + ": " + o.lost + ", " + o.obstacle
 	}
 	return ""
 }

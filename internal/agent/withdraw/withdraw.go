@@ -33,8 +33,8 @@ import (
 )
 
 const (
-	every     = time.Second
-	lookEvery = 2 * time.Second // a look asks every part of the cluster
+	every         = time.Second
+	evaluateEvery = 2 * time.Second // an evaluation asks every part of the cluster
 	// jobTime limits the wait for a unit, and retryAfter is the pause after a failure.
 	jobTime, retryAfter = 5 * time.Minute, 20 * time.Second
 )
@@ -53,14 +53,14 @@ type Keeper struct {
 	// Marker is a file that tells the next agent of stopped units: a forced end does not wait for it.
 	Marker string
 
-	roster  atomic.Pointer[downtime.Roster] // as last read
-	readErr error                           // of the last Read
-	rule    rule
-	looked  time.Time
-	why     string   // the reason of the rule's wish
-	owed    bool     // units may have been stopped, and have not all been seen running since
-	busy    sync.Map // the jobs in progress
-	jobs    sync.WaitGroup
+	roster    atomic.Pointer[downtime.Roster] // as last read
+	readErr   error                           // of the last Read
+	rule      rule
+	evaluated time.Time
+	why       string   // the reason of the desired state
+	mustStart bool     // units may have been stopped, and have not all been seen running since
+	busy      sync.Map // the jobs in progress
+	jobs      sync.WaitGroup
 }
 
 // New returns this master's Keeper. admin reaches all etcd members.
@@ -103,42 +103,43 @@ func (k *Keeper) Run(ctx context.Context) error {
 
 func (k *Keeper) step(ctx context.Context, now time.Time) {
 	if k.roster.Load() == nil {
-		k.owed = ondisk.Exists(k.Marker)
+		k.mustStart = ondisk.Exists(k.Marker)
 	}
 	own := k.own(ctx, now)
 	if k.roster.Load() == nil { // whether it is in maintenance is unknown
 		return
 	}
 	if !own.Withdrawn() {
-		k.rule, k.looked = rule{}, time.Time{}
-		if k.owed || own.Role == status.AsMaster && own.State == status.Ending {
-			k.owe(!k.bring(ctx, serve, "the maintenance ends"))
+		k.rule, k.evaluated = rule{}, time.Time{}
+		if k.mustStart || own.Role == status.AsMaster && own.State == status.Ending {
+			k.setMustStart(!k.reconcile(ctx, serve, "the maintenance ends"))
 		}
 		return
 	}
-	k.owe(true)
-	if now.Sub(k.looked) >= lookEvery {
-		k.looked = now
-		k.look(ctx, now)
+	k.setMustStart(true)
+	if now.Sub(k.evaluated) >= evaluateEvery {
+		k.evaluated = now
+		k.evaluate(ctx, now)
 	}
-	k.bring(ctx, k.rule.desired, k.why)
+	k.reconcile(ctx, k.rule.desired, k.why)
 }
 
-// owe sets owed, and the marker. If that fails, only a restart of the agent forgets it.
-func (k *Keeper) owe(owed bool) {
-	if owed && !k.owed {
+// setMustStart sets mustStart, and the marker. If that fails, only a restart of the agent forgets it.
+func (k *Keeper) setMustStart(mustStart bool) {
+	if mustStart && !k.mustStart {
 		_ = os.WriteFile(k.Marker, nil, 0o600)
-	} else if !owed && k.owed {
+	} else if !mustStart && k.mustStart {
 		_ = os.Remove(k.Marker)
 	}
-	k.owed = owed
+	k.mustStart = mustStart
 }
 
 // own returns this master's record; zero: it has none.
 func (k *Keeper) own(ctx context.Context, now time.Time) status.Maintenance {
 	if k.Changes.Due(now) {
 		all, err := limited(ctx, k.Read)
-		if k.readErr = err; err != nil {
+		k.readErr = err
+		if err != nil {
 			k.Changes.ReadAgain()
 		}
 		if err != nil && k.roster.Load() == nil { // an earlier agent may have stopped units
@@ -161,8 +162,8 @@ func limited(ctx context.Context, read func(context.Context) (downtime.Roster, e
 	return read(ctx)
 }
 
-// look asks whether the cluster needs this master. What is unknown counts as a need.
-func (k *Keeper) look(ctx context.Context, now time.Time) {
+// evaluate asks whether the cluster needs this master. What is unknown counts as a need.
+func (k *Keeper) evaluate(ctx context.Context, now time.Time) {
 	var r *status.Report
 	need := k.readErr
 	if need == nil {
@@ -171,10 +172,10 @@ func (k *Keeper) look(ctx context.Context, now time.Time) {
 	if need == nil {
 		need = restart.Needed(r, k.Self)
 	}
-	switch wish := k.rule.next(need != nil, now); {
-	case wish == serve && need != nil:
+	switch desired := k.rule.next(need != nil, now); {
+	case desired == serve && need != nil:
 		k.why = "the cluster needs this master despite its maintenance: " + need.Error()
-	case wish == stop && need == nil:
+	case desired == stop && need == nil:
 		k.why = "this master is in maintenance"
 		if r.Etcd.Leader == k.Self {
 			k.job(ctx, "move-leader", master.Etcd, k.why, func(ctx context.Context, _ string) error { return k.MoveLeader(ctx) })
@@ -182,9 +183,9 @@ func (k *Keeper) look(ctx context.Context, now time.Time) {
 	}
 }
 
-// bring starts the jobs that fulfil a wish, and reports whether none was needed. They run simultaneously, as the
+// reconcile starts the jobs that lead to the desired state, and reports whether none was needed. They run simultaneously, as the
 // virtual IP's hand-over requires.
-func (k *Keeper) bring(ctx context.Context, w desiredState, why string) (done bool) {
+func (k *Keeper) reconcile(ctx context.Context, w desiredState, why string) (done bool) {
 	asked, cancel := context.WithTimeout(ctx, etcdconn.Timeout)
 	defer cancel()
 	states, err := k.Manager.Units(asked)

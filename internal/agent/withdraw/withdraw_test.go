@@ -27,8 +27,8 @@ var stories = [][2]string{
 func tell(next func(*rule, bool, time.Time) desiredState) (wrong []string) {
 	for _, story := range stories {
 		r, got := &rule{}, ""
-		for i, look := range story[0] {
-			got += string("?_S"[next(r, look == '+', time.Unix(int64(1000+5*i), 0))])
+		for i, evaluate := range story[0] {
+			got += string("?_S"[next(r, evaluate == '+', time.Unix(int64(1000+5*i), 0))])
 		}
 		if got != story[1] {
 			wrong = append(wrong, story[0]+" gives "+got)
@@ -44,7 +44,7 @@ func TestRuleAndItsMutants(t *testing.T) {
 	for name, mutant := range map[string]func(*rule, bool, time.Time) desiredState{
 		"it never serves again": func(r *rule, _ bool, now time.Time) desiredState { return r.next(false, now) },
 		"one look is enough": func(r *rule, needed bool, now time.Time) desiredState {
-			r.next(needed, now.Add(-recallAfter))
+			r.next(needed, now.Add(-serveAfter))
 			return r.next(needed, now)
 		},
 		"it withdraws again at once": func(r *rule, needed bool, now time.Time) desiredState {

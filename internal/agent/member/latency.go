@@ -10,9 +10,9 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 )
 
-// diskPace measures how long this master's disk takes to sync a write. Masters exchange that by
+// syncLatency measures how long this master's disk takes to sync a write. Masters exchange that by
 // gossip, which only suggests a better leader: etcd decides whether to change it.
-type diskPace struct {
+type syncLatency struct {
 	gossiped atomic.Int64 // ms, rounded to steps, so that small changes are not gossiped
 
 	sum, count float64 // at the last measurement
@@ -22,7 +22,7 @@ type diskPace struct {
 }
 
 // measure calculates the average since the last measurement. It needs a minimum number of writes.
-func (d *diskPace) measure(got map[string]float64) {
+func (d *syncLatency) measure(got map[string]float64) {
 	sum, count := got[probe.SyncSum], got[probe.SyncCount]
 	if n := count - d.count; n >= 10 && sum >= d.sum {
 		d.now = time.Duration((sum - d.sum) / n * float64(time.Second))
@@ -44,7 +44,7 @@ func steps(d time.Duration) int64 {
 
 // leading returns what is known about the disk while this master's member leads. It counts as one
 // more check.
-func (d *diskPace) leading(v upkeep.View, others []upkeep.Disk, now time.Time) upkeep.Leading {
+func (d *syncLatency) leading(v upkeep.View, others []upkeep.Disk, now time.Time) upkeep.Leading {
 	own := v.Own()
 	if own == nil || own.Role != etcdadmin.Leader {
 		d.leads, d.slowChecks = time.Time{}, 0
