@@ -294,7 +294,7 @@ func applyOverSSH(c *cli.Context, e *env, cfg apply.Config, file string) error {
 		return err
 	}
 	defer session.Close()
-	cfg.Host = func(m config.Machine) apply.Host { return session.Host(m) }
+	cfg.Host = func(m config.Machine) remote.Runner { return session.Host(m) }
 	cfg.Adapt = applyHints(c, e, cfg.Cluster, file)
 	r, err := apply.Run(c.Context, cfg)
 	if r.MachinesDone && !cfg.DryRun && r.Lead != "" { // also if an add-on has failed, so that the user can look into it
@@ -334,7 +334,7 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 		r.Notes = append(r.Notes, "this is a practice copy with the real cluster's keys: when you are done, run hactl reset --force on its masters")
 		return nil
 	}
-	if _, err := contexts.Remember(o.Getenv, o.Cluster.Name, o.ClusterFile); err != nil {
+	if _, err := contexts.Add(o.Getenv, o.Cluster.Name, o.ClusterFile, false); err != nil {
 		r.Notes = append(r.Notes, "no context was added: "+err.Error())
 	}
 	for _, x := range contexts.Naming(o.Getenv, o.ClusterFile) {

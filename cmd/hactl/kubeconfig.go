@@ -2,7 +2,6 @@ package main
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"net/url"
 	"slices"
@@ -146,11 +145,9 @@ func kubeconfigFromMaster(c *cli.Context, e *env, cluster *config.Cluster, h *re
 	if person != nil {
 		flags = personFlags(*person)
 	}
-	data, err := h.Output(c.Context, append([]string{"env", exitcode.FormatEnv + "=json", "hactl", "kubeconfig", "--server=" + c.String("server")}, flags...)...)
-	if exit, ran := errors.AsType[*remote.ExitError](err); ran {
-		err = exitcode.Parse(exit.Code, []byte(exit.Stderr))
-	}
-	switch o.Admin = data; {
+	data, err := remote.Hactl(c.Context, h, remote.Command{Args: append([]string{"kubeconfig", "--server=" + c.String("server")}, flags...)})
+	o.Admin = data
+	switch {
 	case err != nil:
 		return fmt.Errorf("%s: %w", h.Name(), err)
 	case o.Path != "":

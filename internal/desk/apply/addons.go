@@ -15,7 +15,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/status"
@@ -236,12 +235,11 @@ func (r *run) listAddons(ctx context.Context) ([]addon.Info, error) {
 
 // servedAPIs returns the cluster's APIs as a chart asks for them.
 func (r *run) servedAPIs(ctx context.Context) ([]string, error) {
-	kubectl := []string{"env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "--request-timeout=30s"}
-	versions, err := r.lead().output(ctx, append(kubectl, "api-versions")...)
+	versions, err := r.lead().output(ctx, r.kubectlCommand("api-versions")...)
 	if err != nil {
 		return nil, fmt.Errorf("list the cluster's APIs on %s: %w", r.leadName(), err)
 	}
-	kinds, err := r.lead().output(ctx, append(kubectl, "api-resources", "--no-headers")...)
+	kinds, err := r.lead().output(ctx, r.kubectlCommand("api-resources", "--no-headers")...)
 	if len(kinds) == 0 && err != nil { // it also fails if only an aggregated API does not answer
 		return nil, fmt.Errorf("list the cluster's APIs on %s: %w", r.leadName(), err)
 	}
@@ -261,21 +259,17 @@ func (r *run) syncAddon(ctx context.Context, step addon.Step, q addon.Request) (
 	if err != nil {
 		return nil, err
 	}
-	m, out := r.lead(), &bytes.Buffer{}
+	m := r.lead()
 	if step != addon.Wait {
 		m = m.quiet()
 	}
-	err = m.host.Run(ctx, remote.Command{
-		Args:  slices.Concat([]string{"env", exitcode.FormatEnv + "=json", "hactl", "addon", "sync"}, r.Flags.Addon, []string{q.Name}),
-		Stdin: bytes.NewReader(request), Stdout: out, Stderr: m.progress,
-	})
-	if exit, ok := errors.AsType[*remote.ExitError](err); ok {
-		if err = exitcode.Parse(exit.Code, []byte(exit.Stderr)); strings.Contains(err.Error(), `command "sync"`) {
-			return nil, exitcode.Errorf(exitcode.Refused, "the hactl on %s is too old for add-ons in cluster.yaml", r.leadName()).WithHint("--packages DIR, to upgrade it")
-		}
+	args := slices.Concat([]string{"addon", "sync"}, r.Flags.Addon, []string{q.Name})
+	out, err := remote.Hactl(ctx, m.host, remote.Command{Args: args, Stdin: bytes.NewReader(request), Stderr: m.progress})
+	if err != nil && strings.Contains(err.Error(), `command "sync"`) {
+		return nil, exitcode.Errorf(exitcode.Refused, "the hactl on %s is too old for add-ons in cluster.yaml", r.leadName()).WithHint("--packages DIR, to upgrade it")
 	}
 	if err == nil {
-		err = json.Unmarshal(out.Bytes(), &reply)
+		err = json.Unmarshal(out, &reply)
 	}
 	if err != nil && step != addon.Wait {
 		err = fmt.Errorf("add-on %s: %w", q.Name, err)

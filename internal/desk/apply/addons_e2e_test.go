@@ -25,7 +25,7 @@ import (
 	"github.com/hactl/hactl/test/devcluster"
 )
 
-// devMaster is a Host whose commands reach the first master of a dev cluster.
+// devMaster is a remote.Runner whose commands reach the first master of a dev cluster.
 type devMaster struct{ *devcluster.Cluster }
 
 func (m devMaster) Run(ctx context.Context, c remote.Command) error {
@@ -76,7 +76,7 @@ func (w *workplace) apply(flags ...string) (*Result, error) {
 	set := func(flag string) bool { return slices.Contains(flags, flag) }
 	cfg := Config{
 		Desired: plan.Desired{Cluster: clusterOf(w.T, "masters: [{name: m1, address: 10.0.0.11}], addons: {"+w.entries+"}"), Prune: set("--prune")},
-		Host:    func(config.Machine) Host { return w.devMaster }, DryRun: set("--dry-run"), Verbose: true, Progress: &said,
+		Host:    func(config.Machine) remote.Runner { return w.devMaster }, DryRun: set("--dry-run"), Verbose: true, Progress: &said,
 		Confirm: func(question string) (bool, error) { w.asked += question; return set("--yes"), nil },
 	}
 	dev, err := config.LoadFiles(filepath.Join(w.Dir, "m1", layout.Layout{}.ConfigFile()))

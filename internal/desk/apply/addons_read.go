@@ -91,8 +91,8 @@ func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 	}
 	var values []string
 	for _, file := range entry.Values {
-		values = append(values, atDesk(file, dir))
-		_, err = helm.ReadValues(atDesk(file, dir))
+		values = append(values, localPath(file, dir))
+		_, err = helm.ReadValues(localPath(file, dir))
 		if err != nil {
 			return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
 		}
@@ -113,7 +113,7 @@ func (o *ownAddon) readFiles(files []string, dir string) error {
 	paths := slices.Clone(files)
 	for i, path := range paths {
 		if !strings.Contains(path, "://") { // Read says that it fetches none
-			paths[i] = atDesk(path, dir)
+			paths[i] = localPath(path, dir)
 		}
 	}
 	set, err := manifest.Read(paths, nil)

@@ -80,7 +80,7 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 func TestAChartThatFailsStopsTheRunBeforeAnyChange(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard}
-	cfg.Host = func(config.Machine) Host {
+	cfg.Host = func(config.Machine) remote.Runner {
 		return answers(func(c remote.Command) string {
 			switch {
 			case slices.Contains(c.Args, "survey"):
@@ -107,7 +107,7 @@ func TestAChartThatFailsHoldsUpNoRepair(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	for verdict, stops := range map[status.Verdict]bool{status.Healthy: true, status.Degraded: false, status.Down: false} {
 		master := answers(func(remote.Command) string { return "v1\n" })
-		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard, Host: func(config.Machine) Host { return master }}
+		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return master }}
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		r := running(cfg, verdict)
 		if err := r.checkAddons(t.Context()); (err != nil) != stops || r.applyAddons(t.Context()) == nil {
@@ -150,7 +150,7 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 		})
 		cfg := Config{
 			Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {shop: {files: [shop]}}")}, Progress: io.Discard,
-			Host: func(config.Machine) Host { return master }, Confirm: func(string) (bool, error) { return true, nil },
+			Host: func(config.Machine) remote.Runner { return master }, Confirm: func(string) (bool, error) { return true, nil },
 		}
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		c.edit(&cfg)
@@ -176,7 +176,7 @@ func TestOnlyPruneWithTheUsersFileUninstalls(t *testing.T) {
 			}
 			return "configmap/hactl-helm.shop.db\n"
 		})
-		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster), Prune: true}, Progress: io.Discard, Host: func(config.Machine) Host { return master }}
+		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster), Prune: true}, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return master }}
 		edit(&cfg)
 		r := running(cfg, status.Healthy)
 		if err := r.applyAddons(t.Context()); err != nil || !strings.Contains(fmt.Sprint(r.result.Notes), "release shop/db "+note) {
@@ -199,7 +199,7 @@ func TestAReleaseWaitsForTheCRDsOfBuiltInAddons(t *testing.T) {
 			}
 			return strings.Join(cfg.Addons.builtIn, "\n")
 		})
-		cfg.Host = func(config.Machine) Host { return master }
+		cfg.Host = func(config.Machine) remote.Runner { return master }
 		r := running(cfg, status.Healthy)
 		r.plan.Stages = []plan.Stage{{}}
 		r.awaitBuiltInAPIs(t.Context())

@@ -25,7 +25,7 @@ import (
 // Config is what Run needs.
 type Config struct {
 	plan.Desired
-	Host     func(config.Machine) Host
+	Host     func(config.Machine) remote.Runner
 	Identity []byte  // the key of Desired.Backup
 	Moment   *Moment // from which Desired.Backup was made; nil: it is an ordinary one
 	Files    NamedFiles
@@ -114,7 +114,7 @@ func (r *run) apply(ctx context.Context) (err error) {
 	r.result.planned(r.plan)
 	r.showSettings()
 	r.board.show(r.plan, r.DryRun)
-	r.result.see(r.input.Lead(), r.input.Status)
+	r.result.setHealth(r.input.Lead(), r.input.Status)
 	if r.DryRun {
 		stop := r.board.live()
 		err = r.prepare(ctx)
@@ -123,11 +123,11 @@ func (r *run) apply(ctx context.Context) (err error) {
 			r.result.Changed = false // the real run would be refused, too
 		}
 		stop()
-		err = errors.Join(err, r.foreseeRejoins())
+		err = errors.Join(err, r.predictRejoins())
 	} else if len(r.plan.Stages) > 0 {
 		err = r.change(ctx)
 	} else if r.result.Health == status.Down {
-		r.result.see(r.leadName(), r.settle(ctx, r.input.Status))
+		r.result.setHealth(r.leadName(), r.settle(ctx, r.input.Status))
 	}
 	if err != nil {
 		return err
@@ -290,9 +290,9 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 	}
 	r.tidy(ctx)
 	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers)) // only now, when no setting names them
-	r.result.see("", nil)
+	r.result.setHealth("", nil)
 	if r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
-		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
+		r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
 	return true, errors.Join(failed...)
 }

@@ -41,7 +41,7 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 	for together, want := range map[bool]int{false: 2, true: 3} {
 		synctest.Test(t, func(t *testing.T) {
 			all, stage := &crowd{}, plan.Stage{Together: together}
-			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 2, Host: func(config.Machine) Host { return all }}
+			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 2, Host: func(config.Machine) remote.Runner { return all }}
 			for _, name := range []string{"m1", "m2", "m3"} {
 				cfg.Cluster.Masters = append(cfg.Cluster.Masters, config.Master{Name: name})
 				stage.Tasks = append(stage.Tasks, plan.Task{Machine: name, Action: plan.Finalize})
@@ -88,7 +88,7 @@ func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m1 := &verdicts{next: c.says}
-			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
+			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) remote.Runner { return m1 }}
 			r := &run{
 				Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, plan: &plan.Plan{},
 				board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
@@ -108,7 +108,7 @@ func TestAFailedOptionalStageCostsNoVolumes(t *testing.T) {
 			restored = restored || strings.Contains(strings.Join(c.Args, " "), "volume restore")
 			return ""
 		})
-		cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) Host { return m1 }}
+		cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) remote.Runner { return m1 }}
 		cfg.Backup, cfg.Progress, cfg.Cluster.Addons.Storage.Backup.To = &plan.Backup{}, io.Discard, "dir:///share"
 		r := &run{
 			Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),

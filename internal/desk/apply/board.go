@@ -61,7 +61,7 @@ func (b *board) show(p *plan.Plan, whole bool) {
 		if e.last > e.first {
 			e.about += fmt.Sprintf(" (in %d turns)", e.last-e.first+1)
 		}
-		fmt.Fprintf(b.w, "plan %2d  %s\n", e.first, b.line(some(e.machines), e.about))
+		fmt.Fprintf(b.w, "plan %2d  %s\n", e.first, b.line(summarize(e.machines), e.about))
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Skipped)) {
 		fmt.Fprintf(b.w, "skip     %s\n", b.line(name, p.Skipped[name]))
@@ -139,8 +139,8 @@ func (b *board) line(machine, text string) string {
 	return plain.Line(fmt.Sprintf("%-*s  %s", b.width, machine, text))
 }
 
-// some names a few machines, and counts the others.
-func some(names []string) string {
+// summarize names a few machines, and counts the others.
+func summarize(names []string) string {
 	names = slices.SortedFunc(slices.Values(names), byName)
 	if len(names) > 5 {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:3], ", "), len(names)-3)
@@ -177,7 +177,8 @@ func (r *row) Write(p []byte) (int, error) {
 				text = r.adapt(text)
 			}
 		}
-		switch r.rest, r.kind = rest, kindOf(text, r.kind); {
+		r.rest, r.kind = rest, kindOf(text, r.kind)
+		switch {
 		case r.kind == omitted || r.kind == blank:
 		case r.summary != nil:
 			r.summary.add(r.machine, text, r.kind)

@@ -52,5 +52,5 @@ func kindOf(line string, before kind) kind {
 // bare returns a line without its time and indentation.
 func bare(line string) string { return strings.TrimSpace(elapsed.ReplaceAllString(line, "")) }
 
-// gist is the same for lines that differ only in sizes, addresses and other numbers.
-func gist(line string) string { return numbers.ReplaceAllString(bare(line), "0") }
+// withoutNumbers is the same for lines that differ only in sizes, addresses and other numbers.
+func withoutNumbers(line string) string { return numbers.ReplaceAllString(bare(line), "0") }

@@ -69,7 +69,7 @@ func (s *summary) add(machine, line string, k kind) {
 	s.tasks[machine] = append(last[max(0, len(last)-keptLines+1):], line)
 	switch k {
 	case warning, notice:
-		s.repeats[machine] = !s.warned.add(gist(line), bare(line), machine)
+		s.repeats[machine] = !s.warned.add(withoutNumbers(line), bare(line), machine)
 		if !s.repeats[machine] {
 			s.print(machine, bare(line))
 		}
@@ -99,7 +99,7 @@ func (s *summary) finish(machine, about string, err error, interrupted bool) {
 
 func (s *summary) endStage(now time.Time) {
 	for _, g := range s.done {
-		s.print(some(g.machines), fmt.Sprintf("%s (%s)", g.key, now.Sub(s.began).Round(time.Second)))
+		s.print(summarize(g.machines), fmt.Sprintf("%s (%s)", g.key, now.Sub(s.began).Round(time.Second)))
 	}
 	clear(s.tasks)
 	s.done, s.began, s.silence = nil, now, minSilence
@@ -157,13 +157,13 @@ func (s *summary) breakSilence(now time.Time) {
 	s.silence = min(2*s.silence, maxSilence)
 	var doing groups
 	for _, name := range s.atWork() {
-		if line := s.doing(name); len(doing) < maxReports-1 || slices.ContainsFunc(doing, func(g *group) bool { return g.key == gist(line) }) {
-			doing.add(gist(line), bare(line), name)
+		if line := s.doing(name); len(doing) < maxReports-1 || slices.ContainsFunc(doing, func(g *group) bool { return g.key == withoutNumbers(line) }) {
+			doing.add(withoutNumbers(line), bare(line), name)
 		} else {
 			doing.add("", "at other steps", name)
 		}
 	}
 	for _, g := range doing {
-		s.print(some(g.machines), fmt.Sprintf("after %s: %s", now.Sub(s.began).Round(time.Second), g.text))
+		s.print(summarize(g.machines), fmt.Sprintf("after %s: %s", now.Sub(s.began).Round(time.Second), g.text))
 	}
 }

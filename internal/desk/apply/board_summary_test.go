@@ -26,7 +26,9 @@ func logOf(t *testing.T, verbose bool, command func(name string, stderr io.Write
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		p, cfg := &plan.Plan{}, Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 32}
-		cfg.Host = func(m config.Machine) Host { return talker(func(w io.Writer) error { return command(m.Name, w) }) }
+		cfg.Host = func(m config.Machine) remote.Runner {
+			return talker(func(w io.Writer) error { return command(m.Name, w) })
+		}
 		for i, n := range stages {
 			p.Stages = append(p.Stages, plan.Stage{})
 			for range n {

@@ -36,7 +36,7 @@ const (
 
 // findChart returns helm's argument for a chart: its path on this machine, or what helm downloads. Errors begin with field.
 func findChart(field, chart, version, dir string) (string, error) {
-	path := atDesk(chart, dir)
+	path := localPath(chart, dir)
 	switch info, err := os.Stat(path); {
 	case err == nil:
 		return path, checkLocalChart(field, path, version, info.IsDir())

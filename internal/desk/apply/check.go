@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -141,23 +140,13 @@ func (r *run) unpack(ctx context.Context, in *inspection, hactl plan.File, packa
 	in.dialogs = append(in.dialogs, d)
 	for _, f := range packages {
 		if r.DryRun && err == nil {
-			err = in.lend(ctx, f, r.located(in, f))
+			err = in.putFile(ctx, f, r.located(in, f))
 		}
 	}
 	if err == nil && hactl.Path != "" {
 		in.program = in.dir + "/usr/libexec/hactl/hactl"
 		_, err = in.call(ctx, nil, "unpack", r.located(in, hactl), in.dir)
 	}
-	return err
-}
-
-func (m machine) lend(ctx context.Context, f plan.File, to string) error {
-	file, err := os.Open(f.Path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
-	_, err = m.call(ctx, file, "put", to, "600", strconv.FormatInt(f.Size, 10))
 	return err
 }
 

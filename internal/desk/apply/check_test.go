@@ -49,7 +49,7 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 	if err := os.WriteFile(file.Path, nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	cfg := Config{Desired: plan.Desired{Cluster: c}, Parallel: 2, Host: func(m config.Machine) Host { return station{n, m.Name} }}
+	cfg := Config{Desired: plan.Desired{Cluster: c}, Parallel: 2, Host: func(m config.Machine) remote.Runner { return station{n, m.Name} }}
 	n.run = &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Machines: map[string]plan.Facts{}}, board: newBoard(io.Discard, c, true), result: newResult(cfg)}
 	n.add(c.Machines())
 	var tasks []plan.Task

@@ -31,7 +31,7 @@ type NamedFiles struct {
 func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
 	n.content = map[string][]byte{}
 	via := c.ProxyConfig()
-	via.CredentialsFile = atDesk(c.Proxy.CredentialsFile, dir)
+	via.CredentialsFile = localPath(c.Proxy.CredentialsFile, dir)
 	for _, f := range []struct {
 		field, name string
 		path        *string
@@ -44,7 +44,7 @@ func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
 		if *f.path == "" {
 			continue
 		}
-		source := atDesk(*f.path, dir)
+		source := localPath(*f.path, dir)
 		text, err := os.ReadFile(source)
 		if err != nil {
 			return n, exitcode.Errorf(exitcode.Usage, "%s: %w", f.field, err).WithHint("name a file on this machine; a relative path begins at %s", dir)
@@ -58,7 +58,7 @@ func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
 	return n, err
 }
 
-func atDesk(file, dir string) string {
+func localPath(file, dir string) string {
 	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(file, "~/") {
 		return filepath.Join(home, file[2:])
 	}
@@ -113,7 +113,7 @@ func (r *run) withCopies(ctx context.Context, do func(context.Context, machine, 
 }
 
 // behindProxy returns h with the proxy in the environment of its commands, for apt, dnf and hactl's downloads.
-func (n NamedFiles) behindProxy(h Host) Host {
+func (n NamedFiles) behindProxy(h remote.Runner) remote.Runner {
 	if len(n.proxy) == 0 {
 		return h
 	}
@@ -122,11 +122,11 @@ func (n NamedFiles) behindProxy(h Host) Host {
 
 // proxied passes variables as the first line of the input, because sudo logs arguments, and ps shows them.
 type proxied struct {
-	Host
+	remote.Runner
 	variables string
 }
 
-// Run implements Host.
+// Run implements remote.Runner.
 func (p proxied) Run(ctx context.Context, c remote.Command) error {
 	switch {
 	case c.Stdin != nil:
@@ -134,8 +134,8 @@ func (p proxied) Run(ctx context.Context, c remote.Command) error {
 	case c.Secret == "":
 		c.Secret = p.variables
 	default: // a token: such a command only talks to the masters
-		return p.Host.Run(ctx, c)
+		return p.Runner.Run(ctx, c)
 	}
 	c.Args = append([]string{"sh", "-fc", `read -r v && export $v && exec "$@"`, "sh"}, c.Args...)
-	return p.Host.Run(ctx, c)
+	return p.Runner.Run(ctx, c)
 }

@@ -103,8 +103,8 @@ func needsRejoin(name string) error {
 		WithHint("if you have reinstalled the machine, or its certificate has expired: the same command with --rejoin %s", name)
 }
 
-// foreseeRejoins returns, for a dry run, the errors of the workers that would get no token although they need one.
-func (r *run) foreseeRejoins() error {
+// predictRejoins returns, for a dry run, the errors of the workers that would get no token although they need one.
+func (r *run) predictRejoins() error {
 	var faults []error
 	for _, t := range r.plan.Tasks() {
 		_, worker := r.Cluster.WorkerByName(t.Machine)

@@ -131,7 +131,7 @@ func (a *admission) run(t *testing.T) *run {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	a.ca, a.valid = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), map[string]string{}
-	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]")}, Parallel: 1, Host: func(m config.Machine) Host { return admitted{a, m.Master} }}
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]")}, Parallel: 1, Host: func(m config.Machine) remote.Runner { return admitted{a, m.Master} }}
 	if a.rejoin {
 		cfg.Rejoin = []string{"w1"}
 	}
@@ -253,7 +253,7 @@ func TestADryRunForeseesWhoMustRejoin(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.plan.Stages = []plan.Stage{{Tasks: []plan.Task{{Machine: "w1", Action: plan.JoinWorker}}}}
-		foreseen, happens := r.foreseeRejoins(), c.join(t)
+		foreseen, happens := r.predictRejoins(), c.join(t)
 		if (foreseen != nil) != c.refused || exitcode.HintOf(foreseen) != exitcode.HintOf(happens) {
 			t.Errorf("%s: the dry run says %v, and the join %v", name, foreseen, happens)
 		}

@@ -25,22 +25,22 @@ func (r *run) findRunningCluster(ctx context.Context) error {
 		return r.Backup == nil || r.input.Machines[m.Name].Role != plan.Worker
 	})
 	var mu sync.Mutex
-	see := func(s plan.Sighting) {
+	see := func(s plan.LiveAPIServer) {
 		mu.Lock()
 		defer mu.Unlock()
-		r.input.Sightings = append(r.input.Sightings, s)
+		r.input.LiveAPIServers = append(r.input.LiveAPIServers, s)
 	}
 	_ = each(r.Parallel, workers, func(m config.Machine) error {
 		if addresses, reaches := r.machines[m.Name].reachesAPI(ctx); reaches {
-			see(plan.Sighting{Worker: m.Name, Addresses: addresses})
+			see(plan.LiveAPIServer{Worker: m.Name, Addresses: addresses})
 		}
 		return nil
 	})
 	for i, path := range r.Kubeconfigs {
 		// Once the file's masters run, the control-plane endpoint may be theirs.
-		hosts, ca := kubeconfig.Living(ctx, path, r.input.Lead() == "")
+		hosts, ca := kubeconfig.Reachable(ctx, path, r.input.Lead() == "")
 		for _, host := range hosts {
-			see(plan.Sighting{Kubeconfig: path, Replaced: i == 0, CA: ca, Addresses: []string{host}})
+			see(plan.LiveAPIServer{Kubeconfig: path, Replaced: i == 0, CA: ca, Addresses: []string{host}})
 		}
 	}
 	return context.Cause(ctx)

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
-// answers is a Host that prints what a function returns for a command.
+// answers is a remote.Runner that prints what a function returns for a command.
 type answers func(remote.Command) string
 
 func (a answers) Run(_ context.Context, c remote.Command) error {
@@ -41,7 +41,7 @@ func TestARestoreAsksTheWorkersWhetherTheClusterLives(t *testing.T) {
 		`{"code": "front-door"}`: false,
 		`{"code": "node-not-ready", "text": "this machine has no certificate as a node: why"}`: false,
 	} {
-		host := func(m config.Machine) Host {
+		host := func(m config.Machine) remote.Runner {
 			return answers(func(c remote.Command) string {
 				switch {
 				case slices.Contains(c.Args, "survey") && m.Master:
@@ -77,7 +77,7 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 		have []string
 		join remote.Command
 	)
-	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2, Host: func(m config.Machine) Host {
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2, Host: func(m config.Machine) remote.Runner {
 		return answers(func(c remote.Command) string {
 			mu.Lock()
 			defer mu.Unlock()
@@ -108,7 +108,7 @@ func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
 	var forgotten []string
 	cfg := Config{
 		Desired: plan.Desired{Cluster: cluster}, Parallel: 1, Forget: func(name string) { forgotten = append(forgotten, name) },
-		Host: func(config.Machine) Host { return unreachable{} },
+		Host: func(config.Machine) remote.Runner { return unreachable{} },
 	}
 	p := &plan.Plan{Reassigned: []string{"shop"}}
 	for _, action := range []plan.Action{plan.Install, plan.Bootstrap} {

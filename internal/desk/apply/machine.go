@@ -25,14 +25,9 @@ const (
 	uploads = "/var/cache/hactl/uploads/"
 )
 
-// Host runs commands as root on a machine, like a *remote.Host.
-type Host interface {
-	Run(context.Context, remote.Command) error
-}
-
-// machine is a Host, and its line of progress.
+// machine runs commands, and has a line of progress.
 type machine struct {
-	host     Host
+	host     remote.Runner
 	progress io.Writer
 }
 
@@ -40,9 +35,7 @@ func (m machine) say(format string, args ...any) { fmt.Fprintf(m.progress, forma
 
 // call runs a script. With an input, it finishes even if the connection ends.
 func (m machine) call(ctx context.Context, stdin io.Reader, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	err := m.host.Run(ctx, remote.Command{Args: shell(args...), Stdin: stdin, Stdout: &out})
-	return out.Bytes(), err
+	return remote.Output(ctx, m.host, remote.Command{Args: shell(args...), Stdin: stdin})
 }
 
 // scripts each define the shell function of their name.
@@ -59,14 +52,7 @@ func shell(args ...string) []string {
 
 // hactl runs a command of hactl, shows its progress, and returns its output.
 func (m machine) hactl(ctx context.Context, secret string, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	err := m.host.Run(ctx, remote.Command{
-		Args: append([]string{"env", exitcode.FormatEnv + "=json", "hactl"}, args...), Secret: secret, Lease: commandLease, Stdout: &out, Stderr: m.progress,
-	})
-	if exit := (*remote.ExitError)(nil); errors.As(err, &exit) {
-		err = exitcode.Parse(exit.Code, []byte(exit.Stderr))
-	}
-	return out.Bytes(), err
+	return remote.Hactl(ctx, m.host, remote.Command{Args: args, Secret: secret, Lease: commandLease, Stderr: m.progress})
 }
 
 func (m machine) do(ctx context.Context, args ...string) error {
@@ -78,14 +64,23 @@ func (m machine) do(ctx context.Context, args ...string) error {
 func (m machine) quiet() machine { return machine{m.host, io.Discard} }
 
 func (m machine) output(ctx context.Context, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	err := m.host.Run(ctx, remote.Command{Args: args, Stdout: &out})
-	return out.Bytes(), err
+	return remote.Output(ctx, m.host, remote.Command{Args: args})
 }
 
 // put writes a small file.
 func (m machine) put(ctx context.Context, path, mode string, data []byte) error {
 	_, err := m.call(ctx, bytes.NewReader(data), "put", path, mode, strconv.Itoa(len(data)))
+	return err
+}
+
+// putFile copies a local file, for root only.
+func (m machine) putFile(ctx context.Context, f plan.File, to string) error {
+	file, err := os.Open(f.Path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	_, err = m.call(ctx, file, "put", to, "600", strconv.FormatInt(f.Size, 10))
 	return err
 }
 
@@ -99,16 +94,12 @@ func (m machine) upload(ctx context.Context, f plan.File) error {
 	if err := holds(); !errors.As(err, &exit) {
 		return err
 	}
-	file, err := os.Open(f.Path)
-	if err != nil {
-		return err
-	}
-	defer file.Close()
 	m.say("uploading %s (%d MB)", filepath.Base(f.Path), f.Size/1e6)
-	if _, err := m.call(ctx, file, "put", uploaded(f), "600", strconv.FormatInt(f.Size, 10)); err != nil {
+	if err := m.putFile(ctx, f, uploaded(f)); err != nil {
 		return err
 	}
-	if err = holds(); errors.As(err, &exit) {
+	err := holds()
+	if errors.As(err, &exit) {
 		return fmt.Errorf("%s has arrived with another checksum", f.Path)
 	}
 	return err

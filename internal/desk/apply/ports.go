@@ -115,7 +115,7 @@ func (p *portTrial) finish(ctx context.Context, all []*inspection) error {
 	for _, in := range all {
 		if p.closed[in] != nil {
 			faults = append(faults, fault(in.of.Name, exitcode.Errorf(exitcode.Unhealthy, "%s: %s", preflight.CheckFirewall, describeClosed(p.closed[in])).
-				WithHint("%s", p.cure(in, shown))))
+				WithHint("%s", p.firewallHint(in, shown))))
 		}
 	}
 	return errors.Join(faults...)
@@ -130,13 +130,13 @@ func describeClosed(bySource map[string][]string) string {
 	}
 	var parts []string
 	for _, ports := range slices.Sorted(maps.Keys(sources)) {
-		parts = append(parts, some(sources[ports])+" cannot reach its "+ports)
+		parts = append(parts, summarize(sources[ports])+" cannot reach its "+ports)
 	}
 	return strings.Join(parts, "; ")
 }
 
-// cure has all rules for the machine, because its firewall would also block what has not been tried.
-func (p *portTrial) cure(in *inspection, shown map[string]string) string {
+// firewallHint has all rules for the machine, because its firewall would also block what has not been tried.
+func (p *portTrial) firewallHint(in *inspection, shown map[string]string) string {
 	const insist = "--ignore-preflight " + preflight.CheckFirewall
 	firewall := ""
 	if in.prober != nil {

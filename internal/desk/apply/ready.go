@@ -30,7 +30,7 @@ func (r *run) finish(ctx context.Context) error {
 		r.result.Notes, r.result.Unready = append(r.result.Notes, reply.Notes...), *reply.Unready
 	}
 	if r.result.Changed || r.result.Health != status.Healthy {
-		r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
+		r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestARunWithoutChangesWaitsForTheAddons(t *testing.T) {
 		{`{}`, false, "0 0 [the hactl on m1 is too old"},
 	} {
 		cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]")
-		r := running(Config{Desired: plan.Desired{Cluster: cluster}, DryRun: c.dryRun, Host: func(config.Machine) Host { return c.reply }}, status.Healthy)
+		r := running(Config{Desired: plan.Desired{Cluster: cluster}, DryRun: c.dryRun, Host: func(config.Machine) remote.Runner { return c.reply }}, status.Healthy)
 		err := r.finish(t.Context())
 		if got := fmt.Sprint(exitcode.Of(err), r.result.Unready, r.result.Notes); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%+v: %s", c, got)

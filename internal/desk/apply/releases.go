@@ -15,7 +15,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/helm"
 	"github.com/hactl/hactl/internal/desk/kubeconfig"
 	"github.com/hactl/hactl/internal/desk/remote"
@@ -72,16 +71,15 @@ func (r *run) connectHelm(ctx context.Context) (path string, err error) {
 }
 
 func (r *run) kubectlWith(ctx context.Context, stdin []byte, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	c := remote.Command{Args: append([]string{"env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "--request-timeout=30s"}, args...), Stdout: &out}
+	c := remote.Command{Args: r.kubectlCommand(args...)}
 	if stdin != nil {
 		c.Stdin = bytes.NewReader(stdin)
 	}
-	err := r.lead().host.Run(ctx, c)
+	out, err := remote.Output(ctx, r.lead().host, c)
 	if err != nil {
 		return nil, fmt.Errorf("kubectl %s on %s: %w", args[0], r.leadName(), err)
 	}
-	return out.Bytes(), nil
+	return out, nil
 }
 
 // fetchCharts gets the charts of the releases among the add-ons.

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -70,7 +69,7 @@ func (r *Result) planned(p *plan.Plan) {
 	r.Skipped, r.Notes, r.Changed = p.Skipped, append(r.Notes, p.Notes...), r.DryRun && changes
 }
 
-func (r *Result) see(lead string, report *status.Report) {
+func (r *Result) setHealth(lead string, report *status.Report) {
 	r.Lead, r.Health = lead, ""
 	if report != nil {
 		r.Health = report.Verdict
@@ -124,10 +123,7 @@ func (r *Result) collect(machine string, err error) {
 		if machine == "" {
 			return
 		}
-		f := Failure{Machine: machine, Message: strings.TrimPrefix(err.Error(), machine+": ")}
-		if coded := (*exitcode.Error)(nil); errors.As(err, &coded) {
-			f.Hint = coded.Hint
-		}
+		f := Failure{Machine: machine, Message: strings.TrimPrefix(err.Error(), machine+": "), Hint: exitcode.HintOf(err)}
 		if !slices.Contains(r.Errors, f) {
 			r.Errors = append(r.Errors, f)
 		}

@@ -128,9 +128,14 @@ func (r *run) upgradeKubernetes(ctx context.Context, m machine, t plan.Task) err
 
 func (r *run) kubectl() string { return path.Join(r.Cluster.Kubernetes.BinDir, "kubectl") }
 
+// kubectlCommand returns the command line of a master's kubectl, as the administrator.
+func (r *run) kubectlCommand(args ...string) []string {
+	return append([]string{"env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "--request-timeout=30s"}, args...)
+}
+
 // drains reports whether a machine that is to leave has a node, and refuses if its pods would be lost.
 func (r *run) drains(ctx context.Context, name string) (bool, error) {
-	node, err := r.lead().output(ctx, "env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "get", "node", "--ignore-not-found", "-o", "name", "--", name)
+	node, err := r.lead().output(ctx, r.kubectlCommand("get", "node", "--ignore-not-found", "-o", "name", "--", name)...)
 	if err != nil || len(node) == 0 {
 		return false, err
 	}

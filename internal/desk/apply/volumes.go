@@ -21,7 +21,7 @@ func (r *run) localClaims(ctx context.Context) map[string][]string {
 		return nil
 	}
 	var volumes struct{ Items []drain.Volume }
-	out, err := r.lead().output(ctx, "env", "NO_PROXY=*", r.kubectl(), "--kubeconfig", layout.Layout{}.Kubeconfig("admin"), "--request-timeout=30s", "get", "persistentvolumes", "-o", "json")
+	out, err := r.lead().output(ctx, r.kubectlCommand("get", "persistentvolumes", "-o", "json")...)
 	r.input.ClaimsUnknown = err != nil || json.Unmarshal(out, &volumes) != nil
 	claims := map[string][]string{}
 	for _, name := range machines {
@@ -59,7 +59,7 @@ func (r *run) protectVolumes(ctx context.Context) error {
 	for line := range strings.Lines(string(out)) {
 		fmt.Fprintln(r.Progress, plain.Text(strings.TrimSpace(line)))
 	}
-	r.result.see(r.leadName(), r.settle(ctx, r.status(ctx)))
+	r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))
 	return errors.Join(err, fault(r.leadName(), failed))
 }
 

@@ -106,11 +106,6 @@ func Get(getenv func(string) string, name string) (Context, error) {
 	return Context{}, exitcode.Errorf(exitcode.Usage, "%w", ErrNone).WithHint("--context NAME, or hactl context use NAME; hactl context ls lists them")
 }
 
-// Remember is Add without force.
-func Remember(getenv func(string) string, name, clusterFile string) (changed bool, err error) {
-	return Add(getenv, name, clusterFile, false)
-}
-
 var validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._@-]{0,252}$`)
 
 func checkName(name string) error {

@@ -49,7 +49,7 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 	}
 	current("")
 	for i, k := range [][2]string{{"a", a}, {"b", b}, {"b", b}} {
-		if changed, err := Remember(env, k[0], k[1]); err != nil || changed != (i < 2) {
+		if changed, err := Add(env, k[0], k[1], false); err != nil || changed != (i < 2) {
 			t.Fatalf("%d: changed %v, %v", i, changed, err)
 		}
 		current("a")
@@ -66,7 +66,7 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	current("")
-	if _, err := Remember(env, "b", b); err != nil {
+	if _, err := Add(env, "b", b, false); err != nil {
 		t.Fatal(err)
 	}
 	current("")
@@ -88,7 +88,7 @@ func TestANameStaysWithItsCluster(t *testing.T) {
 		"other masters, by force": {address: "192.0.2.2", force: true},
 	} {
 		env, old, next := home(t), clusterFile(t, "192.0.2.1", ""), clusterFile(t, k.address, k.ssh)
-		if _, err := Remember(env, "prod", old); err != nil {
+		if _, err := Add(env, "prod", old, false); err != nil {
 			t.Fatal(err)
 		}
 		if k.gone {
@@ -113,7 +113,7 @@ func TestFilesThatPeopleWrite(t *testing.T) {
 	}
 	for _, bad := range []string{"contexts: [a]", "context: {a: b}", "contexts: {a: }", "contexts: {'a b': c}", "contexts: {a: b, a: c}"} {
 		write(t, Path(env), bad)
-		_, err := Remember(env, "x", clusterFile(t, "192.0.2.1", ""))
+		_, err := Add(env, "x", clusterFile(t, "192.0.2.1", ""), false)
 		if after, _ := os.ReadFile(Path(env)); exitcode.Of(err) != exitcode.Usage || string(after) != bad {
 			t.Errorf("%s: %v; it is now %q", bad, err, after)
 		}
@@ -133,7 +133,7 @@ func TestNoSimultaneousChangeIsLost(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {
-			if _, err := Remember(env, fmt.Sprint("c", i), file); err != nil {
+			if _, err := Add(env, fmt.Sprint("c", i), file, false); err != nil {
 				t.Error(err)
 			}
 		})

@@ -80,7 +80,8 @@ func read(getenv func(string) string) (*file, error) {
 		err = nil
 	}
 	for name, to := range f.Contexts {
-		if err = errors.Join(err, checkName(name)); to == "" {
+		err = errors.Join(err, checkName(name))
+		if to == "" {
 			err = errors.Join(err, fmt.Errorf("context %q names no file", name))
 		}
 	}

@@ -19,7 +19,7 @@ func TestARenewedIntermediateCAIsTheSameCluster(t *testing.T) {
 		return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 	}
 	r := Record{CA: issued(1)}
-	if same, other := r.HasKeysOf(issued(1)), r.HasKeysOf(issued(2)); !same || other {
+	if same, other := !r.HasOtherCA(issued(1)), !r.HasOtherCA(issued(2)); !same || other {
 		t.Errorf("with the same key: %v; with another: %v", same, other)
 	}
 }

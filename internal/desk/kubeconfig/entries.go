@@ -89,9 +89,9 @@ func (s settings) names() []string {
 	return names
 }
 
-// usurped returns one of the names if its cluster or context leads to another cluster than the last master's entry does.
+// foreignEntry returns one of the names if its cluster or context leads to another cluster than the last master's entry does.
 // A merge causes that: of two entries with the same name, kubectl keeps the first.
-func (s settings) usurped(f *api.Config) string {
+func (s settings) foreignEntry(f *api.Config) string {
 	names := s.names()
 	own := f.Clusters[names[len(names)-1]]
 	if own == nil {

@@ -166,7 +166,7 @@ func loadOwn(path, cluster string) (*api.Config, settings, error) {
 		return nil, settings{}, exitcode.Errorf(exitcode.Refused, "%s exists, and is not a kubeconfig that hactl wrote for %s", path, cluster).
 			WithHint(anotherFile)
 	}
-	if name := s.usurped(f); name != "" {
+	if name := s.foreignEntry(f); name != "" {
 		return nil, settings{}, exitcode.Errorf(exitcode.Refused, "in %s, the entry %s does not have the CA of hactl's other entries: it may be another cluster's", path, plain.Word(name)).
 			WithHint(anotherFile)
 	}

@@ -106,7 +106,7 @@ func (f *forwarder) serve(ctx context.Context, client net.Conn) {
 		_, _ = io.Copy(server, in)
 		_, _ = io.Copy(io.Discard, in) // closing with unread bytes would discard the server's last ones
 	}()
-	_, _ = io.Copy(client, io.TeeReader(server, &r.heard))
+	_, _ = io.Copy(client, io.TeeReader(server, &r.received))
 	if c, ok := client.(*net.TCPConn); ok && c.CloseWrite() == nil {
 		sleep.For(ctx, clientLimit)
 	}
@@ -136,7 +136,7 @@ func (f *forwarder) connect(ctx context.Context) (*route, net.Conn) {
 
 // pick is the function pick, which also makes its choice the first one to be asked next time.
 func (f *forwarder) pick(ctx context.Context, routes []*route) (*route, error) {
-	r, err := pick(ctx, routes, ask)
+	r, err := pick(ctx, routes, probe)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if slices.Contains(f.routes, r) {

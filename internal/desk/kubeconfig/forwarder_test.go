@@ -214,7 +214,7 @@ func TestPick(t *testing.T) {
 func TestLost(t *testing.T) {
 	silent := func() evidence {
 		return evidence{
-			ask: func(time.Duration) error { return context.DeadlineExceeded }, heard: func() bool { return false },
+			probe: func(time.Duration) error { return context.DeadlineExceeded }, received: func() bool { return false },
 			other: func() (time.Duration, bool) { return time.Second, true },
 		}
 	}
@@ -223,11 +223,11 @@ func TestLost(t *testing.T) {
 	}
 	for name, save := range map[string]func(*evidence){
 		"no other is ready":    func(e *evidence) { e.other = func() (time.Duration, bool) { return 0, false } },
-		"it sends to a client": func(e *evidence) { e.heard = func() bool { return true } },
-		"it is finishing":      func(e *evidence) { e.ask = func(time.Duration) error { return syscall.ECONNREFUSED } },
+		"it sends to a client": func(e *evidence) { e.received = func() bool { return true } },
+		"it is finishing":      func(e *evidence) { e.probe = func(time.Duration) error { return syscall.ECONNREFUSED } },
 		"the network is slow": func(e *evidence) {
-			e.ask = func(patience time.Duration) error {
-				return map[bool]error{true: context.DeadlineExceeded}[patience < 2*time.Second]
+			e.probe = func(probeTimeout time.Duration) error {
+				return map[bool]error{true: context.DeadlineExceeded}[probeTimeout < 2*time.Second]
 			}
 		},
 	} {

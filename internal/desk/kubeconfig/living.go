@@ -10,10 +10,10 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// Living returns the hosts at which an API server of the file's cluster answers, ready or not, and that cluster's
+// Reachable returns the hosts at which an API server of the file's cluster answers, ready or not, and that cluster's
 // CA. It tries every master and, if endpoint is set, the control-plane endpoint. A file that is missing, or not
 // hactl's, leads nowhere.
-func Living(ctx context.Context, path string, endpoint bool) (hosts []string, ca []byte) {
+func Reachable(ctx context.Context, path string, endpoint bool) (hosts []string, ca []byte) {
 	f, s, err := load(path)
 	if err != nil {
 		return nil, nil
@@ -33,7 +33,7 @@ func Living(ctx context.Context, path string, endpoint bool) (hosts []string, ca
 	for _, m := range targets {
 		wg.Go(func() {
 			routes := routesTo([]master{m}, ca)
-			answered, _ := pick(ctx, routes, ask)
+			answered, _ := pick(ctx, routes, probe)
 			for _, r := range routes {
 				r.probes.CloseIdleConnections()
 			}

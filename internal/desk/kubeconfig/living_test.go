@@ -10,7 +10,7 @@ import (
 func TestOnlyTheClustersOwnServersShowThatItLives(t *testing.T) {
 	k := newKeys(t)
 	o := k.options(t)
-	if hosts, _ := Living(t.Context(), o.Path, true); hosts != nil {
+	if hosts, _ := Reachable(t.Context(), o.Path, true); hosts != nil {
 		t.Errorf("without a file: %v", hosts)
 	}
 	servers := k.serveAll(t, o)
@@ -21,7 +21,7 @@ func TestOnlyTheClustersOwnServersShowThatItLives(t *testing.T) {
 	servers[2].Close()
 	newKeys(t).serve(t, "stranger", servers[2].Addr().String())
 	for endpoint, want := range map[bool][]string{false: {"127.203.39.1", "127.203.39.2"}, true: {"127.203.39.1", "127.203.39.2", "127.203.39.9"}} {
-		if hosts, ca := Living(t.Context(), o.Path, endpoint); !slices.Equal(hosts, want) || len(ca) == 0 {
+		if hosts, ca := Reachable(t.Context(), o.Path, endpoint); !slices.Equal(hosts, want) || len(ca) == 0 {
 			t.Errorf("with the endpoint %v: %v, want %v", endpoint, hosts, want)
 		}
 	}

@@ -10,23 +10,23 @@ import (
 )
 
 const (
-	watchEvery = 500 * time.Millisecond
-	patience   = time.Second // for a probe of a master that is in use
+	watchEvery   = 500 * time.Millisecond
+	probeTimeout = time.Second // for a probe of a master that is in use
 )
 
 // evidence is what can be found out about a route whose connections are quiet.
 type evidence struct {
-	ask   func(patience time.Duration) error
-	other func() (took time.Duration, ready bool) // asks the other routes
-	heard func() bool                             // whether it has sent anything to a client meanwhile
+	probe    func(timeout time.Duration) error
+	other    func() (took time.Duration, ready bool) // asks the other routes
+	received func() bool                             // whether it has sent anything to a client meanwhile
 }
 
 // lost reports whether a route's clients are better off connecting again. Without this, a watch on a
 // machine that has lost power hangs until client-go's ping fails, after 45 s.
 func lost(e evidence) bool {
 	// A machine that refuses is alive: its kernel ends the connections, or its balancer is finishing them.
-	alive := func(err error) bool { return err == nil || errors.Is(err, syscall.ECONNREFUSED) || e.heard() }
-	if alive(e.ask(patience)) {
+	alive := func(err error) bool { return err == nil || errors.Is(err, syscall.ECONNREFUSED) || e.received() }
+	if alive(e.probe(probeTimeout)) {
 		return false
 	}
 	took, ready := e.other()
@@ -34,16 +34,16 @@ func lost(e evidence) bool {
 		return false // the fault may be in this machine's network, and pass
 	}
 	// That network may have returned just now, or be slow.
-	return !alive(e.ask(max(patience, 4*took)))
+	return !alive(e.probe(max(probeTimeout, 4*took)))
 }
 
 // watch returns when r is lost, or ctx ends.
 func (f *forwarder) watch(ctx context.Context, r *route) {
-	for seen := r.heard.Load(); sleep.For(ctx, watchEvery); seen = r.heard.Load() {
-		if r.heard.Load() != seen {
+	for seen := r.received.Load(); sleep.For(ctx, watchEvery); seen = r.received.Load() {
+		if r.received.Load() != seen {
 			continue
 		}
-		verdict, _, _ := r.judging.Do("", func() (any, error) { return lost(f.evidence(context.WithoutCancel(ctx), r)), nil })
+		verdict, _, _ := r.checks.Do("", func() (any, error) { return lost(f.evidence(context.WithoutCancel(ctx), r)), nil })
 		if isLost, _ := verdict.(bool); isLost {
 			return
 		}
@@ -51,15 +51,15 @@ func (f *forwarder) watch(ctx context.Context, r *route) {
 }
 
 func (f *forwarder) evidence(ctx context.Context, r *route) evidence {
-	seen := r.heard.Load()
+	seen := r.received.Load()
 	return evidence{
-		heard: func() bool { return r.heard.Load() != seen },
-		ask: func(patience time.Duration) error {
-			ctx, cancel := context.WithTimeout(ctx, patience)
+		received: func() bool { return r.received.Load() != seen },
+		probe: func(timeout time.Duration) error {
+			ctx, cancel := context.WithTimeout(ctx, timeout)
 			defer cancel()
-			err := ask(ctx, r)
+			err := probe(ctx, r)
 			if err == nil {
-				r.heard.Add(1) // its other connections need not ask
+				r.received.Add(1) // its other connections need not ask
 			}
 			return err
 		},

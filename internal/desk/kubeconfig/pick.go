@@ -15,7 +15,7 @@ const (
 // pick asks the routes in order, without waiting for slow ones, and returns the first that is ready. If none
 // is, it returns why, and a route that has at least responded, or nil: the server's own error is the best
 // message for the client.
-func pick(ctx context.Context, routes []*route, ask func(context.Context, *route) error) (*route, error) {
+func pick(ctx context.Context, routes []*route, probe func(context.Context, *route) error) (*route, error) {
 	if len(routes) == 0 {
 		return nil, errors.New("there is none")
 	}
@@ -40,7 +40,7 @@ func pick(ctx context.Context, routes []*route, ask func(context.Context, *route
 			if len(waiting) > 0 {
 				r := waiting[0]
 				waiting = waiting[1:]
-				go func() { results <- result{r, ask(ctx, r)} }()
+				go func() { results <- result{r, probe(ctx, r)} }()
 				next.Reset(headStart)
 			}
 		case got := <-results:

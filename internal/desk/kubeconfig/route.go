@@ -21,11 +21,11 @@ const dialLimit = 4 * time.Second
 
 // route is one way to one master's balancer: direct, or through ssh.
 type route struct {
-	name    string
-	dial    func(context.Context) (net.Conn, error)
-	probes  *http.Transport
-	heard   activity
-	judging singleflight.Group // all its connections share one verdict
+	name     string
+	dial     func(context.Context) (net.Conn, error)
+	probes   *http.Transport
+	received activity
+	checks   singleflight.Group // all its connections share one verdict
 }
 
 // activity counts the signs of life that are written to it.
@@ -61,9 +61,9 @@ func newRoute(name string, roots *x509.CertPool, dial func(context.Context) (net
 	}}
 }
 
-// ask returns nil if the route leads to an API server of this cluster that is ready, and errNotReady if
+// probe returns nil if the route leads to an API server of this cluster that is ready, and errNotReady if
 // to one that is not. One that refuses anonymous requests counts as ready.
-func ask(ctx context.Context, r *route) error {
+func probe(ctx context.Context, r *route) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+pki.APIServerName+"/readyz", nil)
 	if err != nil {
 		return err

@@ -31,7 +31,7 @@ func newCA() []byte {
 
 func encode(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }
 
-// recordsOf returns what lookScript prints of identity.Files.
+// recordsOf returns what identity.Read gets for its files.
 func recordsOf(is identity.Record, master bool) string {
 	record, ca := encode(fmt.Sprintf(`{"cluster":%q,"member":%q,"node":%[2]q}`, is.Cluster, is.Name)), encode(string(is.CA))
 	if master {
@@ -88,7 +88,7 @@ func TestTheIdentityIsReadFromTheRecords(t *testing.T) {
 		{layout.EtcdIntentName, `{"cluster": "prod", "member": "m1"}`, identity.Record{Name: "m1", Cluster: "prod", CA: ourCA}},
 	} {
 		s.write(t, c.file, c.text)
-		if err := m.look(t.Context(), ""); err != nil || !reflect.DeepEqual(m.identity, c.want) {
+		if err := m.inspect(t.Context(), ""); err != nil || !reflect.DeepEqual(m.identity, c.want) {
 			t.Errorf("with %s: %q, %v", c.text, m.identity, err)
 		}
 	}

@@ -1,7 +1,7 @@
 package reboot
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
@@ -29,7 +29,7 @@ const (
 
 // The scripts take all else as arguments, so that it stays text.
 const (
-	lookScript = `cat "$1" && shift && for f; do [ ! -e "$f" ] || base64 <"$f" | tr -d '\n'; echo; done`
+	stateScript = `cat "$1" || exit; cat "$2" 2>/dev/null || :`
 	// When the desk goes away, the second cat takes over: SIGPIPE must not interrupt a package manager.
 	runScript = `umask "${LOGIN_UMASK:-$(umask)}"; exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
 	// In another boot, its maintenance may be over, and that of the next master have begun.
@@ -41,11 +41,11 @@ type machine struct {
 	config.Machine
 	host    Host
 	begun   bool   // an earlier run has left it in maintenance
-	boot    string // its boot ID at the last look
+	boot    string // its boot ID at the last inspection
 	marked  string // the boot ID in its mark, if it had one that counts
 	outcome Outcome
 
-	identity identity.Record // at the last look
+	identity identity.Record // at the last inspection
 }
 
 // mark says that the command has succeeded on a machine, and that it was then told to reboot.
@@ -59,20 +59,16 @@ func digest(command string) string { return fmt.Sprintf("%x", sha256.Sum256([]by
 
 func (m *machine) rebooted() bool { return m.marked != "" && m.marked != m.boot }
 
-// look reads the boot ID, the mark and the identity. A mark that is damaged, old or for another command counts as none.
-func (m *machine) look(ctx context.Context, command string) error {
-	var out bytes.Buffer
-	files := append([]string{bootFile, markFile}, identity.Files()...)
-	if err := m.call(ctx, &out, append([]string{"sh", "-c", lookScript, "sh"}, files...)...); err != nil {
-		return err
+// inspect reads the boot ID, the mark and the identity. A mark that is damaged, old or for another command counts as none.
+func (m *machine) inspect(ctx context.Context, command string) error {
+	is, out, err := identity.Read(ctx, m, stateScript, bootFile, markFile)
+	boot, text, _ := strings.Cut(out, "\n")
+	if err != nil || boot == "" {
+		return cmp.Or(err, identity.ErrIncomplete)
 	}
-	said := strings.Split(out.String(), "\n")
-	if len(said) < len(files) || said[0] == "" {
-		return errors.New("its description of itself is incomplete")
-	}
-	m.boot, m.marked, m.identity = said[0], "", identity.Parse(said[2:])
+	m.boot, m.marked, m.identity = boot, "", is
 	var k mark
-	if json.Unmarshal(decode(said[1]), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
+	if json.Unmarshal([]byte(text), &k) == nil && k.Command == digest(command) && time.Since(k.Time).Abs() < markLasts {
 		m.marked = k.Boot
 	}
 	return nil
@@ -91,7 +87,7 @@ func (m *machine) reboot(ctx context.Context, command string) error {
 	if err != nil {
 		return err
 	}
-	err = m.call(ctx, nil, "flock", "-o", "-n", "-E", fmt.Sprint(busy), lockFile, "sh", "-c", rebootScript, "sh", bootFile, m.boot, markFile, string(text))
+	err = m.Run(ctx, remote.Command{Args: []string{"flock", "-o", "-n", "-E", fmt.Sprint(busy), lockFile, "sh", "-c", rebootScript, "sh", bootFile, m.boot, markFile, string(text)}})
 	m.host.Disconnect()
 	switch exit, ran := errors.AsType[*remote.ExitError](err); {
 	case ran && exit.Code == busy:
@@ -102,13 +98,15 @@ func (m *machine) reboot(ctx context.Context, command string) error {
 	return context.Cause(ctx) // the shutdown may have killed the command or its connection: the boot ID will tell
 }
 
-func (m *machine) unmark(ctx context.Context) error { return m.call(ctx, nil, "rm", "-f", markFile) }
+func (m *machine) unmark(ctx context.Context) error {
+	return m.Run(ctx, remote.Command{Args: []string{"rm", "-f", markFile}})
+}
 
-// call runs a short command.
-func (m *machine) call(ctx context.Context, stdout io.Writer, args ...string) error {
+// Run runs a short command.
+func (m *machine) Run(ctx context.Context, c remote.Command) error {
 	ctx, cancel := context.WithTimeout(ctx, callLimit)
 	defer cancel()
-	err := m.host.Run(ctx, remote.Command{Args: args, Stdout: stdout})
+	err := m.host.Run(ctx, c)
 	if err != nil {
 		m.host.Disconnect() // the shared connection may be to an earlier boot
 	}

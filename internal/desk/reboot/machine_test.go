@@ -70,22 +70,22 @@ func (s *shell) Run(_ context.Context, c remote.Command) error {
 
 func TestTheMark(t *testing.T) {
 	m, s := newShell(t)
-	look := func(command string, marked, rebooted bool) {
+	inspect := func(command string, marked, rebooted bool) {
 		t.Helper()
-		if err := m.look(t.Context(), command); err != nil || marked != (m.marked != "") || rebooted != m.rebooted() {
+		if err := m.inspect(t.Context(), command); err != nil || marked != (m.marked != "") || rebooted != m.rebooted() {
 			t.Fatalf("%+v, %v; want marked %v, rebooted %v", m, err, marked, rebooted)
 		}
 	}
-	look("a", false, false)
+	inspect("a", false, false)
 	if err := m.reboot(t.Context(), "a"); err != nil || s.read("asked") != "reboot\n" {
 		t.Fatalf("%v; systemctl %q", err, s.read("asked"))
 	}
-	look("a", true, false)
+	inspect("a", true, false)
 	s.write(t, "boot_id", "second\n")
-	look("a", true, true)
-	look("b", false, false)
+	inspect("a", true, true)
+	inspect("b", false, false)
 	s.write(t, markFile, s.read(markFile)[:30]) // a full disk
-	look("a", false, false)
+	inspect("a", false, false)
 	if err := m.unmark(t.Context()); err != nil || s.read(markFile) != "" {
 		t.Fatalf("%v; the mark is %q", err, s.read(markFile))
 	}

@@ -1,12 +1,10 @@
 package reboot
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -70,11 +68,7 @@ func (r *run) ask(ctx context.Context, about string, limit time.Duration, args .
 	}
 	var failures []error
 	for _, m := range masters {
-		var out bytes.Buffer
-		err := r.meet(ctx, m)
-		if err == nil {
-			err = hactl(ctx, r.Host(m), limit, args, &out, r.lines(about))
-		}
+		out, err := r.askMaster(ctx, m, limit, args, r.lines(about))
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -83,37 +77,24 @@ func (r *run) ask(ctx context.Context, about string, limit time.Duration, args .
 		case err != nil:
 			return nil, fmt.Errorf("hactl maintenance %s, on %s: %w", args[0], m.Name, err)
 		default:
-			return out.Bytes(), nil
+			return out, nil
 		}
 	}
 	return nil, exitcode.Errorf(exitcode.Unreachable, "no master reaches the cluster:\n%w", errors.Join(failures...)).WithHint("hactl status")
 }
 
-// meet keeps a master of another cluster from being asked: that one may have machines of the same names.
-func (r *run) meet(ctx context.Context, m config.Machine) error {
-	if _, known := r.known.Load(m.Name); known {
-		return nil
-	}
-	err := r.look(ctx, &machine{Machine: m, host: r.Host(m)})
-	if err == nil {
+// askMaster runs hactl maintenance on m, unless that is of another cluster, which may have machines of the same names.
+func (r *run) askMaster(ctx context.Context, m config.Machine, limit time.Duration, args []string, progress *lines) ([]byte, error) {
+	host := r.Host(m)
+	if _, known := r.known.Load(m.Name); !known {
+		if err := r.inspect(ctx, &machine{Machine: m, host: host}); err != nil {
+			return nil, err
+		}
 		r.known.Store(m.Name, true)
 	}
-	return err
-}
-
-// hactl returns the error of hactl maintenance with its code and hint, as if it had run here.
-func hactl(ctx context.Context, host Host, limit time.Duration, args []string, stdout io.Writer, progress *lines) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	var stderr bytes.Buffer
 	progress.except = `{"error":`
-	err := host.Run(ctx, remote.Command{
-		// An older hactl would refuse the flag --wait-for-workloads, but ignores its variable.
-		Args:   append([]string{"env", exitcode.FormatEnv + "=json", "HACTL_WAIT_FOR_WORKLOADS=true", "hactl", "maintenance"}, args...),
-		Stdout: stdout, Stderr: io.MultiWriter(&stderr, progress),
-	})
-	if exit, ran := errors.AsType[*remote.ExitError](err); ran {
-		return exitcode.Parse(exit.Code, stderr.Bytes())
-	}
-	return err
+	// An older hactl would refuse the flag --wait-for-workloads, but ignores its variable.
+	return remote.Hactl(ctx, host, remote.Command{Args: append([]string{"maintenance"}, args...), Stderr: progress}, "HACTL_WAIT_FOR_WORKLOADS=true")
 }

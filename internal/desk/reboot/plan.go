@@ -51,12 +51,12 @@ func (r *run) survey(ctx context.Context) (machines []*machine, leftOut []string
 	return machines, leftOut, each(machines, func(m *machine) error { return r.examine(ctx, m) })
 }
 
-// examine looks at m, and settles its outcome if it gets no turn.
+// examine inspects m, and settles its outcome if it gets no turn.
 func (r *run) examine(ctx context.Context, m *machine) error {
-	switch err := r.look(ctx, m); {
+	switch err := r.inspect(ctx, m); {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case m.begun && !errors.Is(err, errStranger): // its turn waits for it
+	case m.begun && !errors.Is(err, errWrongMachine): // its turn waits for it
 	case !m.Master && (errors.Is(err, remote.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)):
 		m.outcome.Result, m.outcome.Error = failed, err.Error()
 		r.say(m.Name, "is left out: "+err.Error())

@@ -22,7 +22,7 @@ import (
 
 // Host runs commands as root, like remote.Host.
 type Host interface {
-	Run(context.Context, remote.Command) error
+	remote.Runner
 	Disconnect()
 }
 
@@ -70,8 +70,8 @@ const (
 )
 
 const (
-	pause      = time.Second // between two attempts
-	sideBySide = 32          // machines that are looked at simultaneously
+	pause       = time.Second // between two attempts
+	maxParallel = 32          // machines that are inspected simultaneously
 )
 
 // run is one call of Run.
@@ -79,9 +79,9 @@ type run struct {
 	Options
 	began time.Time
 
-	mu      sync.Mutex      // for Progress and witness
-	witness identity.Record // a master's
-	known   sync.Map        // the masters that have been recognized, by name
+	mu          sync.Mutex      // for Progress and firstMaster
+	firstMaster identity.Record // the first that was recognized
+	known       sync.Map        // the masters that have been recognized, by name
 }
 
 // Run reboots the machines, and stops at the first that does not come back healthy. A worker that is down from
@@ -191,26 +191,26 @@ func (r *run) restart(ctx context.Context, m *machine) error {
 	return r.await(ctx, m, m.boot)
 }
 
-// look looks at m, and refuses a stranger. It does so every time, because a host name or an address can move.
-func (r *run) look(ctx context.Context, m *machine) error {
-	if err := m.look(ctx, r.Command); err != nil {
+// inspect reads m's state, and refuses another machine. It does so every time, because a host name or an address can move.
+func (r *run) inspect(ctx context.Context, m *machine) error {
+	if err := m.inspect(ctx, r.Command); err != nil {
 		return err
 	}
 	return r.recognize(m)
 }
 
-// await waits until m can be looked at, and has a boot ID other than former. A refused login is a reason
+// await waits until m can be inspected, and has a boot ID other than former. A refused login is a reason
 // to wait, too: pam_nologin causes one while a machine stops or starts.
 func (r *run) await(ctx context.Context, m *machine, former string) error {
 	limited, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
 	return steps.Wait{
-		Every: pause, Passing: func(err error) bool { return !errors.Is(err, errStranger) }, Unanswered: errors.New("it does not respond"),
+		Every: pause, Passing: func(err error) bool { return !errors.Is(err, errWrongMachine) }, Unanswered: errors.New("it does not respond"),
 		Ended: func(_ context.Context, last error) error {
 			return cmp.Or[error](context.Cause(ctx), exitcode.Errorf(exitcode.TimedOut, "it has not come back within %v: %w", r.Timeout, last))
 		},
 	}.Until(limited, func(ctx context.Context) (string, error) {
-		if err := r.look(ctx, m); err != nil || m.boot != former {
+		if err := r.inspect(ctx, m); err != nil || m.boot != former {
 			return "", err
 		}
 		return "it has the same boot ID as before", nil
@@ -233,7 +233,7 @@ func forget(ctx context.Context, machines []*machine) error {
 // each calls f for all machines, side by side, and returns the first error.
 func each(machines []*machine, f func(*machine) error) error {
 	var g errgroup.Group
-	g.SetLimit(sideBySide)
+	g.SetLimit(maxParallel)
 	for _, m := range machines {
 		g.Go(func() error { return f(m) })
 	}

@@ -335,8 +335,8 @@ func TestRulesAndTheirMutants(t *testing.T) {
 			func(w *world) { w.cluster.Masters, w.boxes["m3"].master = w.cluster.Masters[:2], false },
 			func(w *world) around {
 				return func(host, what string, c remote.Command, do func() error) error {
-					if what == "look" && w.boxes[host].mark != "" {
-						io.WriteString(c.Stdout, "other ")
+					if b := w.boxes[host]; what == "look" && b.mark != "" {
+						io.WriteString(c.Stdout, recordsOf(b.is, b.master)+"another boot\n")
 					}
 					return do()
 				}
@@ -347,7 +347,7 @@ func TestRulesAndTheirMutants(t *testing.T) {
 			func(*world) around {
 				return func(host, what string, c remote.Command, do func() error) error {
 					if what == "look" && host == "m1" {
-						_, err := io.WriteString(c.Stdout, "boot0\n\n"+recordsOf(identity.Record{Name: "m1", Cluster: "prod", CA: ourCA}, true))
+						_, err := io.WriteString(c.Stdout, recordsOf(identity.Record{Name: "m1", Cluster: "prod", CA: ourCA}, true)+"boot0\n")
 						return err
 					}
 					return do()

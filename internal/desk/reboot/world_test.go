@@ -111,8 +111,8 @@ var errLost = exitcode.Errorf(exitcode.Unreachable, "%w: no route to host", remo
 
 func (h host) Run(ctx context.Context, c remote.Command) error {
 	what := "unmark"
-	for script, name := range map[string]string{lookScript: "look", runScript: "run", rebootScript: "reboot"} {
-		if slices.Contains(c.Args, script) {
+	for script, name := range map[string]string{stateScript: "look", runScript: "run", rebootScript: "reboot"} {
+		if strings.Contains(strings.Join(c.Args, " "), script) {
 			what = name
 		}
 	}
@@ -136,7 +136,7 @@ func (h host) do(ctx context.Context, what string, c remote.Command) error {
 	case !b.up():
 		return errLost
 	case what == "look":
-		fmt.Fprintf(c.Stdout, "boot%d\n%s\n%s", b.boots, encode(b.mark), recordsOf(b.is, b.master))
+		fmt.Fprintf(c.Stdout, "%sboot%d\n%s", recordsOf(b.is, b.master), b.boots, b.mark)
 		return nil
 	}
 	h.calls = append(h.calls, h.self+": "+what)
@@ -167,8 +167,9 @@ func (h host) do(ctx context.Context, what string, c remote.Command) error {
 		}
 	default:
 		if err := h.maintenance(ctx, what, c); err != nil {
-			exitcode.PrintJSON(c.Stderr, err)
-			return &remote.ExitError{Code: exitcode.Of(err)}
+			var stderr strings.Builder
+			exitcode.PrintJSON(io.MultiWriter(c.Stderr, &stderr), err)
+			return &remote.ExitError{Code: exitcode.Of(err), Stderr: stderr.String()}
 		}
 	}
 	return nil

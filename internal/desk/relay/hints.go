@@ -45,7 +45,8 @@ func (h *Hints) Adapt(line string) string {
 		begin, words := at+found[0], line[at+found[0]+len("hactl "):at+found[1]]
 		at = begin + len("hactl ")
 		relayed, onMaster := firstWords(h.Relayed, words), firstWords(h.OnMaster, words)
-		switch at += len(relayed + onMaster); {
+		at += len(relayed + onMaster)
+		switch {
 		case placeBefore.MatchString(line[:begin]), placeAfter.MatchString(line[at:]):
 		case relayed != "" && h.Flags != "":
 			b.WriteString(line[copied:at] + " " + h.Flags)

@@ -34,7 +34,7 @@ func (t Target) Pick(ctx context.Context, s *remote.Session, last string) (*remo
 	masters := mastersOf(t.Cluster, last)
 	records := make([]identity.Record, len(masters))
 	i, err := first(ctx, masters, func(ctx context.Context, m config.Machine) error {
-		is, master, err := t.look(ctx, s.Host(m), m.Name)
+		is, master, err := t.identify(ctx, s.Host(m), m.Name)
 		records[slices.Index(masters, m)] = is
 		if err == nil && !master {
 			return exitcode.Errorf(exitcode.Unreachable, "it has not been set up as a master").WithHint("hactl apply -f cluster.yaml")

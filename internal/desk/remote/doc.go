@@ -5,6 +5,7 @@
 //
 // login.go opens the shared connection, run.go runs a command over it, and script.go has all that a
 // remote shell reads. route.go asks ssh for the jump host, and errors.go explains its failures.
+// runner.go has the interface through which other packages run commands and hactl.
 //
 // Invariants:
 //

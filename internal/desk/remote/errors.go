@@ -39,9 +39,9 @@ const (
 
 // explain returns the error for what ssh said when it failed. It always quotes that.
 func (h *Host) explain(stderr string) error {
-	said, has := ending(stderr), func(words string) bool { return strings.Contains(stderr, words) }
+	said, has := messageTail(stderr), func(words string) bool { return strings.Contains(stderr, words) }
 	refused := func(why, hint string) error {
-		return exitcode.Errorf(exitcode.Refused, "%w: %s%s", ErrLogin, why, said).WithHint("%s%s", hint, h.byHand())
+		return exitcode.Errorf(exitcode.Refused, "%w: %s%s", ErrLogin, why, said).WithHint("%s%s", hint, h.loginCommand())
 	}
 	switch {
 	case has("HOST IDENTIFICATION HAS CHANGED"):
@@ -59,7 +59,7 @@ func (h *Host) explain(stderr string) error {
 }
 
 func (h *Host) unreachable(stderr string) error {
-	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, cmp.Or(ending(stderr), "the connection has ended")).WithHint("%s", h.byHand())
+	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, cmp.Or(messageTail(stderr), "the connection has ended")).WithHint("%s", h.loginCommand())
 }
 
 // lost returns the error for a command whose ssh has failed. Only the shared ssh knows why, and ends at the same time.
@@ -71,18 +71,18 @@ func (h *Host) lost(c *connection) error {
 	return h.unreachable(c.stderr.String())
 }
 
-// endedAtOnce returns the error for a login in which the machine did not run the greeting, as when a cloud's
+// sessionRejected returns the error for a login in which the machine did not run the greeting, as when a cloud's
 // image only tells root which user to take, or a password has expired.
-func (h *Host) endedAtOnce(code int, output string) error {
-	return exitcode.Errorf(exitcode.Refused, "%w: the machine ends the session with exit code %d: %s", ErrLogin, code, cmp.Or(ending(output), "it does not say why")).
-		WithHint("correct ssh.user in cluster.yaml, or that user's account, until this works: %s true", h.byHand())
+func (h *Host) sessionRejected(code int, output string) error {
+	return exitcode.Errorf(exitcode.Refused, "%w: the machine ends the session with exit code %d: %s", ErrLogin, code, cmp.Or(messageTail(output), "it does not say why")).
+		WithHint("correct ssh.user in cluster.yaml, or that user's account, until this works: %s true", h.loginCommand())
 }
 
-// byHand returns the command with which a person logs in.
-func (h *Host) byHand() string { return "ssh " + shown(SSHArgs(h.machine.SSH)) }
+// loginCommand returns the command with which a person logs in.
+func (h *Host) loginCommand() string { return "ssh " + quoteArgs(SSHArgs(h.machine.SSH)) }
 
-// ending returns the end of a text as one line, without the frames that ssh draws around warnings. A banner may precede it.
-func ending(text string) string {
+// messageTail returns the end of a text as one line, without the frames that ssh draws around warnings. A banner may precede it.
+func messageTail(text string) string {
 	const limit = 600
 	words := slices.DeleteFunc(strings.Fields(text), func(w string) bool { return strings.Trim(w, "@") == "" })
 	text = strings.Join(words, " ")
@@ -92,8 +92,8 @@ func ending(text string) string {
 	return plain.Text(text)
 }
 
-// shown returns ssh's arguments as a person would type them.
-func shown(args []string) string {
+// quoteArgs returns ssh's arguments as a person would type them.
+func quoteArgs(args []string) string {
 	var words []string
 	for _, a := range args {
 		if a != "--" {

@@ -145,7 +145,7 @@ func (h *Host) login(ctx context.Context, mayAsk bool) (c *connection, way strin
 			return nil, "", context.Cause(ctx)
 		}
 		if code := cmd.ProcessState.ExitCode(); code >= 0 && code < noLogin && !late.Load() {
-			return nil, "", h.endedAtOnce(code, c.stderr.String()+" "+stdout.String())
+			return nil, "", h.sessionRejected(code, c.stderr.String()+" "+stdout.String())
 		}
 		return nil, "", h.explain(c.stderr.String())
 	}
@@ -166,7 +166,7 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 		return exitcode.Errorf(exitcode.Refused, "%w: the user is not root, and there is no sudo", ErrLogin).WithHint("set ssh.user to root, or install sudo")
 	}
 	if strings.Contains(said, "must have a tty") {
-		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, messageTail(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
 	}
 	password, err := h.session.passwordFor(h.machine)
 	if err != nil {

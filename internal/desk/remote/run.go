@@ -1,7 +1,7 @@
 package remote
 
 import (
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -49,8 +49,8 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	}
 	cmd := h.ssh(ctx, false, shared, commandLine(slices.Concat(conn.sudo, []string{"sh", "-c", script, "sh"}, c.Args)...))
 	var stderr tail
-	stdout := &afterMark{w: orDiscard(c.Stdout)}
-	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(&stderr, orDiscard(c.Stderr))
+	stdout := &afterMark{w: cmp.Or(c.Stdout, io.Discard)}
+	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(&stderr, cmp.Or(c.Stderr, io.Discard))
 	stdin, err := cmd.StdinPipe() // Wait would wait for a Stdin that is a terminal
 	if err == nil {
 		err = cmd.Start()
@@ -82,23 +82,14 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	case exit.ExitCode() == sshFailed || exit.ExitCode() < 0:
 		return h.explain(conn.stderr.String() + stderr.String())
 	case !stdout.seen:
-		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, ending(stderr.String()))
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, messageTail(stderr.String()))
 	}
 	return &ExitError{Code: exit.ExitCode(), Stderr: stderr.String()}
 }
 
-func orDiscard(w io.Writer) io.Writer {
-	if w == nil {
-		return io.Discard
-	}
-	return w
-}
-
 // Output runs a command, and returns what it has printed, also if it fails.
 func (h *Host) Output(ctx context.Context, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	err := h.Run(ctx, Command{Args: args, Stdout: &out})
-	return out.Bytes(), err
+	return Output(ctx, h, Command{Args: args})
 }
 
 // Forward passes connections from the address local to the address remote, as the machine sees it, until
@@ -113,7 +104,7 @@ func (h *Host) Forward(ctx context.Context, local, remote string) error {
 		return h.ssh(ctx, false, []string{"-F", "/dev/null", "-O", order, "-L", local + ":" + remote}).CombinedOutput()
 	}
 	if out, err := control(ctx, "forward"); err != nil {
-		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), ending(string(out)), err)
+		return fmt.Errorf("forward %s to %s: %s: %w", local, h.Name(), messageTail(string(out)), err)
 	}
 	select {
 	case <-ctx.Done():

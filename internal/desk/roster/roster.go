@@ -3,7 +3,6 @@
 package roster
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -21,11 +20,6 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// Host runs commands as root on a master, like a *remote.Host.
-type Host interface {
-	Run(context.Context, remote.Command) error
-}
-
 // Roster is what the cluster says about its nodes. A list is nil if it is unknown.
 type Roster struct {
 	Nodes   []string // from an older hactl, also masters and machines in maintenance that are not nodes
@@ -39,7 +33,7 @@ var ErrTooOld = errors.New("its hactl is too old to list the revoked nodes, and 
 const limit = 30 * time.Second
 
 // Ask asks the master's hactl. If that is too old, it asks a kubectl in binDir or in PATH.
-func Ask(ctx context.Context, master Host, binDir string) (Roster, error) {
+func Ask(ctx context.Context, master remote.Runner, binDir string) (Roster, error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, exitcode.Errorf(exitcode.Unreachable, "no answer within %v", limit))
 	defer cancel()
 	r, err := askHactl(ctx, master)
@@ -48,17 +42,15 @@ func Ask(ctx context.Context, master Host, binDir string) (Roster, error) {
 	}
 	whole, err := askKubectl(ctx, master, binDir)
 	if err != nil {
-		return r, err
+		return r, cmp.Or(context.Cause(ctx), err)
 	}
 	return whole, nil
 }
 
-func askHactl(ctx context.Context, master Host) (Roster, error) {
-	out, err := output(ctx, master, "env", exitcode.FormatEnv+"=json", "hactl", "maintenance", "ls", "--all", "-o", "json")
-	if exit, ran := errors.AsType[*remote.ExitError](err); ran {
-		return Roster{}, exitcode.Parse(exit.Code, []byte(exit.Stderr))
-	} else if err != nil {
-		return Roster{}, err
+func askHactl(ctx context.Context, master remote.Runner) (Roster, error) {
+	out, err := remote.Hactl(ctx, master, remote.Command{Args: []string{"maintenance", "ls", "--all", "-o", "json"}})
+	if err != nil {
+		return Roster{}, cmp.Or(context.Cause(ctx), err)
 	}
 	var l struct {
 		Machines       []status.Maintenance
@@ -83,9 +75,9 @@ const (
 	policies  = "validatingadmissionpolicy.admissionregistration.k8s.io"
 )
 
-func askKubectl(ctx context.Context, master Host, binDir string) (Roster, error) {
-	out, err := output(ctx, master, "sh", "-c", kubectl, "sh", path.Join(binDir, "kubectl"),
-		"--kubeconfig", layout.Layout{}.Kubeconfig("super-admin"), "get", "nodes,"+policies, "-o", "name")
+func askKubectl(ctx context.Context, master remote.Runner, binDir string) (Roster, error) {
+	out, err := remote.Output(ctx, master, remote.Command{Args: []string{"sh", "-c", kubectl, "sh", path.Join(binDir, "kubectl"),
+		"--kubeconfig", layout.Layout{}.Kubeconfig("super-admin"), "get", "nodes," + policies, "-o", "name"}})
 	if exit, ran := errors.AsType[*remote.ExitError](err); ran && exit.Code == noKubectl {
 		err = ErrTooOld
 	}
@@ -98,14 +90,6 @@ func askKubectl(ctx context.Context, master Host, binDir string) (Roster, error)
 		}
 	}
 	return r, err
-}
-
-func output(ctx context.Context, h Host, args ...string) ([]byte, error) {
-	var out bytes.Buffer
-	if err := h.Run(ctx, remote.Command{Args: args, Stdout: &out}); err != nil {
-		return nil, cmp.Or(context.Cause(ctx), err)
-	}
-	return out.Bytes(), nil
 }
 
 // Has reports whether the cluster is known to have the node.

@@ -22,7 +22,7 @@ type hostFunc func(context.Context, remote.Command) error
 func (f hostFunc) Run(ctx context.Context, c remote.Command) error { return f(ctx, c) }
 
 // masterWith returns a master whose PATH has only these scripts, sh and env.
-func masterWith(t *testing.T, scripts map[string]string) (_ Host, dir string) {
+func masterWith(t *testing.T, scripts map[string]string) (_ remote.Runner, dir string) {
 	dir = t.TempDir()
 	err := errors.Join(os.Symlink("/bin/sh", dir+"/sh"), os.Symlink("/usr/bin/env", dir+"/env"), os.Mkdir(dir+"/kube", 0o700))
 	for name, text := range scripts {

@@ -18,8 +18,8 @@ type Input struct {
 	// Claims are those whose volumes are on the disk of a machine of LosingPods, by its name.
 	Claims        map[string][]string
 	ClaimsUnknown bool // the cluster did not list them
-	// Sightings are only sought before a cluster is created or restored.
-	Sightings []Sighting
+	// LiveAPIServers are only sought before a cluster is created or restored.
+	LiveAPIServers []LiveAPIServer
 }
 
 // Desired is what the user has asked for.

@@ -9,8 +9,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// Sighting says that an API server has answered. It proves that a cluster lives; nothing proves the opposite.
-type Sighting struct {
+// LiveAPIServer says that an API server has answered. It proves that a cluster lives; nothing proves the opposite.
+type LiveAPIServer struct {
 	Worker     string   // the machine that it has answered; empty: it was the administrator's
 	Kubeconfig string   // on the administrator's machine, the file that leads to it
 	Replaced   bool     // apply is going to write that file
@@ -18,9 +18,9 @@ type Sighting struct {
 	Addresses  []string // it is at one of them
 }
 
-// refuseLivingCluster refuses to create or restore a cluster while one runs on masters that the file does not list.
+// refuseRunningCluster refuses to create or restore a cluster while one runs on masters that the file does not list.
 // The new one would take its workers and its kubeconfig.
-func (p *planner) refuseLivingCluster() {
+func (p *planner) refuseRunningCluster() {
 	if p.Adopt != "" || p.Backup == nil && p.lead != "" {
 		return
 	}
@@ -30,8 +30,8 @@ func (p *planner) refuseLivingCluster() {
 	} else if p.Backup != nil {
 		hint = "to try the backup beside it, add --practice; to roll it back, list its masters; to give it up, switch its masters off"
 	}
-	for _, s := range p.Sightings {
-		at := plain.Text(some(s.Addresses))
+	for _, s := range p.LiveAPIServers {
+		at := plain.Text(summarize(s.Addresses))
 		switch {
 		case slices.ContainsFunc(p.machines, func(m config.Machine) bool {
 			return p.Machines[m.Name].Role == Master && slices.Contains(s.Addresses, m.Address)
@@ -75,7 +75,7 @@ func (p *planner) askToRestore() {
 			p.Question = strings.Replace(p.Question, "cluster", "the practice copy of", 1)
 		}
 	case len(elsewhere) > 0 && !p.Cluster.IsPractice():
-		doubt := fmt.Sprintf("the backup's masters at %s do not answer, which does not prove that they are off", plain.Text(some(elsewhere)))
+		doubt := fmt.Sprintf("the backup's masters at %s do not answer, which does not prove that they are off", plain.Text(summarize(elsewhere)))
 		p.note("%s; keep them disconnected", doubt)
 		p.Caution = "Move the workers and the kubeconfig of " + p.Cluster.Name + " to the restored cluster, although " + doubt + "?"
 	}

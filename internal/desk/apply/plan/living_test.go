@@ -19,10 +19,10 @@ func practising(w *Input) { elsewhere(w); w.Cluster = w.Cluster.ForPractice() }
 // Each case is refused. Its mutant overlooks the one fact that tells, and plans to go on.
 func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 	old := []string{"10.0.0.11"}
-	sees := func(s Sighting) func(*Input) {
+	sees := func(s LiveAPIServer) func(*Input) {
 		return func(w *Input) {
 			s.CA, s.Addresses = w.Machines["w1"].CA, old
-			w.Sightings = []Sighting{s}
+			w.LiveAPIServers = []LiveAPIServer{s}
 		}
 	}
 	allReplaced := func(w *Input) { elsewhere(w); w.Backup, w.Cluster.Workers, w.Prune = nil, nil, true }
@@ -36,12 +36,12 @@ func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 		situation, fact func(*Input)
 		want            string
 	}{
-		"a worker reaches it":                 {elsewhere, sees(Sighting{Worker: "w2"}), "w2: cluster prod is alive"},
-		"also when the copy runs already":     {restoredElsewhere, sees(Sighting{Worker: "w2"}), "w2: cluster prod is alive"},
-		"the kubeconfig reaches it":           {elsewhere, sees(Sighting{Kubeconfig: "k", Replaced: true}), "k reaches it at 10.0.0.11"},
-		"also if another one is written":      {elsewhere, sees(Sighting{Kubeconfig: "k"}), "k reaches it at 10.0.0.11"},
-		"all masters are replaced":            {allReplaced, sees(Sighting{Kubeconfig: "k", Replaced: true}), "k reaches it"},
-		"the same with another kubeconfig":    {allReplaced, sees(Sighting{Kubeconfig: "k"}), "k reaches it"},
+		"a worker reaches it":                 {elsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
+		"also when the copy runs already":     {restoredElsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
+		"the kubeconfig reaches it":           {elsewhere, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it at 10.0.0.11"},
+		"also if another one is written":      {elsewhere, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it at 10.0.0.11"},
+		"all masters are replaced":            {allReplaced, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it"},
+		"the same with another kubeconfig":    {allReplaced, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it"},
 		"a practice lists a real master":      {practising, productionsMaster, "m3: it is a master of the real cluster"},
 		"a practice has a real one's address": {practising, func(w *Input) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address"},
 		"a practice leaves a real one out":    {practising, func(w *Input) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without"},
@@ -73,11 +73,11 @@ func TestWhatARestoreAsks(t *testing.T) {
 		"a practice":         {change: practising, want: restore},
 		"a namesake with other keys lives": {want: restore + "; join-worker w1 w2", caution: true, change: func(w *Input) {
 			elsewhere(w)
-			w.Sightings = []Sighting{{Kubeconfig: "k", CA: newCA(t), Addresses: []string{"10.9.9.9"}}}
+			w.LiveAPIServers = []LiveAPIServer{{Kubeconfig: "k", CA: newCA(t), Addresses: []string{"10.9.9.9"}}}
 		}},
 		"a living cluster is rolled back": {want: "restore m1 m2 m3; join-worker w1 w2", question: true, change: func(w *Input) {
 			w.Backup = &Backup{Cluster: "prod", CA: w.Machines["w1"].CA}
-			w.Sightings = []Sighting{{Worker: "w1", Addresses: []string{"10.0.0.9", "10.0.0.12"}}, {Kubeconfig: "k", Replaced: true, Addresses: []string{"10.0.0.11"}}}
+			w.LiveAPIServers = []LiveAPIServer{{Worker: "w1", Addresses: []string{"10.0.0.9", "10.0.0.12"}}, {Kubeconfig: "k", Replaced: true, Addresses: []string{"10.0.0.11"}}}
 		}},
 	} {
 		w := running(t)

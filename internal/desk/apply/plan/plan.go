@@ -131,7 +131,7 @@ func Make(w Input) (*Plan, error) {
 	if p.Adopt == "" {
 		p.refuseKubeadm()
 	}
-	p.refuseLivingCluster()
+	p.refuseRunningCluster()
 	p.refuseMixedPractice()
 	p.refuseOtherCluster()
 	p.refuseStrangers()

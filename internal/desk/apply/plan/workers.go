@@ -79,7 +79,7 @@ func (p *planner) upgradeNodes() {
 	p.inTurn(1, masters...)
 	p.inTurn(batch, workers...)
 	if len(p.behind) > 0 {
-		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", some(p.behind), p.served)
+		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", summarize(p.behind), p.served)
 	}
 }
 
@@ -89,8 +89,8 @@ func (p *planner) noteIfBehind(t Task) {
 	}
 }
 
-// some lists the first names.
-func some(names []string) string {
+// summarize lists the first names.
+func summarize(names []string) string {
 	if len(names) > 5 {
 		return strings.Join(names[:5], ", ") + " and others"
 	}
@@ -122,7 +122,7 @@ func (p *planner) removals() (first []Task, leaving []config.Master, last []Task
 		}
 	}
 	if len(staying) > 0 {
-		p.note("not in the file, but kept in the cluster: %s; --prune removes them", some(staying))
+		p.note("not in the file, but kept in the cluster: %s; --prune removes them", summarize(staying))
 	}
 	return first, leaving, last
 }
