@@ -19,12 +19,7 @@ func Rejoin(ctx context.Context, cfg converge.Config) (*converge.Result, error) 
 	if err := r.Identify(); err != nil {
 		return nil, err
 	}
-	return r.take(ctx, []steps.Step{
-		{Name: journal.StepPreflight, Do: r.startOver},
-		{Name: journal.StepConfig, Do: r.InstallConfig},
-		{Name: journal.StepMeet, Do: func(context.Context) (string, error) { return "", nil }},
-		{Name: journal.StepSecrets, Do: r.Secrets},
-	}, r.Goal(r.Rejoin))
+	return r.runSteps(ctx, r.steps(r.startOver, steps.Skip, r.Rejoin))
 }
 
 // startOver is the step preflight, whatever this machine's member was before.
@@ -48,10 +43,8 @@ func Install(ctx context.Context, cfg converge.Config) error {
 		return err
 	}
 	defer r.Close()
-	if err := r.RunSteps(ctx, []steps.Step{{Name: journal.StepPreflight, Do: r.preflight}, {Name: journal.StepConfig, Do: r.InstallConfig}}); err != nil {
-		return err
-	}
-	if err := r.Converge(ctx, converge.Installed()); err != nil {
+	first := []steps.Step{{Name: journal.StepPreflight, Do: r.preflight}, {Name: journal.StepConfig, Do: r.InstallConfig}}
+	if err := r.RunSteps(ctx, append(first, converge.Installed()(r.Master)...)); err != nil {
 		return err
 	}
 	r.Journal.Restart, r.Journal.InPlace = nil, nil

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master"
@@ -43,23 +44,26 @@ func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, w
 	if err := r.ConfirmAddons(ctx); err != nil {
 		return nil, err
 	}
-	return r.take(ctx, r.preparation(), r.Goal(r.intent))
+	return r.runSteps(ctx, r.steps(r.preflight, r.Meet, r.intent))
 }
 
-// preparation returns the steps that give this machine the configuration and the cluster's keys.
-func (r *run) preparation() []steps.Step {
-	return []steps.Step{
-		{Name: journal.StepPreflight, Do: r.preflight},
-		{Name: journal.StepConfig, Do: r.InstallConfig}, // running parts read this file, so the checks come first
-		{Name: journal.StepMeet, Do: r.Meet},            // from here on the others see this machine
-		{Name: journal.StepSecrets, Do: r.Secrets},      // waits for the others
-	}
-}
-
-// Steps lists the names of Run's steps in order.
-func Steps() []string {
-	r := &run{membership.New(converge.Config{}, membership.Request{}, converge.Wanted{})}
-	return steps.Names(append(r.preparation(), r.Goal(r.intent)(r.Master)...))
+// steps lists the steps that make this machine a master. The arguments are those in which Rejoin differs.
+func (r *run) steps(preflight, meet, intent steps.Func) []steps.Step {
+	return slices.Concat(
+		[]steps.Step{
+			{Name: journal.StepPreflight, Do: preflight},
+			{Name: journal.StepConfig, Do: r.InstallConfig}, // running parts read this file, so the checks come first
+			{Name: journal.StepMeet, Do: meet},              // from here on the others see this machine
+			{Name: journal.StepSecrets, Do: r.Secrets},      // waits for the others
+		},
+		r.InstallSteps(),
+		[]steps.Step{
+			{Name: journal.StepIntent, Do: intent},
+			{Name: journal.StepEtcd, Do: r.StartMember},
+			{Name: journal.StepVote, Do: r.AwaitVoter},
+		},
+		r.StartSteps(),
+	)
 }
 
 func (r *run) begin() error {
@@ -68,16 +72,13 @@ func (r *run) begin() error {
 	return err
 }
 
-// take runs the first steps and then converges, under the command's journal.
-func (r *run) take(ctx context.Context, first []steps.Step, goal converge.Goal) (*converge.Result, error) {
+// runSteps runs the steps under the command's journal.
+func (r *run) runSteps(ctx context.Context, all []steps.Step) (*converge.Result, error) {
 	if err := r.begin(); err != nil {
 		return nil, err
 	}
 	defer r.Close()
-	if err := r.RunSteps(ctx, first); err != nil {
-		return &r.Result, err
-	}
-	if err := r.Converge(ctx, goal); err != nil {
+	if err := r.RunSteps(ctx, all); err != nil {
 		return &r.Result, err
 	}
 	return &r.Result, r.Finish()

@@ -69,7 +69,8 @@ func TestInterruptedAtEachStep(t *testing.T) {
 	for _, m := range ms {
 		m.Agent = m.attend
 		wg.Go(func() {
-			for _, at := range hosttest.Entries(Steps()...) {
+			r := &run{&membership.Candidate{}}
+			for _, at := range hosttest.Entries(steps.Names(r.steps(nil, nil, nil))...) {
 				if _, err := m.interrupt(ctx, Run, at); err != nil {
 					t.Errorf("%s, until %q: %v", m.Name, at, err)
 					cancel()

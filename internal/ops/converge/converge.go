@@ -15,24 +15,18 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Converge takes the steps that lead to the goal, and records them in the open journal. A step whose work
-// is done already notices that. It stops early if this machine becomes a spare.
-func (m *Master) Converge(ctx context.Context, goal Goal) error { return m.RunSteps(ctx, goal(m)) }
-
-// A Goal is a wanted state of a master. It returns the steps that lead there.
-type Goal func(*Master) []steps.Step
-
-// Serving is a master whose units all run as the configuration says, and which is a node if it should be.
-// The caller's steps in member give it a voting etcd member.
-func Serving(member ...steps.Step) Goal {
-	return func(m *Master) []steps.Step {
-		return slices.Concat(
-			[]steps.Step{{Name: journal.StepFiles, Do: m.files}, {Name: journal.StepUnits, Do: m.units}},
-			member,
-			[]steps.Step{{Name: journal.StepStart, Do: m.start}, {Name: journal.StepServe, Do: m.serve}, {Name: journal.StepNode, Do: m.node}},
-		)
-	}
+// InstallSteps write the files and units of a master that has the configuration and the cluster's keys.
+func (m *Master) InstallSteps() []steps.Step {
+	return []steps.Step{{Name: journal.StepFiles, Do: m.files}, {Name: journal.StepUnits, Do: m.units}}
 }
+
+// StartSteps make a master serve once its etcd member votes, and make it a node if it should be one.
+func (m *Master) StartSteps() []steps.Step {
+	return []steps.Step{{Name: journal.StepStart, Do: m.start}, {Name: journal.StepServe, Do: m.serve}, {Name: journal.StepNode, Do: m.node}}
+}
+
+// A Goal is a desired state of a master, for Run. It returns the steps that lead there.
+type Goal func(*Master) []steps.Step
 
 // Installed is a master that has its certificates, binaries and unit files, beside another installer's running
 // programs. It has no kubeconfigs of its own yet, and its units are neither enabled nor started.
@@ -150,7 +144,7 @@ func run(ctx context.Context, cfg Config, goal Goal, check func(layout.Layout, *
 	if m.master, err = master.New(m.Cluster, m.Self.Name, m.Layout, m.programs()); err != nil {
 		return err
 	}
-	if err := m.Converge(ctx, goal); err != nil {
+	if err := m.RunSteps(ctx, goal(m)); err != nil {
 		return err
 	}
 	return m.Journal.Finish()

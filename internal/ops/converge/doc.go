@@ -1,6 +1,6 @@
 // Package converge brings a master's files, units and node to the state that its configuration describes, and
 // restarts what must be. Bootstrap, join, restore, upgrade and adoption only decide about members and data, and
-// call [Master.Converge] with a [Goal]. Start reading at converge.go.
+// put these steps among their own, or call [Run] with a [Goal]. Start reading at converge.go.
 //
 //	preflight  check this machine                          preflight.go
 //	config     install the configuration                   install.go

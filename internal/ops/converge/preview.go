@@ -17,7 +17,7 @@ func (m *Master) Note(step, format string, args ...any) {
 	fmt.Fprintf(m.Progress, "%s: %s\n", step, text)
 }
 
-// Preview says what Converge would do for the goal Serving, and changes nothing. member is what the caller would do.
+// Preview says what InstallSteps and StartSteps would do, and changes nothing. member is what the caller would do.
 func (m *Master) Preview(ctx context.Context, member steps.Result) error {
 	m.Note(journal.StepConfig, "cluster %s, this is %s at %s", m.Cluster.Name, m.Self.Name, m.Self.Address)
 	if !ondisk.Same(m.File, m.Layout.ConfigFile()) {

@@ -93,6 +93,8 @@ type RestoreRecord struct {
 	// Asked is how the user has named a moment, and Moment the time or revision that this meant then.
 	Asked  string `json:"asked,omitempty"`
 	Moment string `json:"moment,omitempty"`
+	// Changed is set if an earlier run of this restore had begun to change the machine. Steps only has the last run.
+	Changed bool `json:"changed,omitempty"`
 }
 
 // InterruptedAt is the step at which the command was interrupted; empty: it was not.

@@ -138,13 +138,6 @@ func (c *Candidate) fingerprint() string {
 	return ca
 }
 
-// Goal is a master that serves. The step intent must get it the permission to start a member. The steps in then run
-// once that member votes, before the other units start.
-func (c *Candidate) Goal(intent func(context.Context) (string, error), then ...steps.Step) converge.Goal {
-	member := []steps.Step{{Name: journal.StepIntent, Do: intent}, {Name: journal.StepEtcd, Do: c.etcd}, {Name: journal.StepVote, Do: c.vote}}
-	return converge.Serving(append(member, then...)...)
-}
-
 // Outlook says for a dry run what this machine would do if it met no other.
 func (c *Candidate) Outlook() (steps.Result, error) {
 	own, err := c.look()

@@ -265,8 +265,8 @@ func duplicate(ms []etcdadmin.MemberStatus, name, peerURL string) error {
 	return nil
 }
 
-// etcd starts the member and waits until it is active.
-func (c *Candidate) etcd(ctx context.Context) (string, error) {
+// StartMember is the step that starts the member and waits until it is active.
+func (c *Candidate) StartMember(ctx context.Context) (string, error) {
 	if err := c.Enable(ctx); err != nil {
 		return "", err
 	}
@@ -275,9 +275,9 @@ func (c *Candidate) etcd(ctx context.Context) (string, error) {
 	return "", errors.Join(err, finishAnnouncing(err == nil))
 }
 
-// vote waits until the member is a voter. The voters' agents also promote learners; it does not
+// AwaitVoter is the step that waits until the member is a voter. The voters' agents also promote learners; it does not
 // matter who is first.
-func (c *Candidate) vote(ctx context.Context) (string, error) {
+func (c *Candidate) AwaitVoter(ctx context.Context) (string, error) {
 	admin, err := c.Admin()
 	if err != nil {
 		return "", err

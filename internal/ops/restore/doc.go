@@ -5,18 +5,16 @@
 //
 //	dry run   restore.go   check and test the data, change nothing
 //	offline   offline.go   write the files of a machine that is not running; it becomes the only member
-//	online    online.go    the steps on each running master; it calls membership and converge
+//	online    online.go    run the list of steps in steps.go, on each running master
 //
-// Both ways that change something write keys and files with install.go, and learn from progress.go how
-// far an earlier command came. Undo and PutBack are in undo.go.
+// Both ways that change something write keys and files with install.go. Undo and PutBack are in undo.go.
 //
-// A machine's disk says in five places how far a restore has come:
+// The journal is the record of a restore's progress: which backup and moment it is, which cluster it replaces, and its
+// last step. Only progress.go reads it. Whether the data has been replaced is not recorded, because a crash could
+// make such a record wrong: the data names its own cluster.
 //
-//	journal      which backup it is, which cluster it replaces, and its last step   package journal
-//	checkpoint   that it is unfinished, with the keys and files for an undo         package checkpoint
-//	intent       that this machine may start a member                               package etcddata
-//	generation   which cluster the data is of, and from which backup                package etcddata
-//	aside        the old data, keys and configuration, as *.before-restore-*        install.go, package etcdrestore
+// What an undo needs is kept apart, since the next command overwrites the journal. Package checkpoint has the old keys and
+// configuration, and marks the machine while they may not fit its data. The old data is in *.before-restore-*.
 //
 // Invariants:
 //   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.

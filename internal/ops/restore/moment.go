@@ -10,13 +10,11 @@ import (
 	"filippo.io/age"
 
 	"github.com/hactl/hactl/internal/backup/chain"
-	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/backups"
-	"github.com/hactl/hactl/internal/ops/journal"
 )
 
 // This file has what is special about a restore to a moment. "latest" and "10m ago" mean something else each time,
@@ -55,19 +53,11 @@ func (f From) asked() string {
 // continuedMoment returns the fixed moment of the same command, if that was interrupted after it had begun to
 // change this machine; empty: it was not.
 func continuedMoment(l layout.Layout, from From) string {
-	last, err := journal.Read(l)
-	if err != nil || last.Command != journal.CommandRestore || last.Restore == nil || last.Restore.Asked != from.asked() || time.Since(last.Began) > repeatWindow {
+	last, err := readInterrupted(l)
+	if err != nil || !last.Changed || last.Asked != from.asked() || time.Since(last.began) > repeatWindow {
 		return ""
 	}
-	switch last.InterruptedAt() {
-	case "":
-		return ""
-	case journal.StepPreflight, StepBackup: // an earlier run may have come further
-		if change, _ := checkpoint.Pending(l); change.Stage != checkpoint.Restoring || change.Backup != last.Restore.Backup {
-			return ""
-		}
-	}
-	return last.Restore.Moment
+	return last.Moment
 }
 
 // announceMoment says how the other masters get the same moment.

@@ -23,7 +23,7 @@ func (r *run) offline(ctx context.Context) (err error) {
 	if err := r.refuseRunning(ctx); err != nil {
 		return err
 	}
-	if done, err := alreadyRestored(r.layout, r.src.ID, r.Again); err == nil && done {
+	if last, err := readProgress(r.layout, r.src.ID, r.Again); err == nil && last.restored {
 		r.say("%s has already been restored from this backup: everything written since will be lost", r.self.Name)
 		r.listAside()
 	}

@@ -156,7 +156,7 @@ var sourceMutants = mutant.Set{
 	"older data is believed":        mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
 	"an older object is believed":   mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
 	"any claims will do":            mutant.New("ops/restore/operated.go", "slices.Equal(had[old.UID], has[old.UID])", "has != nil", "ops/restore", "TestWhichStateIsKept"),
-	"a resumed restore starts over": mutant.New("ops/restore/online.go", "if o.done {\n\t\town,", "if false {\n\t\town,", "ops/restore", "TestThreeMachinesRestoreWhereverTwoAreInterrupted"),
+	"a resumed restore starts over": mutant.New("ops/restore/steps.go", "o.untilRestored(o.createOrJoin, o.resume)", "o.createOrJoin", "ops/restore", "TestThreeMachinesRestoreWhereverTwoAreInterrupted"),
 }
 
 // TestMutantsAreCaught, with the tag faults, builds and runs them.

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"io/fs"
-	"slices"
+	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -15,60 +15,62 @@ import (
 	"github.com/hactl/hactl/internal/ops/local"
 )
 
-// This file reads from a machine's disk how far a restore has come.
-
-// recordFor returns the record of the restore that begins or continues after the command last.
-func recordFor(last journal.Record, backup string, again bool, l layout.Layout) (journal.RestoreRecord, error) {
-	if leftUnfinished(last, backup) {
-		return *last.Restore, nil
-	}
-	r := journal.RestoreRecord{Backup: backup}
-	g, err := local.Generation(l)
-	if err == nil && (again || !restoredFrom(g, backup)) {
-		r.Replaces = g.ClusterID
-	}
-	return r, err
+// progress says how far a restore has come on this machine.
+type progress struct {
+	journal.RestoreRecord
+	began    time.Time // of the run that was interrupted
+	step     string    // at which it was; empty: none was
+	restored bool      // this machine is in the restored cluster, so its data and keys stay
+	repeated bool      // an earlier command had completed the restore
 }
 
-// leftUnfinished reports whether the command last was a restore of backup that was interrupted.
-func leftUnfinished(last journal.Record, backup string) bool {
-	return last.Command == journal.CommandRestore && last.InterruptedAt() != "" && last.Restore != nil && last.Restore.Backup == backup
-}
-
-func restoredFrom(g etcddata.Generation, backup string) bool {
-	return g.Cause == etcddata.Restoring && g.From == backup
-}
-
-// created reports whether the generation g began with the restore r.
-func created(r journal.RestoreRecord, g etcddata.Generation) bool {
-	return restoredFrom(g, r.Backup) && g.ClusterID != r.Replaces
-}
-
-// isDone reports whether this machine is in the cluster that the restore r created.
-func isDone(r journal.RestoreRecord, l layout.Layout) (bool, error) {
-	g, err := local.Generation(l)
-	return created(r, g) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()), err
-}
-
-// alreadyRestored reports whether this machine is in the cluster restored from backup. Then the same
-// command only makes sure that everything runs.
-func alreadyRestored(l layout.Layout, backup string, again bool) (bool, error) {
+// readInterrupted returns the restore that was interrupted; the zero value if the last command was no such restore.
+func readInterrupted(l layout.Layout) (progress, error) {
 	last, err := journal.Read(l)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return false, err
+		return progress{}, err
 	}
-	r, err := recordFor(last, backup, again, l)
-	if err != nil {
-		return false, err
+	if last.Command != journal.CommandRestore || last.InterruptedAt() == "" {
+		return progress{}, nil
 	}
-	return isDone(r, l)
+	p := progress{began: last.Began, step: last.InterruptedAt(), repeated: last.Repeated}
+	if last.Restore != nil {
+		p.RestoreRecord = *last.Restore
+	}
+	change, _ := checkpoint.Pending(l) // up to 0.4.0, only this shows that an earlier run came further
+	p.Changed = p.Changed || !p.checking() || change.Stage == checkpoint.Restoring && change.Backup == p.Backup
+	return p, nil
 }
 
-// interruptedAt reports whether the last command was a restore that ended at one of these steps.
-func interruptedAt(l layout.Layout, names ...string) bool {
-	last, err := journal.Read(l)
-	return err == nil && last.Command == journal.CommandRestore && slices.Contains(names, last.InterruptedAt())
+// readProgress returns the restore of backup that continues or begins now. With again, a new one also replaces a
+// cluster that was restored from that backup.
+func readProgress(l layout.Layout, backup string, again bool) (progress, error) {
+	p, err := readInterrupted(l)
+	if err != nil {
+		return p, err
+	}
+	own, err := local.Generation(l)
+	if err != nil {
+		return p, err
+	}
+	if p.Backup != backup {
+		p = progress{RestoreRecord: journal.RestoreRecord{Backup: backup}}
+		if again || !p.created(own) {
+			p.Replaces = own.ClusterID
+		}
+	}
+	p.restored = p.created(own) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData())
+	p.repeated = p.restored && (p.step == "" || p.repeated)
+	return p, nil
 }
+
+// created reports whether the generation g began with this restore.
+func (p progress) created(g etcddata.Generation) bool {
+	return g.Cause == etcddata.Restoring && g.From == p.Backup && g.ClusterID != p.Replaces
+}
+
+// checking reports whether the last run was interrupted in the steps that change nothing.
+func (p progress) checking() bool { return p.step == journal.StepPreflight || p.step == stepBackup }
 
 // withRecoveryHint adds to the error of a restore how to continue, and how to go back. interrupted: a signal
 // has ended it.
@@ -76,6 +78,7 @@ func withRecoveryHint(l layout.Layout, interrupted bool, err error) error {
 	if err == nil {
 		return nil
 	}
+	last, _ := readInterrupted(l) // an unreadable journal ends a restore before its first step
 	change, pending := checkpoint.Pending(l)
 	hint := "the same command again"
 	if !interrupted {
@@ -91,7 +94,7 @@ func withRecoveryHint(l layout.Layout, interrupted bool, err error) error {
 		return exitcode.Errorf(code, "%w\nthe restore is unfinished, and this machine does not serve", err).WithHint("to continue: %s. To go back: %s", hint, back)
 	case !interrupted:
 		return err
-	case interruptedAt(l, journal.StepStart, journal.StepServe, journal.StepNode):
+	case last.step == journal.StepStart, last.step == journal.StepServe, last.step == journal.StepNode:
 		return exitcode.Errorf(code, "%w\nthis machine is in the restored cluster, whose services are starting", err).
 			WithHint("to continue: hactl status, or %s. To go back: hactl restore --undo on every master", hint)
 	}

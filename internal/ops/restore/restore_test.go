@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -29,7 +30,6 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/journal"
-	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
@@ -141,7 +141,7 @@ func restoreOn(t *testing.T, id string, database []byte, secrets rendezvous.Secr
 		wg.Go(func() {
 			stops, empty := []string{started}, len(m.Running()) == 0
 			if i < cut {
-				stops = hosttest.Entries(Steps()...)
+				stops = hosttest.Entries(steps.Names((&run{src: &Source{}}).newOnline().steps())...)
 			}
 			for _, until := range stops {
 				if err := m.restore(ctx, sourceOf(id, database, secrets), until); err != nil {
@@ -192,10 +192,10 @@ func areRestored(t *testing.T, ms []*machine) {
 			t.Errorf("%s is in %v, %v", m.Name, g, err)
 		}
 		ids[g.ClusterID] = true
-		if there, err := alreadyRestored(m.Layout, "prod-1", false); !there || err != nil {
+		if p, err := readProgress(m.Layout, "prod-1", false); !p.restored || err != nil {
 			t.Errorf("%s would be restored once more: %v", m.Name, err)
 		}
-		if there, err := alreadyRestored(m.Layout, "prod-2", false); there || err != nil {
+		if p, err := readProgress(m.Layout, "prod-2", false); p.restored || err != nil {
 			t.Errorf("%s takes another backup for the one it has: %v", m.Name, err)
 		}
 	}
@@ -297,7 +297,7 @@ func TestWhichRestoreContinues(t *testing.T) {
 		}
 	}
 	cut := func(r journal.RestoreRecord) journal.Record {
-		return journal.Record{Command: journal.CommandRestore, Restore: &r, Steps: []journal.StepRecord{{Name: StepQuiet, State: steps.Begun}}}
+		return journal.Record{Command: journal.CommandRestore, Restore: &r, Steps: []journal.StepRecord{{Name: stepQuiet, State: steps.Begun}}}
 	}
 	for _, c := range []struct {
 		what, id, from string // where this machine's data come from
@@ -316,13 +316,12 @@ func TestWhichRestoreContinues(t *testing.T) {
 		{"cut with another backup", "b", "b1", cut(journal.RestoreRecord{Backup: "b2", Replaces: "b"}), false, "", true},
 	} {
 		member(c.id, c.from)
-		r, err := recordFor(c.last, "b1", c.again, l)
-		if err != nil || r.Backup != "b1" || r.Replaces != c.replaces {
-			t.Errorf("%s: %+v, %v; want that it replaces %q", c.what, r, err, c.replaces)
+		c.last.Version = 1
+		if err := jsonfile.Compact.Write(journal.File(l), c.last); err != nil {
+			t.Fatal(err)
 		}
-		g, err := local.Generation(l)
-		if err != nil || created(r, g) != c.there {
-			t.Errorf("%s: there: %v, %v", c.what, !c.there, err)
+		if p, err := readProgress(l, "b1", c.again); err != nil || p.Backup != "b1" || p.Replaces != c.replaces || p.restored != c.there {
+			t.Errorf("%s: %+v, %v; want that it replaces %q, and restored: %v", c.what, p, err, c.replaces, c.there)
 		}
 	}
 }
@@ -360,7 +359,8 @@ func TestWhichClusterALateMasterJoins(t *testing.T) {
 		{"back in time", "b2", "b", "b", false},
 		{"another backup of the first cluster", "b0", "a", "", false},
 	} {
-		o := &online{run: &run{src: &Source{Manifest: backup.Manifest{EtcdID: c.madeBy}}}, record: journal.RestoreRecord{Backup: c.backup, Replaces: c.replaces}}
+		o := &online{run: &run{src: &Source{Manifest: backup.Manifest{EtcdID: c.madeBy}}}}
+		o.progress.Backup, o.progress.Replaces = c.backup, c.replaces
 		if got := o.isRestored(restored); got != c.joins {
 			t.Errorf("%s: joins = %v", c.what, got)
 		}
@@ -382,7 +382,7 @@ func TestADeclinedRestoreLeavesTheJournal(t *testing.T) {
 		}
 	}
 	decline()
-	if err := m.restore(t.Context(), sourceOf("prod-0", database, secrets), StepBackup+":"+steps.Begun); err != nil {
+	if err := m.restore(t.Context(), sourceOf("prod-0", database, secrets), stepBackup+":"+steps.Begun); err != nil {
 		t.Fatal(err)
 	}
 	decline()

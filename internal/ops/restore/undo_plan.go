@@ -11,7 +11,6 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
 )
 
@@ -73,6 +72,7 @@ const undoWithin = 24 * time.Hour
 
 // findFinished finds the data of the cluster that this machine left last.
 func (u *undoPlan) findFinished(own etcddata.Generation) error {
+	last, _ := readInterrupted(u.layout) // a damaged journal must not prevent an undo
 	for _, old := range etcdrestore.ListAside(u.layout.EtcdData()) {
 		switch {
 		case old.ClusterID() == own.ClusterID:
@@ -85,7 +85,7 @@ func (u *undoPlan) findFinished(own etcddata.Generation) error {
 		case !slices.Contains(own.Ancestors, old.ClusterID()):
 			return exitcode.Errorf(exitcode.Refused, "the data that was moved aside last (%s) is not from before this cluster's restore", old).
 				WithHint("if you want it: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
-		case time.Since(own.Began) > undoWithin || interruptedAt(u.layout, journal.StepPreflight, StepBackup):
+		case time.Since(own.Began) > undoWithin || last.checking():
 			return exitcode.Errorf(exitcode.Refused, "the last restore that changed this machine is that of %s, which may not be the one that you mean", own.Began.Format(time.RFC3339)).
 				WithHint("to undo that one: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
 		}

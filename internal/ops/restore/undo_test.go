@@ -22,14 +22,6 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
-func hintOf(err error) string {
-	var coded *exitcode.Error
-	if !errors.As(err, &coded) {
-		return ""
-	}
-	return coded.Hint
-}
-
 // A restore from before a rotation is given up at each stage. One command returns the master to its
 // data and its keys.
 func TestAnAbandonedRestoreIsUndone(t *testing.T) {
@@ -48,7 +40,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		until, says string
 		mixed       bool // it has the old data and the backup's keys
 	}{
-		{StepQuiet + ":" + steps.Done, "unfinished", false},
+		{stepQuiet + ":" + steps.Done, "unfinished", false},
 		{journal.StepFiles + ":" + steps.Done, "unfinished", true},
 		{journal.StepIntent + ":" + steps.Done, "unfinished", false},
 		{started, "in the restored cluster", false},
@@ -57,11 +49,11 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 			t.Fatalf("until %s: %v", c.until, err)
 		}
 		err := withRecoveryHint(l, true, context.Canceled)
-		if hint := hintOf(err); !strings.Contains(err.Error(), c.says) || !strings.Contains(hint, "the same command again") || !strings.Contains(hint, "hactl restore --undo") {
+		if hint := exitcode.HintOf(err); !strings.Contains(err.Error(), c.says) || !strings.Contains(hint, "the same command again") || !strings.Contains(hint, "hactl restore --undo") {
 			t.Errorf("Ctrl-C at %s: %v; %s", c.until, err, hint)
 		}
 		if c.mixed {
-			if err := m.bootstrap(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--undo") {
+			if err := m.bootstrap(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(exitcode.HintOf(err), "--undo") {
 				t.Fatalf("bootstrap with keys that do not fit the data: %v", err)
 			}
 		}
@@ -125,7 +117,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, err := planUndo(m.Layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(hintOf(err), "--put-back") {
+		if _, err := planUndo(m.Layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(exitcode.HintOf(err), "--put-back") {
 			t.Errorf("%s: %v", when, err)
 		}
 	}

@@ -18,9 +18,14 @@ const (
 // Step is one step of a command.
 type Step struct {
 	Name string
-	// Do does the work. Its note, if any, is printed and kept in the Result.
-	Do func(context.Context) (note string, err error)
+	Do   Func
 }
+
+// Func does the work of a step. Its note, if any, is printed and kept in the Result.
+type Func = func(context.Context) (note string, err error)
+
+// Skip is the Func of a step that has nothing to do.
+func Skip(context.Context) (string, error) { return "", nil }
 
 // Names returns the names of the steps, in order.
 func Names(steps []Step) []string {
