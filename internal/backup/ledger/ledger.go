@@ -17,11 +17,11 @@ import (
 
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdmutex"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -42,8 +42,8 @@ const (
 	TestRestoring = layout.KeyBackup + "rehearsal-lock"
 )
 
-// lockTTL is how long the lock remains after a program dies during a backup, in seconds.
-const lockTTL = 30
+// lockTTL is how long the lock remains after a program dies during a backup.
+const lockTTL = 30 * time.Second
 
 // ErrBusy is returned by Lock while another program makes a backup.
 var ErrBusy = errors.New("another backup is in progress")
@@ -250,26 +250,12 @@ func (l *Ledger) Update(ctx context.Context, change func(*State)) error {
 // Lock excludes other programs that do the same, Saving or TestRestoring, until the returned func is called
 // or the program dies. It returns ErrBusy if another program holds the lock.
 func (l *Ledger) Lock(ctx context.Context, key string) (release func(), err error) {
-	lease, err := l.client.Grant(ctx, lockTTL)
+	mutex, err := etcdmutex.TryLock(ctx, l.client, key, lockTTL)
+	if errors.Is(err, etcdmutex.ErrLocked) {
+		return nil, ErrBusy
+	}
 	if err != nil {
 		return nil, fmt.Errorf("lock the backups: %w", err)
 	}
-	session, err := concurrency.NewSession(l.client, concurrency.WithLease(lease.ID))
-	if err != nil {
-		return nil, fmt.Errorf("lock the backups: %w", err)
-	}
-	release = func() {
-		session.Orphan()
-		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-		defer cancel()
-		_, _ = l.client.Revoke(ctx, lease.ID) // if this fails, the lease expires
-	}
-	if err := concurrency.NewMutex(session, key).TryLock(ctx); err != nil {
-		release()
-		if errors.Is(err, concurrency.ErrLocked) {
-			return nil, ErrBusy
-		}
-		return nil, fmt.Errorf("lock the backups: %w", err)
-	}
-	return release, nil
+	return mutex.Unlock, nil
 }

@@ -112,7 +112,7 @@ func (r Request) lock(ctx context.Context) (*Lock, error) {
 	lock, err := Wait(ctx, r.Client)
 	switch {
 	case err == nil:
-		lock.setHolder(ctx, r.Self)
+		lock.setHolder(ctx, r.Client, r.Self)
 	case ctx.Err() != nil:
 		err = ErrTaken
 	}

@@ -8,11 +8,11 @@ import (
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.etcd.io/etcd/client/v3/concurrency"
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdmutex"
 )
 
 // lockTTL is how long the lock stays taken after its holder died during a restart: about as long as
@@ -24,43 +24,43 @@ var ErrTaken = errors.New("another master's restart is in progress")
 
 // Lock is the cluster's restart lock, held until Release or until its holder stops renewing it.
 type Lock struct {
-	client  *clientv3.Client
-	session *concurrency.Session
-	mutex   *concurrency.Mutex
-	role    *roleLock // instead of session and mutex if etcd was out of space
+	mutex *etcdmutex.Mutex
+	role  *roleLock // instead of mutex if etcd was out of space
 }
 
 // Try takes the lock, or returns ErrTaken if it is not free. Any other error is etcd's.
 func Try(ctx context.Context, client *clientv3.Client) (*Lock, error) {
-	l, err := take(ctx, client, (*concurrency.Mutex).TryLock)
-	if errors.Is(err, rpctypes.ErrNoSpace) {
+	mutex, err := etcdmutex.TryLock(ctx, client, layout.KeyRestartLock, lockTTL)
+	switch {
+	case errors.Is(err, rpctypes.ErrNoSpace):
 		return takeRole(ctx, client)
-	}
-	if err != nil {
-		return nil, err
+	case errors.Is(err, etcdmutex.ErrLocked):
+		return nil, ErrTaken
+	case err != nil:
+		return nil, fmt.Errorf("restart lock: %w", err)
 	}
 	if err := checkRoles(ctx, client, "", time.Now()); err != nil {
-		l.Release()
+		mutex.Unlock()
 		return nil, err
 	}
-	return l, nil
+	return &Lock{mutex: mutex}, nil
 }
 
 // Wait takes the lock as soon as it is free. Those who wait get it in the order in which they came,
 // unless etcd is out of space.
 func Wait(ctx context.Context, client *clientv3.Client) (*Lock, error) {
-	l, err := take(ctx, client, (*concurrency.Mutex).Lock)
+	mutex, err := etcdmutex.Lock(ctx, client, layout.KeyRestartLock, lockTTL)
 	if errors.Is(err, rpctypes.ErrNoSpace) {
 		return untilFree(ctx, func() (*Lock, error) { return takeRole(ctx, client) })
 	}
 	if err != nil {
+		return nil, fmt.Errorf("restart lock: %w", err)
+	}
+	if _, err := untilFree(ctx, func() (*Lock, error) { return nil, checkRoles(ctx, client, "", time.Now()) }); err != nil {
+		mutex.Unlock()
 		return nil, err
 	}
-	if _, err := untilFree(ctx, func() (*Lock, error) { return l, checkRoles(ctx, client, "", time.Now()) }); err != nil {
-		l.Release()
-		return nil, err
-	}
-	return l, nil
+	return &Lock{mutex: mutex}, nil
 }
 
 // TryFor is Try, but waits up to d for another master's restart to end.
@@ -99,42 +99,14 @@ func untilFree(ctx context.Context, try func() (*Lock, error)) (*Lock, error) {
 	}
 }
 
-func takeRole(ctx context.Context, client *clientv3.Client) (*Lock, error) {
-	r, err := newRoleLock(ctx, client)
-	if err != nil {
-		return nil, err
-	}
-	return &Lock{client: client, role: r}, nil
-}
-
-func take(ctx context.Context, client *clientv3.Client, lock func(*concurrency.Mutex, context.Context) error) (*Lock, error) {
-	lease, err := client.Grant(ctx, int64(lockTTL.Seconds()))
-	if err != nil {
-		return nil, fmt.Errorf("restart lock: %w", err)
-	}
-	session, err := concurrency.NewSession(client, concurrency.WithLease(lease.ID))
-	if err != nil {
-		return nil, fmt.Errorf("restart lock: %w", err)
-	}
-	l := &Lock{client: client, session: session, mutex: concurrency.NewMutex(session, layout.KeyRestartLock)}
-	if err := lock(l.mutex, ctx); err != nil {
-		l.Release()
-		if errors.Is(err, concurrency.ErrLocked) {
-			return nil, ErrTaken
-		}
-		return nil, fmt.Errorf("restart lock: %w", err)
-	}
-	return l, nil
-}
-
 // holderKey has the name of the lock's holder, for those who wait.
 const holderKey = layout.KeyRestartLock + "-holder"
 
 // setHolder records the holder's name for as long as the lock is held. Nothing depends on it, so
 // errors are ignored.
-func (l *Lock) setHolder(ctx context.Context, name string) {
-	if l.session != nil {
-		_, _ = l.client.Put(ctx, holderKey, name, clientv3.WithLease(l.session.Lease()))
+func (l *Lock) setHolder(ctx context.Context, client *clientv3.Client, name string) {
+	if l.mutex != nil {
+		_, _ = client.Put(ctx, holderKey, name, clientv3.WithLease(l.mutex.Lease))
 	}
 }
 
@@ -153,40 +125,16 @@ func (l *Lock) Held() clientv3.Cmp {
 	if l.role != nil {
 		return clientv3.Compare(clientv3.CreateRevision(layout.KeyRestartLock), "<", 0)
 	}
-	return l.mutex.IsOwner()
+	return l.mutex.IsOwner
 }
 
-// Release gives the lock back. If etcd does not respond, it leaves the lock to expire;
-// session.Close would wait for that. A nil Lock may be released.
+// Release gives the lock back. If etcd does not respond, it leaves the lock to expire. A nil Lock may be released.
 func (l *Lock) Release() {
-	if l == nil {
-		return
-	}
-	if l.role != nil {
+	switch {
+	case l == nil:
+	case l.role != nil:
 		l.role.release()
-		return
-	}
-	l.session.Orphan()
-	retryDelete(func(ctx context.Context) error {
-		_, err := l.client.Revoke(ctx, l.session.Lease())
-		return err
-	})
-}
-
-// retryDelete calls del, which deletes the lock, until it succeeds or 3 s have passed. etcd may
-// refuse for a moment, because it has too many requests or elects a leader. If there is nothing
-// left to delete, that counts as success.
-func retryDelete(del func(context.Context) error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
-	defer cancel()
-	pause := backoff.Backoff{Base: 50 * time.Millisecond, Max: time.Second, Jitter: 0.5}
-	for {
-		err := del(ctx)
-		if err == nil || errors.Is(err, rpctypes.ErrLeaseNotFound) || errors.Is(err, rpctypes.ErrRoleNotFound) {
-			return
-		}
-		if !sleep.For(ctx, pause.Next()) {
-			return
-		}
+	default:
+		l.mutex.Unlock()
 	}
 }

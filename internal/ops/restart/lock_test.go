@@ -26,7 +26,7 @@ func TestOneHolder(t *testing.T) {
 	if owner := holds(t, m1, held); !owner {
 		t.Error("Held is false for the holder")
 	}
-	held.setHolder(t.Context(), "m1")
+	held.setHolder(t.Context(), m1, "m1")
 	if name := holder(t.Context(), m2); name != "m1" {
 		t.Errorf("the holder is %q, want m1", name)
 	}

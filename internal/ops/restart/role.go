@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdmutex"
 )
 
 // Prevents: all masters restart a full etcd simultaneously for a larger quota (TestAwaitWithoutSpace).
@@ -43,8 +44,8 @@ type roleLock struct {
 	done   sync.WaitGroup
 }
 
-// newRoleLock takes the lock, or returns ErrTaken.
-func newRoleLock(ctx context.Context, client *clientv3.Client) (*roleLock, error) {
+// takeRole takes the lock, or returns ErrTaken.
+func takeRole(ctx context.Context, client *clientv3.Client) (*Lock, error) {
 	r := &roleLock{client: client}
 	err := r.renew(ctx, time.Now())
 	if err == nil {
@@ -61,7 +62,7 @@ func newRoleLock(ctx context.Context, client *clientv3.Client) (*roleLock, error
 			_ = r.renew(renewing, now) // the next one may succeed
 		}
 	})
-	return r, nil
+	return &Lock{role: r}, nil
 }
 
 // renew adds a role with the present time, and then deletes the old one.
@@ -133,7 +134,7 @@ func (r *roleLock) delete(name string) {
 	if name == "" {
 		return
 	}
-	retryDelete(func(ctx context.Context) error {
+	etcdmutex.RetryDelete(func(ctx context.Context) error {
 		_, err := r.client.RoleDelete(ctx, name)
 		return err
 	})
