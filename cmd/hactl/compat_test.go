@@ -14,10 +14,10 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/ops/preflight"
-	"github.com/hactl/hactl/internal/ops/preview"
 	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/compat"
@@ -75,7 +75,7 @@ func TestJSONOfTheFirstReleaseHasItsFields(t *testing.T) {
 		"GET /v1/node":             status.Node{}, // agents of two releases ask each other for these
 		"hactl bootstrap":          converge.Result{},
 		"hactl cert ls":            certReport{},
-		"hactl config validate":    preview.Report{},
+		"hactl config validate":    bootstrap.ValidationReport{},
 		"hactl etcd alarm list":    []etcdadmin.Alarm{},
 		"hactl etcd member list":   etcdMembersJSON{},
 		"hactl etcd snapshot save": etcdadmin.Snapshot{},

@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/ops/preview"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
 func configCommand(e *env) *cli.Command {
@@ -115,7 +115,7 @@ func configValidate(c *cli.Context, e *env) error {
 		files = slices.Concat([]string{file}, contexts.Context{File: file}.DropIns(), files)
 	}
 	member := etcddata.MayHaveIntent(l.State())
-	v, err := preview.Validate(preview.ValidateOptions{Layout: l, Files: files, Member: member})
+	v, err := bootstrap.Validate(bootstrap.ValidateOptions{Layout: l, Files: files, Member: member})
 	if err != nil {
 		return err
 	}

@@ -21,7 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/kubedir"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/recovery"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -162,7 +162,7 @@ func binariesOf(c *cli.Context, e *env) (master.Binaries, error) {
 	}
 	p := master.Binaries{Hactl: self, Podmaster: filepath.Join(filepath.Dir(self), "podmaster"), KubeBin: c.String("kube-bin")}
 	if p.KubeBin == "" {
-		p.KubeBin = kubedir.Dev(self, e.getenv)
+		p.KubeBin = local.DevKubeDir(self, e.getenv)
 	}
 	// A link may be changed to another build while the masters run.
 	if real, err := filepath.EvalSymlinks(p.KubeBin); err == nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
-	"github.com/hactl/hactl/internal/ops/kubedir"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
@@ -62,7 +62,7 @@ func kubeGet(c *cli.Context, e *env) error {
 	if c.NArg() > 1 {
 		return exitcode.Errorf(exitcode.Usage, "one version at a time, got %q", c.Args().Slice()).WithHint("hactl kube get --help")
 	}
-	m, err := kubedir.Open(layoutOf(c), e.getenv)
+	m, err := local.ReadKubeDirs(layoutOf(c), e.getenv)
 	if err != nil {
 		return err
 	}
@@ -135,7 +135,7 @@ func kubeGetKubelet(c *cli.Context, e *env, store *binaries.Store) error {
 }
 
 func kubeLs(c *cli.Context, e *env) error {
-	m, err := kubedir.Open(layoutOf(c), e.getenv)
+	m, err := local.ReadKubeDirs(layoutOf(c), e.getenv)
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func kubeLs(c *cli.Context, e *env) error {
 }
 
 // kubeNote says what is wrong with a directory.
-func kubeNote(f kubedir.Entry) string {
+func kubeNote(f local.KubeDir) string {
 	var notes []string
 	switch {
 	case len(f.Programs) == 0:

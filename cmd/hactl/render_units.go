@@ -7,7 +7,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/ops/preview"
+	"github.com/hactl/hactl/internal/ops/bootstrap"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -33,7 +33,7 @@ func renderUnitsCommand(e *env) *cli.Command {
 }
 
 func renderUnits(c *cli.Context, e *env) error {
-	o := preview.UnitsOptions{
+	o := bootstrap.UnitsOptions{
 		Layout: layoutOf(c), Name: c.String("name"), Worker: c.Bool("worker"), Listen: c.String("listen"),
 		Hactl: c.String("hactl"), SystemdVersion: c.Int("systemd-version"),
 	}
@@ -44,7 +44,7 @@ func renderUnits(c *cli.Context, e *env) error {
 		}
 		o.Hactl = self
 	}
-	files, who, err := preview.Units(c.Context, o)
+	files, who, err := bootstrap.Units(c.Context, o)
 	if err != nil {
 		return err
 	}
@@ -58,7 +58,7 @@ func renderUnits(c *cli.Context, e *env) error {
 		}
 		return nil
 	}
-	if err := preview.WriteUnits(dir, files); err != nil {
+	if err := bootstrap.WriteUnits(dir, files); err != nil {
 		return err
 	}
 	fmt.Fprintf(e.stderr, "%d unit files of %s in %s\n", len(files), who, dir)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/ops/kubedir"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/ops/worker"
@@ -77,7 +77,7 @@ func restoreFrom(c *cli.Context, e *env, arg string) restore.From {
 // fallbackKubeDir is where a test restore finds a kube-apiserver if the configured one is not installed.
 func fallbackKubeDir(e *env) string {
 	self, _ := os.Executable() // without it there is one directory fewer to search
-	return kubedir.Dev(self, e.getenv)
+	return local.DevKubeDir(self, e.getenv)
 }
 
 func runRestore(c *cli.Context, e *env) error {

@@ -3,4 +3,5 @@
 //
 // The package only orders the steps of two others: membership decides whether this machine creates the cluster
 // or joins it, and converge writes its files and starts its units. README.md describes each step.
+// Validate and Units show beforehand what it would make of a cluster.yaml. They install nothing.
 package bootstrap

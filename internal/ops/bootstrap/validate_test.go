@@ -1,4 +1,4 @@
-package preview
+package bootstrap
 
 import (
 	"os"
@@ -21,5 +21,24 @@ func TestABrokenPatchIsReportedWithItsFileAndLine(t *testing.T) {
 	v, err := Validate(ValidateOptions{Files: files, Member: true})
 	if want := files[1] + ":5: addons.dns.patches[0].patch: "; err != nil || len(v.Faults) != 1 || !strings.HasPrefix(v.Faults[0].Error(), want) {
 		t.Errorf("%v, %v; want %s", v.Faults, err, want)
+	}
+}
+
+// An upgrade stops if the new hactl calls the master's configuration invalid.
+func TestAnAddressThatCannotWorkHoldsUpNoUpgrade(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "cluster.yaml")
+	const text = "{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], proxy: {url: 'http://p.test:3128', noProxy: [10.0.x.x]}}"
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, member := range []bool{false, true} {
+		v, err := Validate(ValidateOptions{Files: []string{file}, Member: member})
+		said := ""
+		for _, f := range append(v.Faults, v.Warnings...) {
+			said += f.Error()
+		}
+		if err != nil || v.Report().Valid != member || !strings.Contains(said, "10.0.x.x") {
+			t.Errorf("on a member: %v: %+v, %v", member, v.Report(), err)
+		}
 	}
 }

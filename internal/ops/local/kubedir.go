@@ -1,4 +1,4 @@
-package kubedir
+package local
 
 import (
 	"cmp"
@@ -17,28 +17,28 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 )
 
-// Machine is a machine as one user sees it.
-type Machine struct {
-	Cluster    *config.Cluster // its configuration, or the defaults
+// KubeDirs are the directories of Kubernetes' binaries on a machine, as one user sees them. Package binaries fills them.
+type KubeDirs struct {
+	Cluster    *config.Cluster // the machine's configuration, or the defaults
 	Configured bool            // it has a cluster.yaml
 
 	layout layout.Layout
 	getenv func(string) string
 }
 
-// Open reads the machine's configuration, if it has one.
-func Open(l layout.Layout, getenv func(string) string) (Machine, error) {
+// ReadKubeDirs reads the machine's configuration, if it has one.
+func ReadKubeDirs(l layout.Layout, getenv func(string) string) (KubeDirs, error) {
 	cluster, err := config.Load(l)
 	if errors.Is(err, fs.ErrNotExist) {
-		return Machine{Cluster: config.Default(), layout: l, getenv: getenv}, nil
+		return KubeDirs{Cluster: config.Default(), layout: l, getenv: getenv}, nil
 	}
-	return Machine{Cluster: cluster, Configured: true, layout: l, getenv: getenv}, err
+	return KubeDirs{Cluster: cluster, Configured: true, layout: l, getenv: getenv}, err
 }
 
-// Complete fills in the version and the directory that the user left out, and checks the order. On a
+// Complete fills in the version and the directory that the user left out, and checks the request. On a
 // master or spare, the binaries go beside those in use instead of replacing them.
-func (m Machine) Complete(o binaries.Request) (_ binaries.Request, err error) {
-	kube, l := m.Cluster.Kubernetes, m.layout
+func (k KubeDirs) Complete(o binaries.Request) (_ binaries.Request, err error) {
+	kube, l := k.Cluster.Kubernetes, k.layout
 	if o.Version == "" && (o.From == "" || o.Remote()) {
 		o.Version = kube.Version
 	}
@@ -46,9 +46,9 @@ func (m Machine) Complete(o binaries.Request) (_ binaries.Request, err error) {
 	case o.To != "":
 		o.To, err = filepath.Abs(o.To)
 	case l.Root != "" || os.Geteuid() == 0: // whoever names a root can write below it
-		o.To, err = m.masters()
+		o.To, err = k.masters()
 	default:
-		o.To, err = filepath.Abs(own(m.getenv))
+		o.To, err = filepath.Abs(userKubeDir(k.getenv))
 	}
 	if err != nil {
 		return o, err
@@ -56,37 +56,37 @@ func (m Machine) Complete(o binaries.Request) (_ binaries.Request, err error) {
 	if err := o.Check(); err != nil {
 		return o, err
 	}
-	o.ByVersion = m.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || journal.ReadSpare(l) != nil)
+	o.ByVersion = k.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || journal.ReadSpare(l) != nil)
 	return o, nil
 }
 
-// Entry is one directory of `kube ls -o json`: a contract.
-type Entry struct {
+// KubeDir is one directory of `kube ls -o json`: a contract.
+type KubeDir struct {
 	binaries.Directory
 	UsedBy []string `json:"usedBy"` // bootstrap, dev
 }
 
 // List returns the masters' directory, and the other known ones that have binaries. hactl is the
 // path of this binary.
-func (m Machine) List(ctx context.Context, hactl string) ([]Entry, error) {
-	masters, err := m.masters()
+func (k KubeDirs) List(ctx context.Context, hactl string) ([]KubeDir, error) {
+	masters, err := k.masters()
 	if err != nil {
 		return nil, err
 	}
-	dev, binDir := Dev(hactl, m.getenv), m.Cluster.Kubernetes.BinDir
-	dirs := []string{masters, dev, bundled(hactl), own(m.getenv)}
-	if m.Configured { // the master runs the binaries that cluster.yaml names, even outside the root
+	dev, binDir := DevKubeDir(hactl, k.getenv), k.Cluster.Kubernetes.BinDir
+	dirs := []string{masters, dev, bundledKubeDir(hactl), userKubeDir(k.getenv)}
+	if k.Configured { // the master runs the binaries that cluster.yaml names, even outside the root
 		dirs = slices.Insert(dirs, 0, binDir)
 	}
 	for _, version := range binaries.Versions(dirs[0]) {
 		dirs = append(dirs, binaries.Kept(dirs[0], version))
 	}
-	found := []Entry{}
+	found := []KubeDir{}
 	for i, dir := range dirs {
-		if slices.ContainsFunc(found, func(e Entry) bool { return e.Path == dir }) {
+		if slices.ContainsFunc(found, func(e KubeDir) bool { return e.Path == dir }) {
 			continue
 		}
-		e := Entry{Directory: binaries.Look(ctx, dir), UsedBy: []string{}}
+		e := KubeDir{Directory: binaries.Look(ctx, dir), UsedBy: []string{}}
 		if dir == binDir {
 			e.UsedBy = append(e.UsedBy, "bootstrap")
 		}
@@ -100,11 +100,11 @@ func (m Machine) List(ctx context.Context, hactl string) ([]Entry, error) {
 	return found, nil
 }
 
-// Dev is the directory from which `dev up` takes Kubernetes' binaries. It is the first one that has
+// DevKubeDir is the directory from which `dev up` takes Kubernetes' binaries. It is the first one that has
 // them: the directory kube beside hactl, then the user's own, then the masters'.
-func Dev(hactl string, getenv func(string) string) string {
+func DevKubeDir(hactl string, getenv func(string) string) string {
 	masters := config.Default().Kubernetes
-	dirs := []string{bundled(hactl), own(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version),
+	dirs := []string{bundledKubeDir(hactl), userKubeDir(getenv), masters.BinDir, binaries.Kept(masters.BinDir, masters.Version),
 		binaries.Kept(masters.BinDir, config.DefaultV1().Kubernetes.Version)}
 	for _, dir := range dirs {
 		if _, err := os.Stat(filepath.Join(dir, "kube-apiserver")); err == nil {
@@ -115,12 +115,12 @@ func Dev(hactl string, getenv func(string) string) string {
 }
 
 // masters is the directory of the masters' binaries: kubernetes.binDir, always below the root.
-func (m Machine) masters() (string, error) {
-	dir := m.Cluster.Kubernetes.BinDir
-	if m.layout.Root == "" {
+func (k KubeDirs) masters() (string, error) {
+	dir := k.Cluster.Kubernetes.BinDir
+	if k.layout.Root == "" {
 		return dir, nil
 	}
-	root, err := filepath.Abs(m.layout.Root)
+	root, err := filepath.Abs(k.layout.Root)
 	if err != nil {
 		return "", err
 	}
@@ -130,10 +130,10 @@ func (m Machine) masters() (string, error) {
 	return layout.Layout{Root: root}.Under(dir), nil
 }
 
-func bundled(hactl string) string { return filepath.Join(filepath.Dir(hactl), "kube") }
+func bundledKubeDir(hactl string) string { return filepath.Join(filepath.Dir(hactl), "kube") }
 
-// own is where users other than root keep Kubernetes' binaries (XDG base directories).
-func own(getenv func(string) string) string {
+// userKubeDir is where users other than root keep Kubernetes' binaries (XDG base directories).
+func userKubeDir(getenv func(string) string) string {
 	data := cmp.Or(getenv("XDG_DATA_HOME"), filepath.Join(getenv("HOME"), ".local", "share"))
 	return filepath.Join(data, "hactl", "kube")
 }

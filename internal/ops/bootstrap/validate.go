@@ -1,4 +1,4 @@
-package preview
+package bootstrap
 
 import (
 	"slices"
@@ -36,7 +36,8 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 		v.File = o.Layout.ConfigFile()
 		v.Cluster, err = config.Load(o.Layout)
 	}
-	switch v.Faults = config.FieldErrors(err); {
+	v.Faults = config.FieldErrors(err)
+	switch {
 	case err != nil && len(v.Faults) == 0:
 		return v, err
 	case err != nil:
@@ -80,14 +81,14 @@ func unusable(cluster *config.Cluster) []*config.FieldError {
 	return nil
 }
 
-// Report is `hactl config validate -o json`: a contract, see docs/reference/config.md.
-type Report struct {
+// ValidationReport is `hactl config validate -o json`: a contract, see docs/reference/config.md.
+type ValidationReport struct {
 	Valid    bool    `json:"valid"`
 	Faults   []Fault `json:"faults"`
 	Warnings []Fault `json:"warnings"`
 }
 
-// Fault is a fault or warning of a Report.
+// Fault is a fault or warning of a ValidationReport.
 type Fault struct {
 	Path    string `json:"path"`
 	Value   string `json:"value"`
@@ -96,7 +97,7 @@ type Fault struct {
 }
 
 // Report returns v for JSON.
-func (v Validation) Report() Report {
+func (v Validation) Report() ValidationReport {
 	list := func(faults []*config.FieldError) []Fault {
 		all := []Fault{}
 		for _, f := range faults {
@@ -104,5 +105,5 @@ func (v Validation) Report() Report {
 		}
 		return all
 	}
-	return Report{len(v.Faults) == 0, list(v.Faults), list(v.Warnings)}
+	return ValidationReport{len(v.Faults) == 0, list(v.Faults), list(v.Warnings)}
 }
