@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // dir is a directory, which can be on a mounted share.
@@ -145,9 +146,5 @@ func (d *dir) Open(ctx context.Context, name string) (io.ReadCloser, error) {
 
 // Delete implements Target.
 func (d *dir) Delete(_ context.Context, name string) error {
-	err := os.Remove(filepath.Join(d.path, filepath.Base(name)))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return d.explain(err)
+	return d.explain(ondisk.Remove(filepath.Join(d.path, filepath.Base(name))))
 }

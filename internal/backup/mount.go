@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -93,18 +92,12 @@ func (d *dir) prepare() error {
 // usedDirs returns the directories that this machine has used, with their mount points; an empty
 // mount point is unknown.
 func (d *dir) usedDirs() map[string]string {
-	text, err := os.ReadFile(d.memory)
-	if err != nil {
-		return map[string]string{}
-	}
-	var dirs map[string]string
-	if json.Unmarshal(text, &dirs) == nil && dirs != nil {
+	if dirs, _ := jsonfile.Read[map[string]string](d.memory); dirs != nil {
 		return dirs
 	}
 	// Older releases only recorded the directories. A damaged file counts as empty.
-	var names []string
-	_ = json.Unmarshal(text, &names)
-	dirs = map[string]string{}
+	names, _ := jsonfile.Read[[]string](d.memory)
+	dirs := map[string]string{}
 	for _, n := range names {
 		dirs[n] = ""
 	}

@@ -71,7 +71,7 @@ func conform(t *testing.T, p Target) {
 			t.Error(err)
 		}
 	}
-	if e, err := Newest(ctx, p, ""); err != nil || e.Name != nameAt(3) {
+	if e, err := Newest(ctx, p); err != nil || e.Name != nameAt(3) {
 		t.Errorf("the newest is %+v, %v", e, err)
 	}
 }
@@ -285,7 +285,7 @@ func TestManyBackups(t *testing.T) {
 	if err != nil || len(all) != 10_000 || all[0].Name != nameAt(9_999) {
 		t.Errorf("%d listed, %v", len(all), err)
 	}
-	if _, err := Newest(t.Context(), place(t, directory, ""), ""); !errors.Is(err, ErrNotFound) {
+	if _, err := Newest(t.Context(), place(t, directory, "")); !errors.Is(err, ErrNotFound) {
 		t.Errorf("all are empty, and the newest is there: %v", err)
 	}
 }

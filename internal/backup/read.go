@@ -4,6 +4,8 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,6 +24,7 @@ type Reader struct {
 	Files map[string][]byte
 
 	src      *source
+	file     io.Closer // nil: the caller closes the source
 	unpacked *zstd.Decoder
 	tar      *tar.Reader
 	sums     sums // as read
@@ -40,10 +43,24 @@ func NewReader(src io.Reader, identities ...age.Identity) (*Reader, error) {
 	return r, nil
 }
 
-// Close ends the reading. It does not close the source.
+// OpenReader is NewReader, but takes over file: it is closed with the Reader, or after an error.
+func OpenReader(file io.ReadCloser, identities ...age.Identity) (*Reader, error) {
+	r, err := NewReader(file, identities...)
+	if err != nil {
+		_ = file.Close()
+		return nil, err
+	}
+	r.file = file
+	return r, nil
+}
+
+// Close ends the reading. It does not close the source of NewReader.
 func (r *Reader) Close() {
 	if r.unpacked != nil {
 		r.unpacked.Close()
+	}
+	if r.file != nil {
+		_ = r.file.Close()
 	}
 }
 
@@ -136,11 +153,12 @@ func (r *Reader) entry(limit int64) ([]byte, error) {
 
 // copy writes the current entry to w, and records its checksum.
 func (r *Reader) copy(w io.Writer) error {
-	h := newHashed(w)
-	if _, err := io.Copy(h, r.tar); err != nil {
+	hash := sha256.New()
+	size, err := io.Copy(io.MultiWriter(w, hash), r.tar)
+	if err != nil {
 		return err
 	}
-	r.sums.Entries = append(r.sums.Entries, sum{r.next.Name, h.n, h.sum()})
+	r.sums.Entries = append(r.sums.Entries, sum{r.next.Name, size, hex.EncodeToString(hash.Sum(nil))})
 	return nil
 }
 

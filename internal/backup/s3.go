@@ -211,14 +211,14 @@ func (b *bucket) explain(err error) error {
 		return nil
 	}
 	failed := exitcode.Errorf(exitcode.Failed, "%s: %w", b, err)
-	var answer minio.ErrorResponse
+	answer, _ := errors.AsType[minio.ErrorResponse](err)
 	var certificate x509.UnknownAuthorityError
 	var network net.Error
 	server := "" // on a new machine nothing says which one it is
 	if b.client.EndpointURL().String() == amazon {
 		server = "; this was Amazon's answer. For another server: export AWS_ENDPOINT_URL_S3=https://HOST"
 	}
-	switch errors.As(err, &answer); {
+	switch {
 	case answer.StatusCode == http.StatusInsufficientStorage, answer.Code == "QuotaExceeded", answer.Code == "XMinioStorageFull":
 		return exitcode.Errorf(exitcode.Failed, "%s: %w: %w", b, ErrFull, err).WithHint("free some space there, or keep fewer backups: reduce etcd.backup.keep, then hactl backup prune")
 	case answer.Code == "NoSuchBucket":

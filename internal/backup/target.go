@@ -63,7 +63,7 @@ func NewTarget(text string, o Options) (Target, error) {
 	return &dir{path: d.Path, url: text, memory: o.Memory, keepFree: o.KeepFree, typed: o.Typed}, nil
 }
 
-// OpenAny opens one backup: a file, "-" (stdin), or one in a place, such as
+// OpenAny opens one backup: a file, "-" (stdin), or one in a destination, such as
 // s3://bucket/prefix/NAME. For a destination alone, it opens the newest complete backup there.
 func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.ReadCloser, error) {
 	if from == "-" {
@@ -79,17 +79,17 @@ func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.R
 		}
 		return interruptible(ctx, f), nil
 	}
-	place, name := from, ""
+	destination, name := from, ""
 	if i := strings.LastIndexByte(from, '/'); strings.HasSuffix(from, ".tar.zst.age") {
-		place, name = from[:i], from[i+1:]
+		destination, name = from[:i], from[i+1:]
 	}
 	o.Typed = true
-	t, err := NewTarget(place, o)
+	t, err := NewTarget(destination, o)
 	if err != nil {
 		return nil, err
 	}
 	if name == "" {
-		newest, err := Newest(ctx, t, "")
+		newest, err := Newest(ctx, t)
 		if err != nil {
 			return nil, err
 		}
@@ -98,15 +98,11 @@ func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.R
 	return t.Open(ctx, name)
 }
 
-// Newest returns the newest complete backup in t of the cluster with this id or, if id is empty,
-// of the only cluster there (see Choose). ErrNotFound, wrapped, if there is none.
-func Newest(ctx context.Context, t Target, id string) (Entry, error) {
+// Newest returns the backup in t that Choose picks.
+func Newest(ctx context.Context, t Target) (Entry, error) {
 	all, err := t.List(ctx)
 	if err != nil {
 		return Entry{}, err
-	}
-	if id != "" {
-		all = slices.DeleteFunc(all, func(e Entry) bool { return e.ID != id })
 	}
 	e, err := Choose(all)
 	if err != nil {

@@ -165,22 +165,3 @@ func (c *counter) Write(p []byte) (int, error) {
 	c.n += int64(n)
 	return n, err
 }
-
-// hashed hashes the bytes written.
-type hashed struct {
-	counter
-	hash interface {
-		io.Writer
-		Sum([]byte) []byte
-	}
-}
-
-func newHashed(w io.Writer) *hashed { return &hashed{counter{w: w}, sha256.New()} }
-
-func (h *hashed) Write(p []byte) (int, error) {
-	n, err := h.counter.Write(p)
-	_, _ = h.hash.Write(p[:n]) // writing to a hash never fails
-	return n, err
-}
-
-func (h *hashed) sum() string { return hex.EncodeToString(h.hash.Sum(nil)) }

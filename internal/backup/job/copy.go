@@ -30,13 +30,14 @@ type Peer struct {
 
 // Copy fetches the newest backups that this master lacks from the others, unless a share or a
 // bucket has the newest one. It returns their names, and records in the ledger whether it failed.
-func (j *Job) Copy(ctx context.Context, peers []Peer) (copied []string, err error) {
+// A dry run only returns the names.
+func (j *Job) Copy(ctx context.Context, peers []Peer, dryRun bool) (copied []string, err error) {
 	s, err := j.cfg.Ledger.State(ctx)
 	if err != nil {
 		return nil, err
 	}
-	copied, err = j.copyAll(ctx, s, peers, false)
-	if errors.Is(ctx.Err(), context.Canceled) {
+	copied, err = j.copyAll(ctx, s, peers, dryRun)
+	if dryRun || errors.Is(ctx.Err(), context.Canceled) {
 		return copied, err
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), etcdWait) // even if there is no time left
@@ -48,15 +49,6 @@ func (j *Job) Copy(ctx context.Context, peers []Peer) (copied []string, err erro
 		return copied, nil
 	}
 	return copied, errors.Join(err, j.cfg.Ledger.Update(ctx, func(s *ledger.State) { s.NoteCopy(j.cfg.Master, failed) }))
-}
-
-// PlanCopy returns the names of the backups that Copy would fetch. It changes nothing.
-func (j *Job) PlanCopy(ctx context.Context, peers []Peer) ([]string, error) {
-	s, err := j.cfg.Ledger.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return j.copyAll(ctx, s, peers, true)
 }
 
 // copyAll fills the destinations that are on the masters' own disks.

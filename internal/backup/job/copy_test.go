@@ -81,7 +81,7 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 	}
 	copies := func(m *bench, fails bool, want []string, peers ...Peer) {
 		t.Helper()
-		if _, err := m.job.Copy(t.Context(), peers); (err != nil) != fails {
+		if _, err := m.job.Copy(t.Context(), peers, false); (err != nil) != fails {
 			t.Fatalf("%s: %v", m.cfg.Master, err)
 		}
 		s, err := m.cfg.Ledger.State(t.Context())
@@ -101,10 +101,10 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 		}
 	}
 	save(4)
-	if planned, err := m2.job.PlanCopy(t.Context(), []Peer{from1}); err != nil || len(planned) != 3 {
+	if planned, err := m2.job.Copy(t.Context(), []Peer{from1}, true); err != nil || len(planned) != 3 {
 		t.Errorf("the plan: %q, %v", planned, err)
 	}
-	if _, err := m2.job.PlanCopy(t.Context(), []Peer{down}); err == nil {
+	if _, err := m2.job.Copy(t.Context(), []Peer{down}, true); err == nil {
 		t.Error("a plan although nobody has the newest backup")
 	}
 	have, _ := filepath.Glob(filepath.Join(m2.dir, "*"))
@@ -125,7 +125,7 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 		bucket.URL, bucket.OwnDisk = "s3://bucket", false
 		s.Note(bucket)
 	})
-	if copied, err2 := m3.job.Copy(t.Context(), []Peer{from1}); err != nil || err2 != nil || len(copied) > 0 {
+	if copied, err2 := m3.job.Copy(t.Context(), []Peer{from1}, false); err != nil || err2 != nil || len(copied) > 0 {
 		t.Errorf("although a bucket has the newest: %q, %v, %v", copied, err, err2)
 	}
 

@@ -1,7 +1,7 @@
 // Package job makes a cluster's backups, stores them, and removes old ones, both for the command
 // and for the agent's schedule.
 //
-//	a follower ──snapshot──▶ backup.Write ──▶ spool ──▶ every place at once ──▶ prune ──▶ ledger
+//	a follower ──snapshot──▶ backup.Write ──▶ spool ──▶ every destination at once ──▶ prune ──▶ ledger
 //
 // The spool is an encrypted file without a name. So a slow destination does not delay etcd, which keeps
 // old pages while a snapshot is being read, or the other destinations; and if the program dies, nothing
@@ -66,13 +66,18 @@ func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	}
 }
 
-// Destinations returns the configured destinations, and an error for each invalid one.
-func Destinations(c *config.Cluster, l layout.Layout) ([]backup.Target, []error) {
+// Destination returns the configured destination with this URL. A directory is below the machine's root.
+func Destination(c *config.Cluster, l layout.Layout, url string) (backup.Target, error) {
 	o := Options(c, l)
 	o.Under = l.Under
+	return backup.NewTarget(url, o)
+}
+
+// Destinations returns the configured destinations, and an error for each invalid one.
+func Destinations(c *config.Cluster, l layout.Layout) ([]backup.Target, []error) {
 	targets, errs := make([]backup.Target, len(c.Etcd.Backup.To)), make([]error, len(c.Etcd.Backup.To))
 	for i, to := range c.Etcd.Backup.To {
-		targets[i], errs[i] = backup.NewTarget(to, o)
+		targets[i], errs[i] = Destination(c, l, to)
 	}
 	return targets, errs
 }
@@ -129,9 +134,9 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 	}})
 }
 
-// Stored is the result for one place.
+// Stored is the result for one destination.
 type Stored struct {
-	Destination string `json:"place"`
+	Destination string `json:"destination"`
 	Error       string `json:"error,omitempty"` // empty: the backup is stored there
 	Hint        string `json:"hint,omitempty"`  // the next command
 	// Pruned are the names of backups that were removed to free space.
@@ -199,19 +204,18 @@ func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
 				}
 				r.Destinations[i].Destination = url
 				if errs[i] != nil {
-					f := failure(errs[i], began)
-					r.Destinations[i].Error, r.Destinations[i].Hint = f.Error, f.Hint
+					r.Destinations[i].Error, r.Destinations[i].Hint = errs[i].Error(), exitcode.HintOf(errs[i])
 				}
 			})
 		}
 		all.Wait()
 		r.Took = time.Since(began).Seconds()
 	}
-	unnoted := j.record(ctx, began, r, err)
+	recordErr := j.record(ctx, began, r, err)
 	if err == nil {
 		err = storedNowhere(errs)
 	}
-	return r, errors.Join(err, unnoted)
+	return r, errors.Join(err, recordErr)
 }
 
 // storedNowhere returns an error if no destination has the backup.
@@ -220,10 +224,10 @@ func storedNowhere(errs []error) error {
 		return nil
 	}
 	all := errors.Join(errs...)
-	return exitcode.Errorf(exitcode.Failed, "the backup could not be stored anywhere: %w", all).WithHint("%s", failure(all, time.Time{}).Hint)
+	return exitcode.Errorf(exitcode.Failed, "the backup could not be stored anywhere: %w", all).WithHint("%s", exitcode.HintOf(all))
 }
 
-// store puts a backup into one place, and removes old ones there.
+// store puts a backup into one destination, and removes old ones there.
 func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.ReaderAt) (Stored, error) {
 	var s Stored
 	err := Put(ctx, t, r.Name, spool, r.Size)

@@ -70,7 +70,7 @@ func newBench(t *testing.T, to ...string) *bench {
 func (b *bench) open(t *testing.T) *backup.Reader {
 	t.Helper()
 	targets, _ := Destinations(b.cfg.Cluster, b.cfg.Layout)
-	newest, err := backup.Newest(t.Context(), targets[0], "")
+	newest, err := backup.Newest(t.Context(), targets[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -20,8 +20,6 @@ const servedAt = "/v1/backups"
 
 // Handlers returns, by their patterns, what lets other masters Copy this one's backups.
 func Handlers(c *config.Cluster, l layout.Layout) map[string]http.Handler {
-	o := Options(c, l)
-	o.Under = l.Under
 	in := func(serve func(http.ResponseWriter, *http.Request, backup.Target) error) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			to := r.URL.Query().Get("destination")
@@ -29,7 +27,7 @@ func Handlers(c *config.Cluster, l layout.Layout) map[string]http.Handler {
 				http.Error(w, "etcd.backup.to names no such directory here", http.StatusNotFound)
 				return
 			}
-			t, err := backup.NewTarget(to, o)
+			t, err := Destination(c, l, to)
 			if err == nil {
 				err = serve(w, r, t)
 			}

@@ -144,9 +144,7 @@ func (j *Job) record(ctx context.Context, began time.Time, r Result, err error) 
 }
 
 func failure(err error, at time.Time) *ledger.Failure {
-	f := &ledger.Failure{Since: at, Error: err.Error()}
-	f.Hint = exitcode.HintOf(err)
-	return f
+	return &ledger.Failure{Since: at, Error: err.Error(), Hint: exitcode.HintOf(err)}
 }
 
 // spaceChecked writes while etcd's or the kubelet's disk has enough space.

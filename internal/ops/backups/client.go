@@ -3,12 +3,14 @@ package backups
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"io"
 	"os"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -32,6 +34,8 @@ type Config struct {
 type Client struct {
 	cfg     Config
 	cluster *config.Cluster
+	gossip  []byte
+	tls     *tls.Config // for etcd
 	etcd    *clientv3.Client
 	ledger  *ledger.Ledger
 	job     *job.Job
@@ -58,7 +62,7 @@ func Open(cfg Config) (c *Client, err error) {
 	if err != nil {
 		return nil, err
 	}
-	c = &Client{cfg: cfg, cluster: cluster}
+	c = &Client{cfg: cfg, cluster: cluster, gossip: gossip, tls: conf}
 	if c.etcd, err = connect.Etcd(l, cluster.EtcdClientURLs()...); err != nil {
 		return nil, err
 	}
@@ -78,6 +82,9 @@ func Open(cfg Config) (c *Client, err error) {
 func (c *Client) Close() { _ = c.etcd.Close() }
 
 func (c *Client) say(format string, args ...any) { steps.Say(c.cfg.Progress, format, args...) }
+
+// Owner says which backups belong to this cluster.
+func (c *Client) Owner(ctx context.Context) (backup.Owner, error) { return c.ledger.Owner(ctx) }
 
 // checkQuorum returns an error if etcd has no quorum: every write would then hang until the timeout.
 func (c *Client) checkQuorum(ctx context.Context) error {

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"sync"
 
+	"filippo.io/age"
+
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -37,9 +39,8 @@ type Listing struct {
 	Backups  []Stored  `json:"backups"`
 	Problems []Problem `json:"problems"`
 	// Searched are the destinations that could be listed.
-	Searched []string `json:"-"`
-
-	targets []backup.Target // the same
+	Searched []string        `json:"-"`
+	Targets  []backup.Target `json:"-"` // the same
 }
 
 // Stored is a backup in a destination.
@@ -151,7 +152,7 @@ func list(ctx context.Context, targets []target) (*Listing, error) {
 		if t.err != nil {
 			all.Problems, errs = append(all.Problems, Problem{name, t.err.Error()}), append(errs, t.err)
 		} else {
-			all.Searched, all.targets = append(all.Searched, name), append(all.targets, t.Target)
+			all.Searched, all.Targets = append(all.Searched, name), append(all.Targets, t.Target)
 		}
 		for _, e := range found[i] {
 			all.Backups = append(all.Backups, Stored{name, e, t.Target})
@@ -160,16 +161,26 @@ func list(ctx context.Context, targets []target) (*Listing, error) {
 	return all, errors.Join(errs...)
 }
 
-// unopened is one copy of a backup.
-type unopened struct {
+// backupCopy is one copy of a backup.
+type backupCopy struct {
 	name string
 	open func(context.Context) (io.ReadCloser, error)
 	in   backup.Target // nil: it was named by its location
 }
 
-func openers(copies []Stored) (all []unopened) {
+// read opens the copy, and reads everything before etcd's data.
+func (c backupCopy) read(ctx context.Context, ids []age.Identity) (*backup.Reader, error) {
+	content, err := c.open(ctx)
+	if err != nil {
+		return nil, err
+	}
+	r, err := backup.OpenReader(content, ids...)
+	return r, Explain(c.name, err)
+}
+
+func openers(copies []Stored) (all []backupCopy) {
 	for _, b := range copies {
-		all = append(all, unopened{b.Destination + "/" + b.Name, func(ctx context.Context) (io.ReadCloser, error) { return b.target.Open(ctx, b.Name) }, b.target})
+		all = append(all, backupCopy{b.Destination + "/" + b.Name, func(ctx context.Context) (io.ReadCloser, error) { return b.target.Open(ctx, b.Name) }, b.target})
 	}
 	return all
 }
@@ -177,7 +188,7 @@ func openers(copies []Stored) (all []unopened) {
 const noBackupHint = "hactl backup ls; hactl backup save makes one"
 
 // find returns all copies of the backup that arg names; see Open.
-func (f Finder) find(ctx context.Context, arg string) ([]unopened, error) {
+func (f Finder) find(ctx context.Context, arg string) ([]backupCopy, error) {
 	_, named := backup.ParseName(arg, 0)
 	if _, err := os.Lstat(arg); arg != "" && (!named || err == nil) {
 		return f.findByLocation(arg)
@@ -204,7 +215,7 @@ func (f Finder) find(ctx context.Context, arg string) ([]unopened, error) {
 }
 
 // findByLocation is find for a file, a pipe or a URL.
-func (f Finder) findByLocation(arg string) ([]unopened, error) {
+func (f Finder) findByLocation(arg string) ([]backupCopy, error) {
 	if err := notADirectory(arg, exitcode.Failed); err != nil {
 		return nil, err
 	}
@@ -215,7 +226,7 @@ func (f Finder) findByLocation(arg string) ([]unopened, error) {
 	if err != nil { // a file or a pipe needs no configuration
 		cluster = config.Default()
 	}
-	return []unopened{{name: arg, open: func(ctx context.Context) (io.ReadCloser, error) {
+	return []backupCopy{{name: arg, open: func(ctx context.Context) (io.ReadCloser, error) {
 		r, err := backup.OpenAny(ctx, arg, f.Stdin, job.Options(cluster, f.Layout))
 		if errors.Is(err, backup.ErrNotFound) && !errors.As(err, new(*exitcode.Error)) {
 			return nil, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint(noBackupHint)

@@ -39,14 +39,7 @@ type PointInTime struct {
 	Warnings []string
 	Short    bool // the stored changes end well before the wanted time
 
-	chain   *chain.Chain
-	content io.Closer
-}
-
-// Close releases the full backup.
-func (p *PointInTime) Close() {
-	p.Reader.Close()
-	_ = p.content.Close()
+	chain *chain.Chain
 }
 
 // Changes returns the revisions after the full backup.
@@ -63,7 +56,7 @@ func (f Finder) OpenAt(ctx context.Context, arg string, ids []age.Identity, to c
 	}
 	var errs []error
 	for _, base := range bases {
-		p, err := openAt(ctx, base, all.targets, ids, to)
+		p, err := openAt(ctx, base, all.Targets, ids, to)
 		if err == nil {
 			for _, problem := range all.Problems {
 				p.Warnings = append(p.Warnings, "a destination may have later changes, but cannot be read: "+problem.Error)
@@ -84,7 +77,7 @@ func SplitName(arg string) (destination, name string) {
 }
 
 // findBase returns the copies of the full backup from which the moment is reached, and what else was found.
-func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]unopened, *Listing, error) {
+func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]backupCopy, *Listing, error) {
 	destination, name := SplitName(arg)
 	if destination != "" && !strings.Contains(destination, "://") {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--to needs the destination with the changes, and %s is none", plain.Word(arg)).
@@ -95,7 +88,7 @@ func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]un
 		return nil, nil, err
 	}
 	all, unlisted := f.List(ctx, destination)
-	if all == nil || len(all.targets) == 0 && unlisted != nil {
+	if all == nil || len(all.Targets) == 0 && unlisted != nil {
 		return nil, nil, unlisted
 	}
 	if name == "" {
@@ -122,17 +115,12 @@ func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]un
 const shortBy = 75 * time.Second
 
 // openAt opens base, and follows the changes in one of the targets.
-func openAt(ctx context.Context, base unopened, targets []backup.Target, ids []age.Identity, to chain.Moment) (*PointInTime, error) {
-	content, err := base.open(ctx)
+func openAt(ctx context.Context, base backupCopy, targets []backup.Target, ids []age.Identity, to chain.Moment) (*PointInTime, error) {
+	r, err := base.read(ctx, ids)
 	if err != nil {
 		return nil, err
 	}
-	r, err := backup.NewReader(content, ids...)
-	if err != nil {
-		_ = content.Close()
-		return nil, Explain(base.name, err)
-	}
-	p := &PointInTime{Reader: r, Name: base.name, content: content}
+	p := &PointInTime{Reader: r, Name: base.name}
 	var best chain.Point
 	var errs []error
 	for _, t := range targets {
@@ -154,7 +142,8 @@ func openAt(ctx context.Context, base unopened, targets []backup.Target, ids []a
 	for _, err := range errs {
 		p.Warnings = append(p.Warnings, "a destination may have later changes, but cannot be used: "+err.Error())
 	}
-	switch p.Short = to.Time.Sub(best.Time) > shortBy; {
+	p.Short = to.Time.Sub(best.Time) > shortBy
+	switch {
 	case to.Revision == 0 && p.chain.End() == r.Manifest.Revision:
 		p.Warnings = append(p.Warnings, "no changes are stored after "+r.Manifest.Name()+"; they only are with etcd.backup.continuous")
 	case p.Short:

@@ -170,10 +170,6 @@ func (c *Client) Copy(ctx context.Context, dryRun bool) (*Copied, error) {
 			return r, err
 		}})
 	}
-	do := c.job.Copy
-	if dryRun {
-		do = c.job.PlanCopy
-	}
-	names, err := do(ctx, peers)
+	names, err := c.job.Copy(ctx, peers, dryRun)
 	return &Copied{append([]string{}, names...), dryRun}, err
 }

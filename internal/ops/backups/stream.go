@@ -19,7 +19,6 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 // saveWait limits a full backup for a new chain, like a scheduled one.
@@ -33,16 +32,8 @@ func (c *Client) Stream(ctx context.Context) error {
 	if !plan.Continuous || !ok {
 		return exitcode.Errorf(exitcode.Usage, "etcd.backup.continuous is not set, or %q is no master", c.cfg.Master).WithHint("set it in cluster.yaml, and the agents run this command")
 	}
-	gossip, err := connect.GossipKey(l)
-	if err != nil {
-		return err
-	}
-	conf, err := master.EtcdTLS(l)
-	if err != nil {
-		return err
-	}
 	// If this master's member fails, another master writes.
-	own, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf, DialOptions: []grpc.DialOption{
+	own, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: c.tls, DialOptions: []grpc.DialOption{
 		grpc.WithStaticConnWindowSize(etcdconf.Window), grpc.WithStaticStreamWindowSize(etcdconf.Window),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: time.Second, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: 5 * time.Second}),
 	}})
@@ -50,7 +41,7 @@ func (c *Client) Stream(ctx context.Context) error {
 		return err
 	}
 	defer own.Close()
-	book, err := ledger.New(own, gossip, c.cluster.Name)
+	book, err := ledger.New(own, c.gossip, c.cluster.Name)
 	if err != nil {
 		return err
 	}
@@ -62,11 +53,7 @@ func (c *Client) Stream(ctx context.Context) error {
 			Backlog: func(ctx context.Context, from int64) (*backlog.Page, error) {
 				return backlog.Fetch(ctx, l.State(), from)
 			},
-			Open: func() (backup.Target, error) {
-				o := job.Options(c.cluster, l)
-				o.Under = l.Under
-				return backup.NewTarget(url, o)
-			},
+			Open: func() (backup.Target, error) { return job.Destination(c.cluster, l, url) },
 		})
 		writers.Go(func() { w.Run(ctx) })
 	}

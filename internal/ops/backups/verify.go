@@ -62,7 +62,7 @@ func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
 		return nil, err
 	}
 	began := time.Now()
-	var copies []unopened
+	var copies []backupCopy
 	if o.To != nil {
 		copies, _, err = o.findBase(ctx, o.Backup, *o.To)
 	} else {
@@ -106,18 +106,13 @@ type verifier struct {
 	apiServer string // this machine's: a backup does not choose what is run
 }
 
-func (v verifier) verify(ctx context.Context, c unopened) (*Verified, error) {
+func (v verifier) verify(ctx context.Context, c backupCopy) (*Verified, error) {
 	if v.To != nil {
 		return v.verifyTo(ctx, c)
 	}
-	src, err := c.open(ctx)
+	r, err := c.read(ctx, v.ids)
 	if err != nil {
 		return nil, err
-	}
-	defer src.Close()
-	r, err := backup.NewReader(src, v.ids...)
-	if err != nil {
-		return nil, Explain(c.name, err)
 	}
 	defer r.Close()
 	out := &Verified{Backup: c.name, Manifest: r.Manifest, Files: len(r.Files)}
@@ -129,7 +124,7 @@ func (v verifier) verify(ctx context.Context, c unopened) (*Verified, error) {
 	return out, Explain(c.name, err)
 }
 
-func (v verifier) verifyTo(ctx context.Context, c unopened) (*Verified, error) {
+func (v verifier) verifyTo(ctx context.Context, c backupCopy) (*Verified, error) {
 	p, err := openAt(ctx, c, []backup.Target{c.in}, v.ids, *v.To)
 	if err != nil {
 		return nil, err

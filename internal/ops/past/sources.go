@@ -14,8 +14,6 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/chain"
-	"github.com/hactl/hactl/internal/backup/job"
-	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -24,7 +22,6 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/ops/backups"
-	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -122,14 +119,6 @@ func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	if err != nil {
 		a.say("warning: %v", err)
 	}
-	var targets []backup.Target
-	for _, destination := range listing.Searched {
-		t, err := backup.NewTarget(destination, job.Options(cluster, a.cfg.Layout))
-		if err != nil {
-			return err
-		}
-		targets = append(targets, t)
-	}
 	var all []backup.Entry
 	copies := map[string][]string{}
 	for _, b := range listing.Backups {
@@ -150,7 +139,7 @@ func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	})
 	for _, e := range all {
 		if slices.Contains(ids, e.ID) {
-			a.sources = append(a.sources, source{e.Name, e.Made, e.Revision, a.opener(copies[e.Name], targets)})
+			a.sources = append(a.sources, source{e.Name, e.Made, e.Revision, a.opener(copies[e.Name], listing.Targets)})
 		}
 	}
 	return nil
@@ -176,20 +165,12 @@ func (a *Archive) ownIDs(ctx context.Context, all []backup.Entry) ([]string, err
 func (a *Archive) owner(ctx context.Context) (backup.Owner, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	gossip, err := connect.GossipKey(a.cfg.Layout)
+	c, err := backups.Open(backups.Config{Layout: a.cfg.Layout})
 	if err != nil {
 		return backup.Owner{}, err
 	}
-	cluster, etcd, err := connect.Cluster(a.cfg.Layout)
-	if err != nil {
-		return backup.Owner{}, err
-	}
-	defer etcd.Close()
-	l, err := ledger.New(etcd, gossip, cluster.Name)
-	if err != nil {
-		return backup.Owner{}, err
-	}
-	return l.Owner(ctx)
+	defer c.Close()
+	return c.Owner(ctx)
 }
 
 // opener returns a function that opens the first readable copy of a backup. Its chain may be in any of the targets.
@@ -206,12 +187,12 @@ func (a *Archive) opener(copies []string, targets []backup.Target) func(context.
 				errs = append(errs, err)
 				continue
 			}
-			r, err := backup.NewReader(file, ids...)
+			r, err := backup.OpenReader(file, ids...)
 			if err != nil {
-				errs = append(errs, backups.Explain(location, err), file.Close())
+				errs = append(errs, backups.Explain(location, err))
 				continue
 			}
-			c := &content{manifest: r.Manifest, files: r.Files, close: func() { r.Close(); _ = file.Close() }}
+			c := &content{manifest: r.Manifest, files: r.Files, close: r.Close}
 			c.snapshot = func(w io.Writer) error { return backups.Explain(location, r.Snapshot(w)) }
 			for _, t := range targets {
 				c.chains = append(c.chains, func(end int64) (changes, error) { return chain.OpenUntil(ctx, t, r.Manifest, r.Files, ids, end) })

@@ -78,8 +78,8 @@ const archiveSuffix = ".tar.zst.age"
 // Open opens a source, and reads everything but etcd's data. Of machine it uses Layout, File, DryRun and
 // Progress.
 func Open(ctx context.Context, machine converge.Config, from From) (*Source, error) {
-	s, err := openSource(ctx, machine, from)
-	if err != nil {
+	s := &Source{from: from, name: from.Backup, progress: cmp.Or(machine.Progress, io.Discard)}
+	if err := s.open(ctx, machine); err != nil {
 		return nil, err
 	}
 	s.addLaterKeys(machine.Layout)
@@ -93,17 +93,13 @@ func Open(ctx context.Context, machine converge.Config, from From) (*Source, err
 	return s, nil
 }
 
-func openSource(ctx context.Context, machine converge.Config, from From) (*Source, error) {
-	s := &Source{from: from, name: from.Backup, progress: cmp.Or(machine.Progress, io.Discard)}
-	if from.To != "" {
-		if err := s.readBackup(ctx, machine, nil); err != nil {
-			return nil, err
-		}
-		return s, nil
+func (s *Source) open(ctx context.Context, machine converge.Config) error {
+	if s.from.To != "" {
+		return s.readBackup(ctx, machine, nil)
 	}
 	file, peeked, err := s.openSnapshot(ctx, machine)
 	if err != nil {
-		return nil, backups.Explain(s.name, err)
+		return backups.Explain(s.name, err)
 	}
 	if file != nil {
 		if err = s.readSnapshot(file, machine.Layout); err != nil {
@@ -112,10 +108,7 @@ func openSource(ctx context.Context, machine converge.Config, from From) (*Sourc
 	} else if err = s.readBackup(ctx, machine, peeked); err != nil && peeked != nil {
 		_ = peeked.Close()
 	}
-	if err != nil {
-		return nil, err
-	}
-	return s, nil
+	return err
 }
 
 // Close releases the source and its temporary files.
@@ -224,13 +217,12 @@ func (s *Source) readBackup(ctx context.Context, machine converge.Config, conten
 			return err
 		}
 	}
-	r, err := backup.NewReader(content, ids...)
+	r, err := backup.OpenReader(content, ids...)
 	if err != nil {
-		_ = content.Close()
 		return backups.Explain(s.name, err)
 	}
 	s.ID, s.Manifest, s.Files, s.Secrets = strings.TrimSuffix(r.Manifest.Name(), archiveSuffix), r.Manifest, r.Files, master.SecretsIn(r.Files)
-	s.snapshot, s.database, s.close = r.Snapshot, etcdrestore.StripHashUnchecked, func() { r.Close(); _ = content.Close() }
+	s.snapshot, s.database, s.close = r.Snapshot, etcdrestore.StripHashUnchecked, r.Close
 	return nil
 }
 
