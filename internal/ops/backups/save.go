@@ -164,7 +164,7 @@ func (c *Client) Copy(ctx context.Context, dryRun bool) (*Copied, error) {
 		defer agent.Close()
 		peers = append(peers, job.Peer{Name: m.Name, Open: func(ctx context.Context, path string) (io.ReadCloser, error) {
 			r, err := agent.Open(ctx, path)
-			if refusal := new(api.Error); errors.As(err, &refusal) && refusal.Code == http.StatusNotFound {
+			if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.Code == http.StatusNotFound {
 				return nil, fmt.Errorf("%w: %w", fs.ErrNotExist, err)
 			}
 			return r, err

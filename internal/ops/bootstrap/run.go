@@ -88,7 +88,7 @@ func (r *run) runSteps(ctx context.Context, all []steps.Step) (*converge.Result,
 func (r *run) preview(ctx context.Context) error {
 	r.Result = converge.Result{Cluster: r.Cluster.Name, Master: r.Self.Name, DryRun: true, Steps: []steps.Result{}}
 	r.WasSpare = journal.ReadSpare(r.Layout) != nil
-	member, err := r.Outlook()
+	member, err := r.DryRunStep()
 	if err != nil {
 		return err
 	}

@@ -21,11 +21,8 @@ func (m *Master) dropVIP(ctx context.Context) error {
 	if err != nil || !slices.Contains(have, vipUnit) {
 		return err
 	}
-	if err := m.Stop(ctx, vipUnit); err != nil {
-		return err
-	}
 	m.Say("this master no longer takes the virtual IP")
-	return m.Host.Remove(ctx, vipUnit)
+	return m.drop(ctx, vipUnit)
 }
 
 // dropSingletons removes the units of singletons that the configuration no longer has. Kubernetes' own

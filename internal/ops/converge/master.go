@@ -41,12 +41,12 @@ type Master struct {
 	CloseRendezvous func()
 	Companions      func() []string
 
-	phase      atomic.Value // a rendezvous.Phase, which the rendezvous's goroutines read
-	master     *master.Host
-	order      []string // unit files in the order in which they are started
-	podsWork   bool     // the kubelet has shown that it starts static pods
-	mayDisable []string // essential add-ons for which that is confirmed
-	late       sync.Map // the members that sayLate has named during this step
+	phase       atomic.Value // a rendezvous.Phase, which the rendezvous's goroutines read
+	master      *master.Host
+	order       []string // unit files in the order in which they are started
+	trialPodRan bool     // the kubelet has shown that it starts static pods
+	mayDisable  []string // essential add-ons for which that is confirmed
+	late        sync.Map // the members that sayLate has named during this step
 
 	takeTurn func(ctx context.Context, unit string) (release func(), err error) // turn, unless a test replaces it
 }
@@ -121,8 +121,8 @@ func (m *Master) OpenJournal(name string) (last journal.Record, err error) {
 
 // SayResuming says so if the previous run of this command was interrupted.
 func (m *Master) SayResuming(last journal.Record) {
-	if cut := last.InterruptedAt(); cut != "" && last.Command == m.Journal.Command {
-		m.Say("continuing: the previous run was interrupted at the step %s", cut)
+	if step := last.InterruptedAt(); step != "" && last.Command == m.Journal.Command {
+		m.Say("continuing: the previous run was interrupted at the step %s", step)
 	}
 }
 

@@ -24,7 +24,7 @@ import (
 
 // supervised returns the configuration with the supervisor that this master is ready for.
 func (m *Master) supervised(ctx context.Context) (*config.Cluster, error) {
-	if !m.Cluster.StaticPods() || m.podsWork {
+	if !m.Cluster.StaticPods() || m.trialPodRan {
 		return m.Cluster, nil
 	}
 	if in, err := m.inPods(); err != nil || in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx) {
@@ -72,7 +72,7 @@ func (m *Master) moveIntoPods(ctx context.Context) (note string, err error) {
 		}
 		return "", err
 	}
-	m.podsWork = true
+	m.trialPodRan = true
 	for _, step := range []func(context.Context) (string, error){m.units, m.start, m.serve} {
 		if _, err := step(ctx); err != nil {
 			return "", err

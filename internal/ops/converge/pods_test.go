@@ -88,7 +88,7 @@ func TestAMasterOnlyUsesAKubeletThatWorks(t *testing.T) {
 	} {
 		r := New(Config{Host: withAPIServer{text: c.installed, kubelet: c.kubelet}, Node: c.node})
 		r.Wanted.NodeOptional = c.repair
-		r.Cluster, r.podsWork = config.Default(), c.tried
+		r.Cluster, r.trialPodRan = config.Default(), c.tried
 		withKubelet(r.Cluster)
 		if got, err := r.supervised(t.Context()); err != nil || got.StaticPods() != c.wants || !r.Cluster.StaticPods() {
 			t.Errorf("%s: %s, %v", what, got.Supervisor, err)

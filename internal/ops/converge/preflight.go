@@ -42,10 +42,10 @@ func (m *Master) Preflight(ctx context.Context) (string, error) {
 type Checks struct {
 	Ignore []string // names of checks whose errors are ignored
 
-	facts *preflight.Facts                   // of this machine
-	node  *preflight.Report                  // of the checks for a node; nil: the master will be none
-	ways  map[string][]preflight.BlockedPort // ports that cannot be reached, by the other machine's address
-	shown map[string]bool                    // findings that were printed
+	facts   *preflight.Facts                   // of this machine
+	node    *preflight.Report                  // of the checks for a node; nil: the master will be none
+	blocked map[string][]preflight.BlockedPort // ports that cannot be reached, by the other machine's address
+	shown   map[string]bool                    // findings that were printed
 }
 
 // durations matches lengths of time. A finding that differs only in them is not printed again.
@@ -68,7 +68,7 @@ func (m *Master) Check(ctx context.Context, seen []rendezvous.Seen) error {
 		if c.node, err = m.checkNode(ctx, c.Ignore); err != nil {
 			return err
 		}
-		c.facts, c.ways, c.shown = &f, map[string][]preflight.BlockedPort{}, map[string]bool{}
+		c.facts, c.blocked, c.shown = &f, map[string][]preflight.BlockedPort{}, map[string]bool{}
 	}
 	if m.StandsBy() {
 		c.facts.TokenErr = nil // a spare no longer needs the token
@@ -107,12 +107,12 @@ func (m *Master) checkOthers(ctx context.Context, seen []rendezvous.Seen) (err e
 		if !known || other.Address != s.Address || s.Machine == c.facts.Machine {
 			continue
 		}
-		ways, tried := c.ways[other.Address]
+		blocked, tried := c.blocked[other.Address]
 		if !tried {
-			ways = preflight.BlockedPorts(ctx, m.Cluster, other)
-			c.ways[other.Address] = ways
+			blocked = preflight.BlockedPorts(ctx, m.Cluster, other)
+			c.blocked[other.Address] = blocked
 		}
-		c.facts.Closed = append(c.facts.Closed, ways...)
+		c.facts.Closed = append(c.facts.Closed, blocked...)
 	}
 	return ctx.Err()
 }

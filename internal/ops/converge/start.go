@@ -50,21 +50,17 @@ func (m *Master) start(ctx context.Context) (string, error) {
 		switch {
 		case !slices.Contains(m.Journal.Restart, name):
 		case isUp(s):
-			err := m.BringUp(ctx, name)
-			if err != nil && m.lacksSpace(ctx, name) {
+			err = m.BringUp(ctx, name)
+			if err != nil && m.waitsForQuota(ctx, name) {
 				err = m.Journal.Restarted(name) // systemd keeps trying to start it, with the new file
 			}
-			if err != nil {
-				return "", err
-			}
 		case strings.HasPrefix(name, master.Egress+"."): // it is new, and the API server is about to need it
-			if err := m.BringUp(ctx, name); err != nil {
-				return "", err
-			}
+			err = m.BringUp(ctx, name)
 		default: // it will start with the new file
-			if err := m.Journal.Restarted(name); err != nil {
-				return "", err
-			}
+			err = m.Journal.Restarted(name)
+		}
+		if err != nil {
+			return "", err
 		}
 	}
 	if err := m.dropEgress(ctx); err != nil {
@@ -174,7 +170,8 @@ func isUp(s units.State) bool { return s.Active == units.Active || s.Active == u
 func (m *Master) stateForRestart(ctx context.Context, name string) (units.State, error) {
 	s, err := m.Host.State(ctx, name)
 	if unit, isSocket := strings.CutSuffix(name, ".socket"); err == nil && isSocket && !isUp(s) {
-		if s, err = m.Host.State(ctx, systemd.FileName(unit)); s.Active == units.Deactivating {
+		s, err = m.Host.State(ctx, systemd.FileName(unit))
+		if s.Active == units.Deactivating {
 			s.Active = units.Active
 		}
 	}
@@ -275,7 +272,7 @@ func (m *Master) awaitActive(ctx context.Context) error {
 					m.Say("%s is active", name)
 				}
 				continue
-			case err == nil && s.LastExit != "" && m.lacksSpace(ctx, name):
+			case err == nil && s.LastExit != "" && m.waitsForQuota(ctx, name):
 				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
 				m.Say("%s will start when etcd has space again", name)
 				continue
@@ -296,9 +293,9 @@ func (m *Master) awaitActive(ctx context.Context) error {
 	})
 }
 
-// lacksSpace reports whether a unit cannot start because etcd has no space left. That lasts until
+// waitsForQuota reports whether a unit cannot start because etcd has no space left. That lasts until
 // every master has a larger quota, which this command may be about to give it.
-func (m *Master) lacksSpace(ctx context.Context, name string) bool {
+func (m *Master) waitsForQuota(ctx context.Context, name string) bool {
 	if !strings.HasPrefix(name, master.Podmaster) {
 		return false
 	}

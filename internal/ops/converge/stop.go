@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/failover/fencer"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
@@ -93,13 +94,8 @@ func Quiesce(ctx context.Context, cfg Config) (string, error) {
 	stopping, stopped := context.WithCancel(ctx)
 	defer stopped()
 	go func() {
-		for {
-			select {
-			case <-stopping.Done():
-				return
-			case <-time.After(drainTime):
-				_ = m.Host.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
-			}
+		for sleep.For(stopping, drainTime) {
+			_ = m.Host.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
 		}
 	}()
 	if _, err := m.Disable(ctx); err != nil {

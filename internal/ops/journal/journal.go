@@ -126,10 +126,7 @@ func Read(l layout.Layout) (Record, error) {
 
 // ReadSpare returns the record of a spare; nil if this machine is none.
 func ReadSpare(l layout.Layout) *SpareRecord {
-	last, err := Read(l)
-	if err != nil {
-		return nil
-	}
+	last, _ := Read(l) // a spare has a journal
 	return last.Spare
 }
 
@@ -190,17 +187,17 @@ func makePrivate(dir string) error {
 
 // mayFollow refuses command if the last one was interrupted and must be finished first.
 func mayFollow(last Record, command string) error {
-	cut := last.InterruptedAt()
-	if cut == "" || command == last.Command || command == CommandReset {
+	step := last.InterruptedAt()
+	if step == "" || command == last.Command || command == CommandReset {
 		return nil
 	}
 	if last.Command == CommandBootstrap || last.Command == CommandRestore {
 		return nil // leave and reset undo what was half done
 	}
-	if last.Command == CommandLeave && cut == StepCheck {
+	if last.Command == CommandLeave && step == StepCheck {
 		return nil // it was refused or interrupted before it changed anything
 	}
-	return exitcode.Errorf(exitcode.Refused, "a hactl %s was interrupted on this machine at the step %s", last.Command, cut).
+	return exitcode.Errorf(exitcode.Refused, "a hactl %s was interrupted on this machine at the step %s", last.Command, step).
 		WithHint("hactl %s finishes it", last.Command)
 }
 

@@ -10,19 +10,19 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 )
 
-// Whereabouts says where the member runs whose data is on this machine.
-type Whereabouts int
+// Location says where the member runs whose data is on this machine.
+type Location int
 
 // Where a member can be.
 const (
-	Here      Whereabouts = iota // on this machine, whether it is running or not
-	Elsewhere                    // it answers from another machine, so this disk is a copy
-	Nowhere                      // it does not respond, and none of its addresses is on this machine
+	Here      Location = iota // on this machine, whether it is running or not
+	Elsewhere                 // it answers from another machine, so this disk is a copy
+	Nowhere                   // it does not respond, and none of its addresses is on this machine
 )
 
 // locate determines where the member m runs. address is its master's address in the configuration,
 // or empty if it has none. If the member responds, only the address at which it does counts.
-func locate(m etcdadmin.MemberStatus, address string, local func(netip.Addr) bool) Whereabouts {
+func locate(m etcdadmin.MemberStatus, address string, local func(netip.Addr) bool) Location {
 	is := func(host string) bool {
 		a, err := netip.ParseAddr(host)
 		return err == nil && local(a)
@@ -52,7 +52,7 @@ func HostOf(text string) string {
 // with a copy of a master's disk claims to be that master, and every change made in its name would
 // affect the running original. m is the member as the cluster knows it. local reports whether an
 // address is this machine's; nil: look at its interfaces.
-func CheckOriginal(c *config.Cluster, m etcdadmin.MemberStatus, local func(netip.Addr) bool) (Whereabouts, error) {
+func CheckOriginal(c *config.Cluster, m etcdadmin.MemberStatus, local func(netip.Addr) bool) (Location, error) {
 	if local == nil {
 		addresses, err := Addresses()
 		if err != nil {

@@ -25,7 +25,7 @@ func TestLocate(t *testing.T) {
 		what    string
 		m       etcdadmin.MemberStatus
 		address string // in the configuration
-		want    Whereabouts
+		want    Location
 	}{
 		{"it runs here", member("10.0.0.4", "10.0.0.4"), "10.0.0.4", Here},
 		{"it is stopped", member("", "10.0.0.4"), "10.0.0.4", Here},
@@ -46,7 +46,7 @@ func TestOwnAddressesAreLocal(t *testing.T) {
 	if err != nil || !slices.Contains(own, netip.MustParseAddr("127.0.0.1")) {
 		t.Fatalf("%v, %v", own, err)
 	}
-	for address, want := range map[string]Whereabouts{"127.9.9.9": Here, "192.0.2.1": Elsewhere} {
+	for address, want := range map[string]Location{"127.9.9.9": Here, "192.0.2.1": Elsewhere} {
 		m := etcdadmin.MemberStatus{Name: m1, Reachable: true, Endpoint: "https://" + address + ":2379"}
 		if at, err := CheckOriginal(config.Default(), m, nil); at != want || (err == nil) != (want == Here) {
 			t.Errorf("%s: %d, %v", address, at, err)

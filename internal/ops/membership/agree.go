@@ -65,14 +65,14 @@ func (c *Candidate) Agree(ctx context.Context) (Next, error) {
 			why += "; " + u
 			hint = cmp.Or(more, hint)
 		}
-		if err := c.awaitNews(ctx, changed, why, hint); err != nil {
+		if err := c.awaitChange(ctx, changed, why, hint); err != nil {
 			return n, err
 		}
 	}
 }
 
-// awaitNews says why this machine waits, and returns when the rendezvous has changed, or after a second.
-func (c *Candidate) awaitNews(ctx context.Context, changed <-chan struct{}, why, hint string) error {
+// awaitChange says why this machine waits, and returns when the rendezvous has changed, or after a second.
+func (c *Candidate) awaitChange(ctx context.Context, changed <-chan struct{}, why, hint string) error {
 	c.SayWaiting(why)
 	select {
 	case <-changed:

@@ -138,8 +138,8 @@ func (c *Candidate) fingerprint() string {
 	return ca
 }
 
-// Outlook says for a dry run what this machine would do if it met no other.
-func (c *Candidate) Outlook() (steps.Result, error) {
+// DryRunStep says for a dry run what this machine would do if it met no other.
+func (c *Candidate) DryRunStep() (steps.Result, error) {
 	own, err := c.look()
 	switch {
 	case err != nil:

@@ -4,49 +4,26 @@ import (
 	"strconv"
 	"strings"
 
+	unified "github.com/rogpeppe/go-internal/diff"
+
 	"github.com/hactl/hactl/internal/base/plain"
 )
 
 // diff shows the lines that differ, "-" for ours and "+" for theirs, each group after the nearest
-// common line. Configurations are short, so a simple longest common subsequence is fast enough.
-// Lines with unprintable characters are quoted.
+// common line. Lines with unprintable characters are quoted.
 func diff(ours, theirs string) string {
-	a, b := strings.Split(strings.TrimRight(ours, "\n"), "\n"), strings.Split(strings.TrimRight(theirs, "\n"), "\n")
-	// common[i][j] is the length of the longest common subsequence of a[i:] and b[j:].
-	common := make([][]int, len(a)+1)
-	for i := range common {
-		common[i] = make([]int, len(b)+1)
-	}
-	for i := len(a) - 1; i >= 0; i-- {
-		for j := len(b) - 1; j >= 0; j-- {
-			if a[i] == b[j] {
-				common[i][j] = common[i+1][j+1] + 1
-			} else {
-				common[i][j] = max(common[i+1][j], common[i][j+1])
-			}
-		}
-	}
+	text := func(s string) []byte { return []byte(strings.TrimRight(s, "\n") + "\n") }
+	patch := string(unified.Diff("", text(ours), "", text(theirs)))
 	var out strings.Builder
-	same, shown := "", true
-	line := func(sign, text string) {
-		if !shown {
-			out.WriteString("  " + visible(same) + "\n")
-			shown = true
-		}
-		out.WriteString(sign + " " + visible(text) + "\n")
-	}
-	i, j := 0, 0
-	for i < len(a) || j < len(b) {
-		switch {
-		case i < len(a) && j < len(b) && a[i] == b[j]:
-			same, shown = a[i], false
-			i, j = i+1, j+1
-		case j == len(b) || i < len(a) && common[i+1][j] >= common[i][j+1]:
-			line("-", a[i])
-			i++
-		default:
-			line("+", b[j])
-			j++
+	common := ""
+	for line := range strings.Lines(patch[strings.Index(patch, "\n@@")+1:]) {
+		shown := line[:1] + " " + visible(line[1:len(line)-1]) + "\n"
+		switch line[0] {
+		case ' ':
+			common = shown
+		case '-', '+':
+			out.WriteString(common + shown)
+			common = ""
 		}
 	}
 	return out.String()

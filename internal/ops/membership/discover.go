@@ -181,7 +181,7 @@ func (c *Candidate) awaitList(ctx context.Context, s search) ([]config.Master, e
 		if missing != "" {
 			chosen.Why += "; " + missing
 		}
-		if err := c.awaitNews(ctx, changed, chosen.Why, hint); err != nil {
+		if err := c.awaitChange(ctx, changed, chosen.Why, hint); err != nil {
 			return nil, err
 		}
 	}

@@ -169,7 +169,8 @@ func (c *Candidate) join(ctx context.Context) (string, error) {
 	var note string
 	passing := func(err error) bool { return err != nil && steps.Uncoded(err) && !errors.Is(err, errNoSlot) }
 	err = steps.Wait{Every: pauseTime, Passing: passing, Ended: waitError}.Retry(ctx, func(ctx context.Context) (err error) {
-		if note, err = c.takeSlot(ctx, admin); passing(err) {
+		note, err = c.takeSlot(ctx, admin)
+		if passing(err) {
 			c.SayWaiting(why(err))
 		}
 		return err

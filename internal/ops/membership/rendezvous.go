@@ -28,8 +28,7 @@ func (c *Candidate) Meet(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	without := slices.Clone(c.Without)
-	slices.Sort(without)
+	without := slices.Sorted(slices.Values(c.Without))
 	card := rendezvous.Card{
 		Name: c.Self.Name, Address: c.Self.Address, Machine: machine, Release: version.Release,
 		Kubernetes: c.Cluster.Kubernetes.Version, Config: rendezvous.HashConfig(c.text), Without: strings.Join(without, ","),

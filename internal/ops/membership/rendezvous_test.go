@@ -92,7 +92,7 @@ func TestATimeoutAtTheRendezvousIsATimeout(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	for range 50 {
-		if err := c.awaitNews(ctx, nil, "m3 not here yet", ""); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "m3 not here yet") {
+		if err := c.awaitChange(ctx, nil, "m3 not here yet", ""); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "m3 not here yet") {
 			t.Fatal(err)
 		}
 	}

@@ -24,7 +24,8 @@ func (c *Candidate) Secrets(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		switch hint = n.Hint; n.Do {
+		hint = n.Hint
+		switch n.Do {
 		case MakeSecrets:
 			s, err := master.EnsureSecrets(c.Layout, c.Cluster)
 			if err != nil {
@@ -64,7 +65,7 @@ func (c *Candidate) fetch(ctx context.Context, from []string) (string, error) {
 				c.ca.Store(s.Fingerprint())
 				return name, nil
 			}
-			if coded := (*exitcode.Error)(nil); errors.As(err, &coded) && coded.Code == exitcode.Refused {
+			if exitcode.Of(err) == exitcode.Refused {
 				return "", fmt.Errorf("%w: keys from %s: %w", errOtherSecrets, name, err)
 			}
 		}

@@ -47,7 +47,7 @@ func surroundings(sel stored.Selector, namespace string) func(stored.Key) bool {
 func (a *Archive) At(ctx context.Context, sel stored.Selector, namespace string, at chain.Moment) (*Found, error) {
 	sel = a.resolving(sel)
 	found, err := a.find(ctx, sel, &replay{Archive: a, want: surroundings(sel, namespace), until: at, undoing: true})
-	if err == nil && found.State.doomed(found.Target, 0) {
+	if err == nil && found.State.terminating(found.Target, 0) {
 		err = exitcode.Errorf(exitcode.Failed, "the deletion of %s had already begun at %s", found.Target, found.Point).WithHint("%s", historyHint(sel))
 	}
 	return found, err
@@ -92,7 +92,7 @@ func (a *Archive) BeforeDeletion(ctx context.Context, sel stored.Selector, names
 		switch {
 		case err != nil:
 			return nil, err
-		case last == nil || w.state.doomed(last, 0):
+		case last == nil || w.state.terminating(last, 0):
 		case s.revision == running:
 			present = last
 		case present == nil || last.UID != present.UID:
@@ -183,13 +183,13 @@ func (w *deletionWatch) notice(c change) error {
 	w.recent = slices.DeleteFunc(w.recent, func(p Point) bool { return c.Time.Sub(p.Time) > time.Minute })
 	for k := range w.targets {
 		target := w.state[k]
-		if target == nil || w.state.doomed(target, 0) {
+		if target == nil || w.state.terminating(target, 0) {
 			continue
 		}
 		if k == stored.Namespace(c.key.Namespace) && len(c.from.Owners) == 0 {
 			w.recent = append(w.recent, c.Point)
 		}
-		if c.key == k || c.to != nil && w.state.goesWith(target, c.from, 0) {
+		if c.key == k || c.to != nil && w.state.deletedWith(target, c.from, 0) {
 			w.held = maps.Clone(w.state)
 			w.found = &Found{Point: c.Point, Target: target, State: w.held, Earlier: len(w.recent)}
 			w.found.Revision--
@@ -218,12 +218,12 @@ func (s State) above(o *Object) (all []*Object) {
 	return slices.DeleteFunc(all, func(o *Object) bool { return o == nil })
 }
 
-// doomed reports whether the deletion of o has begun, also as part of a cascade.
-func (s State) doomed(o *Object, depth int) bool {
-	return o.Deleting || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.doomed(up, depth+1) })
+// terminating reports whether the deletion of o has begun, also as part of a cascade.
+func (s State) terminating(o *Object, depth int) bool {
+	return o.Deleting || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.terminating(up, depth+1) })
 }
 
-// goesWith reports whether deleting other deletes o.
-func (s State) goesWith(o, other *Object, depth int) bool {
-	return o == other || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.goesWith(up, other, depth+1) })
+// deletedWith reports whether deleting other deletes o.
+func (s State) deletedWith(o, other *Object, depth int) bool {
+	return o == other || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.deletedWith(up, other, depth+1) })
 }

@@ -99,8 +99,8 @@ func (q Query) event(c change) (e Event, shown bool) {
 	if e.Change != "changed" && !q.Diff {
 		return e, true
 	}
-	before, ferr := essence(c.from)
-	after, terr := essence(c.to)
+	before, ferr := withoutStatus(c.from)
+	after, terr := withoutStatus(c.to)
 	if err := errors.Join(ferr, terr); err != nil {
 		e.Note, _, _ = strings.Cut(err.Error(), "\n")
 		return e, true
@@ -117,8 +117,8 @@ func (q Query) event(c change) (e Event, shown bool) {
 	return e, true
 }
 
-// essence returns an object without its status and the API server's bookkeeping.
-func essence(o *Object) (map[string]any, error) {
+// withoutStatus returns an object without its status and the API server's bookkeeping.
+func withoutStatus(o *Object) (map[string]any, error) {
 	if o == nil {
 		return nil, nil
 	}

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -117,27 +116,26 @@ func quorumPossible(voters []string, left []Master, silent []string, lost int, g
 	if len(voters) == 0 { // nobody could read a log, so every master counts as a voter
 		all = len(left) + len(silent) + lost
 	}
-	quorum, there := majority.Of(all), 0
-	var down []string
+	quorum := majority.Of(all)
+	var intact []string
 	for _, m := range left {
 		if len(voters) == 0 || slices.Contains(voters, m.MemberID) {
-			there++
-			down = append(down, m.Name)
+			intact = append(intact, m.Name)
 		}
 	}
 	switch {
-	case there >= quorum:
-		return refused("%s have their data: %d of %d voters are a quorum", strings.Join(down, ", "), there, all).
+	case len(intact) >= quorum:
+		return refused("%s have their data: %d of %d voters are a quorum", strings.Join(intact, ", "), len(intact), all).
 			WithHint("start etcd on each of them: %s; %s", commands.StartEtcd("MASTER"), commands.Status())
-	case there+len(silent) >= quorum:
-		return refused("%s may come back with their data, and with %d more of %d voters nothing would be lost", strings.Join(silent, ", "), quorum-there, all).
+	case len(intact)+len(silent) >= quorum:
+		return refused("%s may come back with their data, and with %d more of %d voters nothing would be lost", strings.Join(silent, ", "), quorum-len(intact), all).
 			WithHint("start what can be started; if they are permanently lost: %s", gone)
 	}
 	return nil
 }
 
 func refused(format string, args ...any) *exitcode.Error {
-	return exitcode.Errorf(exitcode.Refused, "%s", fmt.Sprintf(format, args...))
+	return exitcode.Errorf(exitcode.Refused, format, args...)
 }
 
 // overtaken reports whether another master has data from a later generation of m's cluster.

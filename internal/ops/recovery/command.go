@@ -94,7 +94,7 @@ func (o Options) assess(ctx context.Context, report *Report) error {
 		o.Say("To find out, run hactl status at their consoles")
 	}
 	if f.Newest != o.Self {
-		return Elsewhere(o.Config, f)
+		return wrongMasterError(o.Config, f)
 	}
 	if o.DryRun {
 		o.Say("dry run: nothing was changed")

@@ -16,8 +16,8 @@ import (
 // A recovery copies one member's data to all others, so that member must not be the damaged one. A
 // minority cannot vote on that, but it can remember what a majority has found.
 
-// accused is why the data of a member counts as damaged if the cluster had said so.
-const accused = "the alarm CORRUPT names it"
+// corruptAlarm is why the data of a member counts as damaged if the cluster had said so.
+const corruptAlarm = "the alarm CORRUPT names it"
 
 // assess is Assess, and also refuses if the data of the remaining members that serve differs.
 func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
@@ -55,8 +55,8 @@ func (r *run) checkReplayed(replay *etcdrestore.Replay) error {
 	if !replay.Accused || r.UseDamaged {
 		return nil
 	}
-	return errors.Join(refused("the data of %s is damaged: %s", r.Self, accused).WithHint(chooseAgain),
-		etcddata.RecordDifference(r.etcd.StateDir, accused))
+	return errors.Join(refused("the data of %s is damaged: %s", r.Self, corruptAlarm).WithHint(chooseAgain),
+		etcddata.RecordDifference(r.etcd.StateDir, corruptAlarm))
 }
 
 // explainReplay adds the next command to the error of a replay that has found damage.

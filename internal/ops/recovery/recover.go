@@ -52,7 +52,7 @@ type Config struct {
 	Logger     *slog.Logger // etcd exits on inconsistent data, and says why here
 	// Say prints progress for people.
 	Say func(format string, args ...any)
-	// Reached is called when each of the Steps begins and when it is done; nil: not called.
+	// Reached is called when each step begins and when it is done; nil: not called.
 	Reached func(step, state string)
 
 	chosen bool  // a person has chosen this master's data, whatever the others have; see Keep
@@ -77,12 +77,6 @@ func (r *run) preparation() []steps.Step {
 // exchange are the steps that replace the old data.
 func (r *run) exchange() []steps.Step {
 	return []steps.Step{{Name: stepRecord, Do: r.record}, {Name: stepMove, Do: r.move}}
-}
-
-// Steps lists the steps of a recovery in order.
-func Steps() []string {
-	r := &run{}
-	return append(steps.Names(append(r.preparation(), r.exchange()...)), stepStart)
 }
 
 // Recovered is the result of a recovery.
@@ -124,8 +118,7 @@ func newRun(cfg Config) (*run, error) {
 	return &run{Config: cfg, etcd: etcd, runner: steps.NewRunner(nil, cfg.Reached)}, err
 }
 
-// Find asks all masters and assesses their answers. If a recovery was interrupted, it first
-// restores the state in which the data can be judged.
+// Find asks all masters and assesses their answers.
 func Find(ctx context.Context, cfg Config) ([]Master, Finding, error) {
 	r, err := newRun(cfg)
 	if err != nil {
@@ -356,7 +349,7 @@ func (r *run) checkMayRecover(ctx context.Context) error {
 	}
 	_, f, err := r.find(ctx)
 	if err == nil && f.Newest != r.Self {
-		err = Elsewhere(r.Config, f)
+		err = wrongMasterError(r.Config, f)
 	}
 	return err
 }
@@ -388,8 +381,8 @@ func (r *run) record(context.Context) (string, error) {
 
 func (j journal) write(l layout.Layout) error { return jsonfile.Compact.Write(journalFile(l), j) }
 
-// Elsewhere returns the error that says on which other master to run the recovery.
-func Elsewhere(cfg Config, f Finding) error {
+// wrongMasterError returns the error that says on which other master to run the recovery.
+func wrongMasterError(cfg Config, f Finding) error {
 	e := refused("the newest data is on %s", f.Newest)
 	lost := ""
 	if len(cfg.Lost) > 0 {

@@ -549,7 +549,7 @@ func TestKilledAnywhere(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, step := range Steps() {
+	for _, step := range append(steps.Names(append(new(run).preparation(), new(run).exchange()...)), stepStart) {
 		for _, state := range []string{"begun", "done"} {
 			if step+state == stepStart+"done" {
 				if err := m3.Start(t.Context(), ""); err != nil { // the command waits for a running member

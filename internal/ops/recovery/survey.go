@@ -68,7 +68,7 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 	} else if h, err := api.HoldingOf(ctx, c, l, m); err == nil {
 		out.Answers, out.Holding = true, h
 	} else {
-		if asked := (*url.Error)(nil); errors.As(err, &asked) {
+		if asked, ok := errors.AsType[*url.Error](err); ok {
 			err = asked.Err // the error need not name the master
 		}
 		if errors.Is(err, context.Canceled) {
@@ -86,7 +86,7 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 		out.Holding = etcddata.Holding{State: etcddata.DataWhole, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
 	}
 	if hasData(out) && slices.Contains(st.Alarms, etcdadmin.Corrupt) {
-		out.State, out.Differs, out.Why = etcddata.DataDamaged, true, accused
+		out.State, out.Differs, out.Why = etcddata.DataDamaged, true, corruptAlarm
 	}
 	return out
 }

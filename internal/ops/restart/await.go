@@ -16,7 +16,7 @@ import (
 
 const (
 	quorumTimeout = 5 * time.Second // for etcd to show that it has a quorum
-	lookEvery     = 300 * time.Millisecond
+	pollInterval  = 300 * time.Millisecond
 	// patience is how long a command keeps the lock, and so its place in the queue, while May refuses.
 	patience = 10 * time.Second
 )
@@ -86,7 +86,7 @@ func Await(ctx context.Context, r Request) (*Lock, error) {
 			}
 			r.Waiting(why.Error())
 		}
-		if !sleep.For(ctx, lookEvery) {
+		if !sleep.For(ctx, pollInterval) {
 			lock.Release()
 			return nil, why
 		}

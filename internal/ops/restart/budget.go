@@ -1,39 +1,38 @@
 package restart
 
 import (
-	"encoding/json"
 	"fmt"
-	"os"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/jsonfile"
 )
 
-// aloneBudget counts restarts of this master while etcd was unreachable, in a file that survives
+// localBudget counts restarts of this master while etcd was unreachable, in a file that survives
 // the agent.
-type aloneBudget struct {
+type localBudget struct {
 	file string // empty: keep the count in memory only
 
 	mu     sync.Mutex
 	loaded bool
-	times  []aloneRestart
+	times  []localRestart
 }
 
-type aloneRestart struct {
+type localRestart struct {
 	Time     time.Time `json:"time"`
 	Recorded bool      `json:"told"` // it has been recorded in etcd
 }
 
 // spend adds a restart, unless there were already share within window.
-func (b *aloneBudget) spend(now time.Time, window time.Duration, share int) error {
+func (b *localBudget) spend(now time.Time, window time.Duration, share int) error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.recent(now, window)
 	if len(b.times) >= share {
 		return fmt.Errorf("%w: %d restarts by this master within %v, and etcd cannot count them", errBudget, len(b.times), window)
 	}
-	b.times = append(b.times, aloneRestart{Time: now.Round(0)})
+	b.times = append(b.times, localRestart{Time: now.Round(0)})
 	if err := b.save(); err != nil { // an unrecorded restart would not count after the agent's next start, so do not restart
 		b.times = b.times[:len(b.times)-1]
 		return fmt.Errorf("count a restart: %w", err)
@@ -42,7 +41,7 @@ func (b *aloneBudget) spend(now time.Time, window time.Duration, share int) erro
 }
 
 // pending returns the restarts within window that etcd does not know.
-func (b *aloneBudget) pending(now time.Time, window time.Duration) []time.Time {
+func (b *localBudget) pending(now time.Time, window time.Duration) []time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.recent(now, window)
@@ -57,7 +56,7 @@ func (b *aloneBudget) pending(now time.Time, window time.Duration) []time.Time {
 
 // markRecorded records that etcd knows the restart at t. If that cannot be written, the restart is
 // counted twice.
-func (b *aloneBudget) markRecorded(t time.Time) {
+func (b *localBudget) markRecorded(t time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for i := range b.times {
@@ -70,24 +69,16 @@ func (b *aloneBudget) markRecorded(t time.Time) {
 
 // recent drops restarts that are older than window, and those in the future: after the clock was
 // set back, they would count for ever. The caller holds mu.
-func (b *aloneBudget) recent(now time.Time, window time.Duration) {
+func (b *localBudget) recent(now time.Time, window time.Duration) {
 	if !b.loaded {
 		b.loaded = true
-		if data, err := os.ReadFile(b.file); b.file != "" && err == nil {
-			_ = json.Unmarshal(data, &b.times) // treat a damaged file as empty
-		}
+		b.times, _ = jsonfile.Read[[]localRestart](b.file) // treat a damaged file as empty
 	}
-	var kept []aloneRestart
-	for _, r := range b.times {
-		if age := now.Sub(r.Time); age >= 0 && age < window {
-			kept = append(kept, r)
-		}
-	}
-	b.times = kept
+	b.times = slices.DeleteFunc(b.times, func(r localRestart) bool { return r.Time.After(now) || now.Sub(r.Time) >= window })
 }
 
 // save writes the file. The caller holds mu.
-func (b *aloneBudget) save() error {
+func (b *localBudget) save() error {
 	if b.file == "" {
 		return nil
 	}

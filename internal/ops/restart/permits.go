@@ -33,12 +33,12 @@ type PermitsConfig struct {
 // the lock, they enforce a budget of restarts for the whole cluster.
 type Permits struct {
 	cfg   PermitsConfig
-	alone aloneBudget
+	local localBudget
 }
 
 // NewPermits returns the permits of one master.
 func NewPermits(cfg PermitsConfig) *Permits {
-	return &Permits{cfg: cfg, alone: aloneBudget{file: cfg.File}}
+	return &Permits{cfg: cfg, local: localBudget{file: cfg.File}}
 }
 
 // Permit implements watchdog.Permit.
@@ -84,7 +84,7 @@ func (p *Permits) withoutEtcd(ctx context.Context, ask watchdog.RestartRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := p.spendAlone(); err != nil {
+	if err := p.spendLocally(); err != nil {
 		release()
 		return nil, err
 	}
@@ -99,9 +99,9 @@ func (p *Permits) currentTurns() watchdog.Turns {
 	return p.cfg.Turns
 }
 
-// spendAlone counts a restart that cannot be recorded in etcd now.
-func (p *Permits) spendAlone() error {
-	return p.alone.spend(time.Now(), p.cfg.Window, max(1, p.cfg.Budget/max(1, p.currentTurns().Masters)))
+// spendLocally counts a restart that cannot be recorded in etcd now.
+func (p *Permits) spendLocally() error {
+	return p.local.spend(time.Now(), p.cfg.Window, max(1, p.cfg.Budget/max(1, p.currentTurns().Masters)))
 }
 
 // lock takes the lock and counts the restart.
@@ -112,7 +112,7 @@ func (p *Permits) lock(ctx context.Context, ask watchdog.RestartRequest) (func()
 	}
 	err = p.count(ctx, lock, ask)
 	if errors.Is(err, rpctypes.ErrNoSpace) && !ask.Gentle {
-		err = p.spendAlone()
+		err = p.spendLocally()
 	}
 	if err != nil {
 		lock.Release()
@@ -137,11 +137,11 @@ func (p *Permits) count(ctx context.Context, lock *Lock, ask watchdog.RestartReq
 		return nil
 	}
 	now := time.Now()
-	for _, t := range p.alone.pending(now, p.cfg.Window) { // restarts that etcd does not know yet
+	for _, t := range p.local.pending(now, p.cfg.Window) { // restarts that etcd does not know yet
 		if err := p.write(ctx, lock, restartRecord{p.cfg.Self, "unknown", watchdog.NoAnswer, t}, p.cfg.Window-now.Sub(t)); err != nil {
 			return err
 		}
-		p.alone.markRecorded(t)
+		p.local.markRecorded(t)
 	}
 	spent, err := p.cfg.Client.Get(ctx, layout.KeyRestartLog, clientv3.WithPrefix(), clientv3.WithCountOnly())
 	if err != nil {

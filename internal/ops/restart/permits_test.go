@@ -206,7 +206,7 @@ func TestPermitWithoutSpace(t *testing.T) {
 }
 
 func TestShareWithoutEtcd(t *testing.T) {
-	var b aloneBudget
+	var b localBudget
 	now := time.Unix(1_800_000_000, 0)
 	for i := range 3 {
 		if err := b.spend(now.Add(time.Duration(i)*time.Second), time.Minute, 3); err != nil {

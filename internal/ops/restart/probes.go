@@ -14,8 +14,8 @@ import (
 const (
 	// othersTimeout is how long the other masters may take to show that they work.
 	othersTimeout = time.Second
-	// othersSoon is enough for healthy ones. The first look ends then, because our own member may hang.
-	othersSoon = 200 * time.Millisecond
+	// firstProbeTimeout is enough for healthy ones. The first look ends then, because our own member may hang.
+	firstProbeTimeout = 200 * time.Millisecond
 )
 
 // Probes are how an agent sees the cluster, without a status report.
@@ -58,7 +58,7 @@ func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
 		} else {
 			read <- nil
 		}
-		soon, cancel := context.WithTimeout(ctx, othersSoon)
+		soon, cancel := context.WithTimeout(ctx, firstProbeTimeout)
 		defer cancel()
 		v.Members = p.members(soon)
 		if May(v, Etcd, urgency) != nil {

@@ -84,9 +84,9 @@ func (s *Source) Test(ctx context.Context, p *etcdrestore.Prepared, c *config.Cl
 		return errors.Join(context.Cause(ctx), p.Discard())
 	}
 	if err != nil {
-		hint, coded := "", (*exitcode.Error)(nil)
-		if errors.As(err, &coded) && coded.Hint != "" {
-			hint = coded.Hint + "; or, "
+		hint := exitcode.HintOf(err)
+		if hint != "" {
+			hint += "; or, "
 		}
 		refusal := exitcode.Errorf(exitcode.Refused, "%s failed the test restore, and nothing was changed: %w", s.name, err)
 		return errors.Join(refusal.WithHint("%sto restore it as it is: --skip-test-restore", hint), p.Discard())

@@ -6,9 +6,9 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -113,12 +114,12 @@ func accepts(ctx context.Context, dial func(context.Context, string, string) (ne
 // own addresses; empty: none. at has their names by address. If ctx ends, it returns an error: a dial
 // that was cancelled proves nothing.
 func reachable(ctx context.Context, at map[string]string, try func(ctx context.Context, address string) bool) (string, error) {
-	own, err := net.InterfaceAddrs()
+	own, err := local.Addresses()
 	if err != nil {
-		return "", fmt.Errorf("this machine's addresses: %w", err)
+		return "", err
 	}
 	addresses := slices.DeleteFunc(slices.Collect(maps.Keys(at)), func(address string) bool {
-		return slices.ContainsFunc(own, func(a net.Addr) bool { return strings.HasPrefix(a.String(), address+"/") })
+		return slices.ContainsFunc(own, func(a netip.Addr) bool { return a.String() == address })
 	})
 	found := make([]string, len(addresses))
 	var wg sync.WaitGroup

@@ -130,11 +130,8 @@ func (r *leaving) identify() error {
 		return exitcode.Errorf(exitcode.Usage, "this machine is not a master: it was never a member of a cluster").WithHint("hactl reset removes other files of hactl")
 	}
 	r.memberID = own.Intent.MemberID
-	if m, ok := r.Cluster.MasterByName(own.Intent.Member); ok {
-		r.Self = m
-		return nil
-	}
-	r.Self = config.Master{Name: own.Intent.Member}
+	r.Self, _ = r.Cluster.MasterByName(own.Intent.Member)
+	r.Self.Name = own.Intent.Member
 	return nil
 }
 

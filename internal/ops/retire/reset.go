@@ -90,12 +90,7 @@ func ResetMaster(ctx context.Context, cfg converge.Config, force bool) (*converg
 	return &r.Result, r.removeAll([]string{journal.File(cfg.Layout), filepath.Join(cfg.Layout.State(), steps.LockFile)})
 }
 
-func orNothing(names []string) string {
-	if len(names) == 0 {
-		return "nothing"
-	}
-	return steps.List(names)
-}
+func orNothing(names []string) string { return cmp.Or(steps.List(names), "nothing") }
 
 // mayReset refuses to wipe a voter, or data that may be a voter's if nobody can tell: they may be
 // the only copy.

@@ -35,8 +35,8 @@ The former master has access until the step service-accounts is done; --at-once 
 restart on one master at a time. With a single master nobody can reach the API meanwhile.
 `
 
-// usersPart is what a former master knew, or what stops working, and hactl cannot replace.
-var usersPart = []string{
+// manualSteps is what a former master knew, or what stops working, and hactl cannot replace.
+var manualSteps = []string{
 	"save the backups' new key, and keep every old one: hactl backup key",
 	"change the keys of S3 and other backup destinations, and credentials in files that cluster.yaml names; then: hactl backup save",
 	"change the passwords and keys in Secrets, also in add-ons, and at the systems that accept them",
@@ -113,9 +113,9 @@ func All(ctx context.Context, o Options) (Report, error) {
 	if yes {
 		ctx, cancel := context.WithTimeout(ctx, o.Timeout)
 		defer cancel()
-		if err := r.moveAll(ctx); err != nil {
+		if err := r.rotateAll(ctx); err != nil {
 			r.say("new backups may already need a new key: save it with hactl backup key")
-			return Report{}, withWayOn(err, again)
+			return Report{}, withResumeHint(err, again)
 		}
 	} else {
 		fmt.Fprintf(o.Progress, "\nNothing was changed. To do it: %s\n", again)
@@ -132,12 +132,12 @@ func (r *session) conclude(s survey) {
 			r.report.Left = append(r.report.Left, fmt.Sprintf("replace the key of the step %s, which hactl SKIPS: %s", step.Rotation, step.Why))
 		}
 	}
-	r.report.Left = append(r.report.Left, usersPart...)
+	r.report.Left = append(r.report.Left, manualSteps...)
 	fmt.Fprintf(r.Progress, "What only you can do, afterwards:\n  - %s\n", strings.Join(r.report.Left, "\n  - "))
 }
 
-// moveAll does one rotation after the other. It waits for masters that are down.
-func (r *session) moveAll(ctx context.Context) error {
+// rotateAll does one rotation after the other. It waits for masters that are down.
+func (r *session) rotateAll(ctx context.Context) error {
 	said := ""
 	return steps.Wait{
 		Every:   5 * time.Second,
@@ -153,14 +153,14 @@ func (r *session) moveAll(ctx context.Context) error {
 		},
 	}.Retry(ctx, func(ctx context.Context) (err error) {
 		for err == nil && r.report.Stage != rotation.Done {
-			err = r.moveNext(ctx)
+			err = r.rotateNext(ctx)
 		}
 		return err
 	})
 }
 
-// moveNext does the first pending rotation, or ends the batch. It connects anew, since keys and masters change.
-func (r *session) moveNext(ctx context.Context) error {
+// rotateNext does the first pending rotation, or ends the batch. It connects anew, since keys and masters change.
+func (r *session) rotateNext(ctx context.Context) error {
 	if err := r.reopen("all"); err != nil {
 		return err
 	}

@@ -24,9 +24,9 @@ Kubeconfigs, workers and pods need nothing. What users have to do:
 %s
   after issue   replace certificates of this CA that hactl did not issue`
 
-// readersAgain is how Prometheus and remote dashboards get new files. They verify the agents by
+// renewMonitoringFiles is how Prometheus and remote dashboards get new files. They verify the agents by
 // etcd's CA, and have certificates of Kubernetes' CA.
-const readersAgain = `give Prometheus new files: hactl config render-monitoring --dir DIR; and dashboards on other
+const renewMonitoringFiles = `give Prometheus new files: hactl config render-monitoring --dir DIR; and dashboards on other
                 machines, which must then restart: hactl kubeconfig --user dashboard`
 
 const kubernetesPlan = `A new CA for Kubernetes, in stages that every master confirms:
@@ -40,7 +40,7 @@ API meanwhile. What users have to do between the two calls:
                 copy's, and client certificates that this CA has signed
   pods          that use the API and have client-go before v0.36: kubectl rollout restart. Later ones need nothing
   nodes         that hactl join --worker has made need nothing; the others, new certificates for their kubelets
-  monitoring    ` + readersAgain + `
+  monitoring    ` + renewMonitoringFiles + `
   tokens        for workers that are still to join: hactl token create --worker
   the rest      that knows this CA: balancers on other machines, webhooks and API services that name it in caBundle`
 
@@ -49,7 +49,7 @@ var changeable = map[string]struct{ file, plan string }{
 	master.KubernetesRotation: {"ca", kubernetesPlan},
 	master.EtcdCARotation: {"etcd/ca", fmt.Sprintf(caPlan, "etcd and hactl's own connections",
 		"etcd, the API servers, podmasters and agents restart, one master at a time",
-		"  after trust   "+readersAgain+"\n"+
+		"  after trust   "+renewMonitoringFiles+"\n"+
 			"                Give other clients of etcd, such as podmaster on other machines, the new pki/etcd/ca.crt")},
 	master.FrontProxyRotation: {"front-proxy-ca", fmt.Sprintf(caPlan, "the aggregation layer",
 		"the API servers restart, one at a time",

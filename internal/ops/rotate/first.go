@@ -38,7 +38,7 @@ func FirstKey(ctx context.Context, o Options, waiting func(why string)) error {
 		mutex, err = etcdmutex.Lock(ctx, r.etcd, firstKeyLock, firstKeyTTL)
 	}
 	if err != nil {
-		return withWayOn(fmt.Errorf("wait for the turn to encrypt the Secrets: %w", err), o.Command)
+		return withResumeHint(fmt.Errorf("wait for the turn to encrypt the Secrets: %w", err), o.Command)
 	}
 	defer mutex.Unlock()
 	if last, err := r.store.Get(ctx); err != nil || last != nil && last.Stage == rotation.Done {

@@ -81,7 +81,7 @@ func (k key) run(ctx context.Context, o Options) (Report, error) {
 		r.report.DryRun = true
 		fmt.Fprintf(o.Progress, "\nNothing was changed. To do it: %s\n", again)
 	} else if err := k.move(ctx, r); err != nil {
-		return Report{}, withWayOn(err, again)
+		return Report{}, withResumeHint(err, again)
 	}
 	if last, err := r.store.Get(ctx); err == nil && last != nil {
 		r.report.Stage = last.Stage
@@ -94,7 +94,7 @@ func (k key) run(ctx context.Context, o Options) (Report, error) {
 func (k key) propose(ctx context.Context, r *session) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.Timeout)
 	defer cancel()
-	o, resumed, err := k.order(ctx, r)
+	o, resumed, err := k.spec(ctx, r)
 	if err != nil {
 		return false, err
 	}
@@ -108,9 +108,9 @@ func (k key) propose(ctx context.Context, r *session) (bool, error) {
 	return r.Confirm("Go ahead?")
 }
 
-// order returns the order of the rotation in progress, or else the first of a new one. It writes nothing,
+// spec returns the spec of the rotation in progress, or else the first of a new one. It writes nothing,
 // and refuses while a master is unavailable.
-func (k key) order(ctx context.Context, r *session) (o rotation.Spec, resumed bool, err error) {
+func (k key) spec(ctx context.Context, r *session) (o rotation.Spec, resumed bool, err error) {
 	last, err := r.store.Get(ctx)
 	if err != nil {
 		return o, false, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status%s; then the same command again", r.Layout.RootFlag())
@@ -128,7 +128,7 @@ func (k key) order(ctx context.Context, r *session) (o rotation.Spec, resumed bo
 
 // move takes the rotation to its end, or as far as is possible today.
 func (k key) move(ctx context.Context, r *session) error {
-	o, _, err := k.order(ctx, r) // again: the cluster may have changed while the user read the plan
+	o, _, err := k.spec(ctx, r) // again: the cluster may have changed while the user read the plan
 	if err != nil {
 		return err
 	}
@@ -145,22 +145,22 @@ func (k key) move(ctx context.Context, r *session) error {
 
 // outcome reports how a run of the rotation has ended, and returns the command's error.
 func (k key) outcome(err error, say func(string)) error {
-	later := (*rotation.PostponedError)(nil)
+	later, postponed := errors.AsType[*rotation.PostponedError](err)
 	switch {
 	case err == nil:
 		say(k.done)
-	case errors.As(err, &later) && k.oneCall:
+	case postponed && k.oneCall:
 		return exitcode.Errorf(exitcode.TimedOut, "the rotation is not finished, because its pause outlasts --timeout: %w", err).
 			WithHint("a longer --timeout, a shorter --pause-between, or --at-once; meanwhile both keys are accepted")
-	case errors.As(err, &later): // everything that can be done now is done
+	case postponed: // everything that can be done now is done
 		say(later.Why)
 		return nil
 	}
 	return err
 }
 
-// withWayOn adds the command that continues an interrupted rotation to its error.
-func withWayOn(err error, again string) error {
+// withResumeHint adds the command that continues an interrupted rotation to its error.
+func withResumeHint(err error, again string) error {
 	if _, coded := errors.AsType[*exitcode.Error](err); coded {
 		return err
 	}

@@ -38,7 +38,7 @@ func TestAnInterruptedRotationNamesTheWayOn(t *testing.T) {
 		context.DeadlineExceeded:                exitcode.TimedOut,
 		rotation.ErrTakenOver:                   exitcode.Refused,
 	} {
-		err := withWayOn(fmt.Errorf("waiting for m2: %w", cause), again)
+		err := withResumeHint(fmt.Errorf("waiting for m2: %w", cause), again)
 		var printed strings.Builder
 		exitcode.Print(&printed, "hactl", err)
 		if exitcode.Of(err) != code || !strings.Contains(printed.String(), again) {

@@ -57,7 +57,7 @@ func secretsKey() key {
 	}
 }
 
-// encryptAll rewrites the Secrets that are not encrypted as the order wants.
+// encryptAll rewrites the Secrets that are not encrypted as the spec says.
 func encryptAll(ctx context.Context, s *rewriter, o rotation.Spec) (int64, error) {
 	for _, text := range o.Files {
 		as, err := kube.EncryptedAs(text)

@@ -114,9 +114,9 @@ func (r *session) participants() ([]string, error) {
 	return names, nil
 }
 
-// awayFor is how long a master must be unreachable before it counts as unavailable, because a busy one
+// unavailableAfter is how long a master must be unreachable before it counts as unavailable, because a busy one
 // responds late.
-const awayFor = 15 * time.Second
+const unavailableAfter = 15 * time.Second
 
 // ready refuses while a master is unavailable: it would come back without the new key.
 func (r *session) ready(ctx context.Context) error {
@@ -130,7 +130,7 @@ func (r *session) ready(ctx context.Context) error {
 		}
 		return exitcode.Errorf(exitcode.Refused, "every master must be available: %w", away).WithHint("%s", hint)
 	}
-	return steps.Wait{Every: time.Second, Patience: awayFor, Ended: refuse}.Until(ctx, func(ctx context.Context) (string, error) {
+	return steps.Wait{Every: time.Second, Patience: unavailableAfter, Ended: refuse}.Until(ctx, func(ctx context.Context) (string, error) {
 		report, err := api.ClusterReport(ctx, r.cluster, r.Layout)
 		if err != nil {
 			return "", err
