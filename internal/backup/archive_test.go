@@ -14,6 +14,8 @@ import (
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // sealed returns an archive with one entry, as anybody could create it.
@@ -35,17 +37,9 @@ func sealed(tb testing.TB, id *age.X25519Identity, name, text string) []byte {
 func sealedBytes(tb testing.TB, id *age.X25519Identity, archive []byte) []byte {
 	tb.Helper()
 	var out bytes.Buffer
-	w, err := age.Encrypt(&out, id.Recipient())
-	if err != nil {
-		tb.Fatal(err)
-	}
-	z, err := zstd.NewWriter(w)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	if _, err := z.Write(archive); err != nil {
-		tb.Fatal(err)
-	}
+	w := must.Get(age.Encrypt(&out, id.Recipient()))(tb)
+	z := must.Get(zstd.NewWriter(w))(tb)
+	must.Get(z.Write(archive))(tb)
 	if err := errors.Join(z.Close(), w.Close()); err != nil {
 		tb.Fatal(err)
 	}
@@ -67,10 +61,7 @@ func TestOthersErrorsStayTheirs(t *testing.T) {
 			t.Errorf("after %d bytes: %v", n, err)
 		}
 	}
-	r, err := NewReader(bytes.NewReader(good), id)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(NewReader(bytes.NewReader(good), id))(t)
 	defer r.Close()
 	full := errors.New("no space")
 	if err := r.Snapshot(writerFunc(func([]byte) (int, error) { return 0, full })); !errors.Is(err, full) || errors.Is(err, ErrDamaged) {
@@ -168,9 +159,7 @@ func archive(tb testing.TB, snapshot string) []byte {
 	tb.Helper()
 	var out bytes.Buffer
 	a := &archiver{tar: tar.NewWriter(&out)}
-	if _, err := a.write(content([]byte(snapshot))); err != nil {
-		tb.Fatal(err)
-	}
+	must.Get(a.write(content([]byte(snapshot))))(tb)
 	if err := a.tar.Close(); err != nil {
 		tb.Fatal(err)
 	}

@@ -16,6 +16,8 @@ import (
 
 	"filippo.io/age"
 	"go.uber.org/goleak"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -24,10 +26,7 @@ var made = time.Date(2026, 12, 17, 23, 15, 0, 0, time.UTC)
 
 func newKey(tb testing.TB) *age.X25519Identity {
 	tb.Helper()
-	id, err := age.GenerateX25519Identity()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	id := must.Get(age.GenerateX25519Identity())(tb)
 	return id
 }
 
@@ -63,9 +62,7 @@ func content(snapshot []byte) Content {
 func write(tb testing.TB, c Content, to ...age.Recipient) []byte {
 	tb.Helper()
 	var out bytes.Buffer
-	if _, err := Write(&out, to, c); err != nil {
-		tb.Fatal(err)
-	}
+	must.Get(Write(&out, to, c))(tb)
 	return out.Bytes()
 }
 
@@ -177,10 +174,7 @@ func TestCutsAndFlippedBits(t *testing.T) {
 // Copying can change a key: PowerShell's > writes UTF-16, editors add byte order marks, and chats
 // add spaces.
 func TestKeysThatWereCopied(t *testing.T) {
-	key, err := NewRecoveryKey("prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(NewRecoveryKey("prod"))(t)
 	wide := func(order binary.AppendByteOrder, text string) (b []byte) {
 		for _, u := range utf16.Encode([]rune("\ufeff" + text)) {
 			b = order.AppendUint16(b, u)

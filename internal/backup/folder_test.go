@@ -5,14 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAFolderOnAShareThatIsAway(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "share")
-	target, err := NewTarget("dir://"+path, Options{Memory: filepath.Join(t.TempDir(), "memory")})
-	if err != nil {
-		t.Fatal(err)
-	}
+	target := must.Get(NewTarget("dir://"+path, Options{Memory: filepath.Join(t.TempDir(), "memory")}))(t)
 	f := target.Folder("changes")
 	if err := errors.Join(f.Put(t.Context(), "1", nil), os.Rename(path, path+".away"), os.Mkdir(path, 0o700)); err != nil {
 		t.Fatal(err)

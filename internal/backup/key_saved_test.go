@@ -8,13 +8,11 @@ import (
 	"filippo.io/age"
 
 	"github.com/hactl/hactl/test/lenienttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKeysAsPeopleSaveAndTypeThem(t *testing.T) {
-	id, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	id := must.Get(age.GenerateX25519Identity())(t)
 	key := id.String()
 	files := lenienttest.Files(key)
 	files["typed from paper"] = []byte(strings.ToLower(key[:24] + " " + key[24:32] + " " + key[32:]))

@@ -6,13 +6,12 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTrail(t *testing.T) {
-	root, err := filepath.EvalSymlinks(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := must.Get(filepath.EvalSymlinks(t.TempDir()))(t)
 	in := func(name string) string { return filepath.Join(root, name) }
 	if err := errors.Join(
 		os.MkdirAll(in("disk/folder"), 0o700), os.Mkdir(in("share"), 0o700),

@@ -15,14 +15,12 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func place(t *testing.T, directory, memory string) Target {
 	t.Helper()
-	d, err := NewTarget("dir://"+directory, Options{Memory: memory})
-	if err != nil {
-		t.Fatal(err)
-	}
+	d := must.Get(NewTarget("dir://"+directory, Options{Memory: memory}))(t)
 	return d
 }
 
@@ -56,10 +54,7 @@ func conform(t *testing.T, p Target) {
 	if err != nil || len(all) != 3 || all[0].Name != nameAt(3) || all[2].Revision != 101 || !all[0].Whole || all[0].Size != int64(len(data)) {
 		t.Fatalf("listed %+v, %v", all, err)
 	}
-	r, err := p.Open(ctx, nameAt(2))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(p.Open(ctx, nameAt(2)))(t)
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data) || r.Close() != nil {
 		t.Errorf("read %d bytes, %v", len(got), err)
 	}

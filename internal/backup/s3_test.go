@@ -25,6 +25,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // objects is a fake S3 server with Object Lock, which demands Content-MD5; test/faults/backups
@@ -111,10 +112,7 @@ func serveObjects(t *testing.T) (*objects, Target) {
 
 func openBucket(t *testing.T, url string, settings S3) Target {
 	t.Helper()
-	p, err := NewTarget(url, Options{S3: settings})
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(NewTarget(url, Options{S3: settings}))(t)
 	return p
 }
 
@@ -163,10 +161,7 @@ func TestAmazonIsNamed(t *testing.T) {
 	t.Setenv("AWS_ENDPOINT_URL", "")
 	t.Setenv("AWS_ACCESS_KEY_ID", "a")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "b")
-	p, err := NewTarget("s3://bucket/prod", Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(NewTarget("s3://bucket/prod", Options{}))(t)
 	for _, code := range []string{"NoSuchBucket", "InvalidAccessKeyId", "AccessDenied"} {
 		var coded *exitcode.Error
 		if err := p.(*bucket).explain(minio.ErrorResponse{Code: code}); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "export AWS_ENDPOINT_URL_S3=") {
@@ -193,10 +188,7 @@ func TestBucketGoesAwayMeanwhile(t *testing.T) {
 		_, _ = w.Write(data[:len(data)/2])
 		panic(http.ErrAbortHandler)
 	}
-	r, err := p.Open(t.Context(), nameAt(1))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(p.Open(t.Context(), nameAt(1)))(t)
 	defer r.Close()
 	n, err := io.Copy(io.Discard, r)
 	var coded *exitcode.Error
@@ -296,16 +288,10 @@ func TestBucketStalls(t *testing.T) {
 		t.Fatal("responses are not watched")
 	}
 	synctest.Test(t, func(t *testing.T) {
-		client, err := minio.New("127.0.0.1", &minio.Options{Region: "r", Transport: watchedTransport{stalling{}}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := must.Get(minio.New("127.0.0.1", &minio.Options{Region: "r", Transport: watchedTransport{stalling{}}}))(t)
 		p := &bucket{url: "s3://bucket", name: "bucket", client: client}
 		_, listErr := p.List(t.Context())
-		r, err := p.Open(t.Context(), nameAt(1))
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := must.Get(p.Open(t.Context(), nameAt(1)))(t)
 		defer r.Close()
 		_, readErr := io.ReadAll(r)
 		for _, err := range []error{listErr, readErr} {

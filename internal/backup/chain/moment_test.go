@@ -9,13 +9,11 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestParseMoment(t *testing.T) {
-	berlin, err := time.LoadLocation("Europe/Berlin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	berlin := must.Get(time.LoadLocation("Europe/Berlin"))(t)
 	now := time.Date(2026, 12, 29, 16, 0, 0, 0, berlin)
 	for text, want := range map[string]string{
 		"2026-12-29 14:02:11": "13:02:11", " 2026-12-29  14:02:11 utc": "14:02:11", "2026-12-29T14:02:11Z": "14:02:11", "2026-12-29T14:02:11+02:00": "12:02:11",

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // another returns a further master of b's cluster, with a disk of its own.
@@ -72,10 +73,7 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 	save := func(n int) {
 		t.Helper()
 		for range n {
-			r, err := m1.job.Save(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			r := must.Get(m1.job.Save(t.Context()))(t)
 			made = append(made, r.Name)
 		}
 	}

@@ -44,10 +44,7 @@ func newBench(t *testing.T, to ...string) *bench {
 	c := config.Default()
 	c.Name = "prod"
 	c.Etcd.Backup.To = append([]string{"dir:///backups of größe"}, to...)
-	book, err := ledger.New(client, make([]byte, 32), c.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	book := must.Get(ledger.New(client, make([]byte, 32), c.Name))(t)
 	b := &bench{client: client, dir: filepath.Join(root, "backups of größe")}
 	b.cfg = Config{
 		Cluster: c, Layout: layout.Layout{Root: root}, Master: "m1", Ledger: book,
@@ -59,9 +56,7 @@ func newBench(t *testing.T, to ...string) *bench {
 	}
 	b.job = New(b.cfg)
 	for i := range 1200 {
-		if _, err := client.Put(t.Context(), fmt.Sprintf("/registry/%04d", i), strings.Repeat("v", 50)); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(client.Put(t.Context(), fmt.Sprintf("/registry/%04d", i), strings.Repeat("v", 50)))(t)
 	}
 	return b
 }
@@ -70,27 +65,12 @@ func newBench(t *testing.T, to ...string) *bench {
 func (b *bench) open(t *testing.T) *backup.Reader {
 	t.Helper()
 	targets, _ := Destinations(b.cfg.Cluster, b.cfg.Layout)
-	newest, err := backup.Newest(t.Context(), targets[0])
-	if err != nil {
-		t.Fatal(err)
-	}
-	f, err := targets[0].Open(t.Context(), newest.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	newest := must.Get(backup.Newest(t.Context(), targets[0]))(t)
+	f := must.Get(targets[0].Open(t.Context(), newest.Name))(t)
 	t.Cleanup(func() { _ = f.Close() })
-	key, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ids, err := backup.ParseIdentities(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, err := backup.NewReader(f, ids...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout))(t)
+	ids := must.Get(backup.ParseIdentities(key))(t)
+	r := must.Get(backup.NewReader(f, ids...))(t)
 	t.Cleanup(r.Close)
 	return r
 }
@@ -112,10 +92,7 @@ func TestSaveAndRehearse(t *testing.T) {
 	if err := os.WriteFile(b.cfg.Layout.Under("/file"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	r, err := b.job.Save(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(b.job.Save(t.Context()))(t)
 	if len(r.Destinations) != 2 || r.Destinations[0].Error != "" || r.Destinations[1].Error == "" || r.Manifest.Keys < 1200 {
 		t.Errorf("result %+v", r)
 	}
@@ -130,10 +107,7 @@ func TestSaveAndRehearse(t *testing.T) {
 	if string(opened.Files["etc/x"]) != "file" || opened.Manifest.EtcdID == "" || len(opened.Manifest.Members) != 1 {
 		t.Errorf("in it: %q, %+v", opened.Files, opened.Manifest)
 	}
-	scratch, err := DefaultScratch(b.cfg.Layout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	scratch := must.Get(DefaultScratch(b.cfg.Layout))(t)
 	if fi, err := os.Stat(scratch.Dir); err != nil || fi.Mode().Perm() != 0o700 {
 		t.Errorf("others may read what is restored: %v, %v", fi, err)
 	}
@@ -159,10 +133,7 @@ func TestSaveAndRehearse(t *testing.T) {
 // one.
 func TestOneAtATimeAndFailuresAreKept(t *testing.T) {
 	b := newBench(t)
-	release, err := b.cfg.Ledger.Lock(t.Context(), ledger.Saving)
-	if err != nil {
-		t.Fatal(err)
-	}
+	release := must.Get(b.cfg.Ledger.Lock(t.Context(), ledger.Saving))(t)
 	if _, err := b.job.Save(t.Context()); !errors.Is(err, ledger.ErrBusy) {
 		t.Errorf("while another makes one: %v", err)
 	}
@@ -185,9 +156,7 @@ func TestOneAtATimeAndFailuresAreKept(t *testing.T) {
 		t.Errorf("the ledger says %+v, %v", state, err)
 	}
 	b.job.cfg.Files = b.cfg.Files
-	if _, err := b.job.Save(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(b.job.Save(t.Context()))(t)
 	if state, err = b.cfg.Ledger.State(t.Context()); err != nil || state.Failed != nil {
 		t.Errorf("after a good one: %+v, %v", state, err)
 	}
@@ -274,16 +243,12 @@ func TestOneIDForEachEtcdCluster(t *testing.T) {
 	if id() != first {
 		t.Error("it changes")
 	}
-	if _, err := b.client.Put(t.Context(), "/hactl/v1/backup/id-of", "the cluster that the data came from"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(b.client.Put(t.Context(), "/hactl/v1/backup/id-of", "the cluster that the data came from"))(t)
 	second := id()
 	if second == first || id() != second {
 		t.Errorf("%s became %s", first, second)
 	}
-	if _, err := b.client.Put(t.Context(), "/hactl/v1/backup/id-of", "the next one"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(b.client.Put(t.Context(), "/hactl/v1/backup/id-of", "the next one"))(t)
 	if o, err := b.cfg.Ledger.Owner(t.Context()); err != nil || !slices.Equal(o.Earlier, []string{first, second}) {
 		t.Errorf("after %s and %s: %+v, %v", first, second, o, err)
 	}
@@ -295,9 +260,7 @@ func TestRestoredClusterHasNoBackupsYet(t *testing.T) {
 	taken := time.Date(2026, 12, 1, 0, 0, 0, 0, time.UTC)
 	generation := func(id, cause string) {
 		t.Helper()
-		if _, err := b.client.Put(t.Context(), "/hactl/generations/"+id, `{"cause":"`+cause+`"}`); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(b.client.Put(t.Context(), "/hactl/generations/"+id, `{"cause":"`+cause+`"}`))(t)
 	}
 	expect := func(what string, places int) {
 		t.Helper()
@@ -336,18 +299,12 @@ func TestRestoredClusterHasNoBackupsYet(t *testing.T) {
 func TestOneRecoveryKey(t *testing.T) {
 	b := newBench(t)
 	other := layout.Layout{Root: t.TempDir()}
-	first, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout))(t)
 	second, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, other)
 	if err != nil || string(first) != string(second) {
 		t.Errorf("two masters have two keys: %v", err)
 	}
-	foreign, err := backup.NewRecoveryKey("prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	foreign := must.Get(backup.NewRecoveryKey("prod"))(t)
 	file := filepath.Join(other.PKI(), "hactl/recovery.key")
 	if err := os.WriteFile(file, foreign, 0o600); err != nil {
 		t.Fatal(err)
@@ -381,10 +338,7 @@ func TestOneRecoveryKey(t *testing.T) {
 	}
 	gossip := make([]byte, 32)
 	gossip[0] = 1
-	anew, err := ledger.New(b.client, gossip, "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	anew := must.Get(ledger.New(b.client, gossip, "prod"))(t)
 	if third, err := KeepRecoveryKey(t.Context(), anew, other); err != nil || string(third) != string(first) {
 		t.Errorf("after the gossip key changed: %v", err)
 	}
@@ -415,10 +369,7 @@ func TestTheOldRecoveryKeyOpensOnlyOldBackups(t *testing.T) {
 		t.Fatal(err)
 	}
 	opens := func(key []byte, archive bytes.Buffer) bool {
-		ids, err := backup.ParseIdentities(bytes.ReplaceAll(key, []byte("\n"), []byte("\r\n")))
-		if err != nil {
-			t.Fatal(err)
-		}
+		ids := must.Get(backup.ParseIdentities(bytes.ReplaceAll(key, []byte("\n"), []byte("\r\n"))))(t)
 		r, err := backup.NewReader(&archive, ids...)
 		if err == nil {
 			r.Close()

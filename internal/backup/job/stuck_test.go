@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The next test restore removes what a killed one left, but not the directory of one that is still
@@ -32,10 +33,7 @@ func TestScratchIsRemoved(t *testing.T) {
 	if err := errors.Join(os.Chtimes(earlier, old, old), os.Chtimes(left, old, old), os.Chtimes(busy, old, old)); err != nil {
 		t.Fatal(err)
 	}
-	lock, err := lockDirectory(busy)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(lockDirectory(busy))(t)
 	defer lock.Close()
 	if err := ClearScratch(l); err != nil {
 		t.Fatal(err)

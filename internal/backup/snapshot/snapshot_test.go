@@ -16,6 +16,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/test/must"
 )
 
 func database(fill byte) []byte {
@@ -88,10 +89,7 @@ func TestEveryFormGivesTheSameSnapshot(t *testing.T) {
 		}
 	}
 	// Otherwise a restore of the second one would count as done.
-	other, err := openBytes(t, database(2))
-	if err != nil {
-		t.Fatal(err)
-	}
+	other := must.Get(openBytes(t, database(2)))(t)
 	if id, err := other.ID(); err != nil || ids[id] {
 		t.Errorf("another database of the same size is %s, too: %v", id, err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -65,10 +66,7 @@ func TestDiscoveryCreatesOneCluster(t *testing.T) {
 	}
 	clusters := map[string]bool{}
 	for _, m := range ms[:3] {
-		in, err := etcddata.ReadIntent(m.Layout.State())
-		if err != nil {
-			t.Fatal(err)
-		}
+		in := must.Get(etcddata.ReadIntent(m.Layout.State()))(t)
 		clusters[in.ClusterID] = true
 	}
 	if len(clusters) != 1 {

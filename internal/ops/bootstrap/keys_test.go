@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 )
 
 // withKeys returns n machines that have the keys of one cluster.
@@ -33,10 +34,7 @@ func withKeys(t *testing.T, n int) []*machine {
 
 // journaled returns the machine's journal, and the names of its steps.
 func (m *machine) journaled() (journal.Record, string) {
-	last, err := journal.Read(m.Layout)
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	last := must.Get(journal.Read(m.Layout))(m.T)
 	var names []string
 	for _, s := range last.Steps {
 		names = append(names, s.Name)
@@ -53,9 +51,7 @@ func TestRejoinMeetsNobody(t *testing.T) {
 	if err := os.Remove(ms[1].Layout.TokenFile()); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ms[0].run(ctx, membership.Request{Without: []string{m2, m3}}, voted); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(ms[0].run(ctx, membership.Request{Without: []string{m2, m3}}, voted))(t)
 	_, err := ms[1].interrupt(ctx, Rejoin, voted)
 	first, err1 := etcddata.ReadIntent(ms[0].Layout.State())
 	joined, err2 := etcddata.ReadGeneration(ms[1].Layout.State())

@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/test/must"
 )
 
 // What bootstrap learns from the others is checked as well.
@@ -25,10 +26,7 @@ func TestOtherMastersCards(t *testing.T) {
 		m, _ := c.MasterByName(name)
 		return rendezvous.Seen{Card: rendezvous.Card{Name: name, Address: m.Address, Machine: machine}, Alive: alive, Skew: skew}
 	}
-	own, err := rendezvous.MachineID(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	own := must.Get(rendezvous.MachineID(l))(t)
 	var stderr strings.Builder
 	r := New(Config{Layout: l, Progress: &stderr, Checks: &Checks{}})
 	r.Cluster, r.Self = c, c.Masters[0]

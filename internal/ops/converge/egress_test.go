@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEgressUnits(t *testing.T) {
@@ -19,10 +20,7 @@ func TestEgressUnits(t *testing.T) {
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
 	render := func() map[string][]byte {
 		t.Helper()
-		files, err := RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		files := must.Get(RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{}))(t)
 		return units.ByName(files)
 	}
 	for name, text := range render() {

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A new machine takes Kubernetes from the package. Once it is a master, a newer package changes
@@ -28,9 +29,7 @@ func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.OpenJournal(journal.CommandBootstrap); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(r.OpenJournal(journal.CommandBootstrap))(t)
 	defer r.Journal.Close()
 	for _, step := range []struct {
 		put, in, configured, runs string

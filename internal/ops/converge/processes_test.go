@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // ownProcess has an API server whose process is that of the test, and a stopped etcd.
@@ -43,10 +44,7 @@ func TestRelaunchTakesNoUnitsTurn(t *testing.T) {
 func TestAnOutdatedProcessRestartsInItsTurn(t *testing.T) {
 	client, manager := etcdtest.Start(t, 1, etcdtest.Options{}).Client(), &ownProcess{}
 	locked := func() bool {
-		taken, err := restart.Taken(t.Context(), client)
-		if err != nil {
-			t.Fatal(err)
-		}
+		taken := must.Get(restart.Taken(t.Context(), client))(t)
 		return taken
 	}
 	other, probes := errors.New("m2 is down"), 0

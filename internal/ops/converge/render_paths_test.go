@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The API server's sandbox lets it use the paths that extraArgs names, and opens nothing otherwise.
@@ -27,10 +28,7 @@ func TestTheSandboxHasThePathsOfFlags(t *testing.T) {
 		cluster := config.Default()
 		cluster.Name, cluster.Masters = "prod", []config.Master{{Name: "m1", Address: "192.0.2.21"}}
 		cluster.APIServer.ExtraArgs = map[string]string{c.flag: c.value}
-		files, err := RenderUnits(cluster, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{Version: 252})
-		if err != nil {
-			t.Fatal(err)
-		}
+		files := must.Get(RenderUnits(cluster, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{Version: 252}))(t)
 		text := string(files[slices.IndexFunc(files, func(f units.File) bool { return f.Name == apiServerUnit })].Text)
 		if !strings.Contains(text, c.has) || strings.Contains(text, c.lacks) {
 			t.Errorf("%+v:\n%s", c, text)
@@ -64,10 +62,7 @@ func TestSELinuxLeavesPluginsTheirSockets(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		files, err := RenderUnits(cluster, "m1", l, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{SELinux: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		files := must.Get(RenderUnits(cluster, "m1", l, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{SELinux: true}))(t)
 		for _, unit := range []string{apiServerUnit, vipUnit, "hactl-etcd.service"} {
 			if empty := strings.Contains(string(units.ByName(files)[unit]), "TemporaryFileSystem=/run:ro"); empty == (unit == c.open) {
 				t.Errorf("%s: %s has an empty /run: %v", name, unit, empty)

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // installer is a fake systemd whose unit files can be outdated.
@@ -79,10 +80,7 @@ func TestTheMemberRestartsBeforeTheAPIServer(t *testing.T) {
 		}
 
 		// Nothing changes if the API server could not reach etcd afterwards.
-		other, err := net.Listen("tcp", r.Cluster.EtcdLocalAddress(r.Self))
-		if err != nil {
-			t.Fatal(err)
-		}
+		other := must.Get(net.Listen("tcp", r.Cluster.EtcdLocalAddress(r.Self)))(t)
 		sd.installed = nil
 		if err := r.renderAPIServer(t.Context(), c.units); exitcode.Of(err) != exitcode.Refused || sd.installed != nil {
 			t.Errorf("%s: the port is taken: %v, installed %v", c.what, err, sd.installed)

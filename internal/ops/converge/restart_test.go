@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The named units restart with the new binaries, one at a time, and the others keep running.
@@ -36,9 +37,7 @@ func TestRestartOfNamedUnits(t *testing.T) {
 		if err := r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := r.start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(r.start(t.Context()))(t)
 		want := []string{
 			"turn of podmaster@a.service", "restart podmaster@a.service", "end of turn",
 			"turn of podmaster@b.service", "restart podmaster@b.service", "end of turn", "start " + Target,
@@ -71,10 +70,7 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 // installedMaster returns the files of m1, which is a member.
 func installedMaster(t *testing.T) layout.Layout {
 	l := layout.Layout{Root: t.TempDir()}
-	text, err := config.Marshal(testCluster())
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Marshal(testCluster()))(t)
 	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
 		t.Fatal(err)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 func render(t *testing.T, change func(*config.Cluster)) map[string]string {
@@ -27,10 +28,7 @@ func render(t *testing.T, change func(*config.Cluster)) map[string]string {
 	if change != nil {
 		change(c)
 	}
-	files, err := RenderUnits(c, m1, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"}, systemd.Options{Version: 252})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(RenderUnits(c, m1, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"}, systemd.Options{Version: 252}))(t)
 	out := map[string]string{}
 	for _, f := range files {
 		out[f.Name] = string(f.Text)

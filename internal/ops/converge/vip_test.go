@@ -13,15 +13,13 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestVIPUnits(t *testing.T) {
 	c := config.Default()
 	c.Name, c.Masters, c.FrontDoor.VIP = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}, "10.0.0.10,fd00::10"
-	files, err := RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{}))(t)
 	unit, socket := string(units.ByName(files)[vipUnit]), string(units.ByName(files)[Socket])
 	for _, want := range []string{"CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW CAP_DAC_OVERRIDE\n", "AF_PACKET", "hactl-lb.service", "-/etc/kubernetes/pki/ca.key"} {
 		if !strings.Contains(unit, want) {
@@ -87,9 +85,7 @@ func TestAHolderRestartsWithItsAPIServer(t *testing.T) {
 			defer r.Journal.Close()
 			r.order = []string{apiServerUnit, balancer, vipUnit}
 			r.Journal.Restart, r.Journal.InPlace = []string{balancer, vipUnit}, []string{balancer} // as in an upgrade
-			if _, err := r.start(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(r.start(t.Context()))(t)
 			if got := strings.ReplaceAll(strings.Join(sd.calls, ", "), ".service", ""); got != want+", start "+Target {
 				t.Errorf("%s: %s, want\n%s", status, got, want)
 			}

@@ -8,16 +8,14 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAWorkersBalancer(t *testing.T) {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.245.1.11"}}
-	files, err := RenderWorker(c, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl"}, ":6443", systemd.Options{Version: 252})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(RenderWorker(c, layout.Layout{}, master.Binaries{Hactl: "/opt/hactl/bin/hactl"}, ":6443", systemd.Options{Version: 252}))(t)
 	if len(files) != 2 || files[0].Name != "hactl-lb.socket" || files[1].Name != "hactl-lb.service" {
 		t.Fatalf("files: %v", files)
 	}

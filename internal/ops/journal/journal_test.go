@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 )
 
 func open(t *testing.T, l layout.Layout, command string) (*Journal, Record) {
@@ -39,10 +40,7 @@ func TestOnlyAStickyStateDirectoryIsClosed(t *testing.T) {
 		}
 		j, _ := open(t, l, CommandBootstrap)
 		j.Close()
-		info, err := os.Stat(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		info := must.Get(os.Stat(dir))(t)
 		if got := info.Mode() &^ fs.ModeDir; got != c.want {
 			t.Errorf("%+v: the directory has the mode %v", c, got)
 		}

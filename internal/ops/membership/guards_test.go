@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func candidate(cfg converge.Config) *Candidate { return New(cfg, Request{}, converge.Wanted{}) }
@@ -34,10 +35,7 @@ func TestAnExcludedMasterThatAnswersPreventsANewCluster(t *testing.T) {
 			t.Errorf("%s, and nobody there: %v", n.Do, err)
 		}
 	}
-	l, err := net.Listen("tcp", "127.93.0.2:2380")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(net.Listen("tcp", "127.93.0.2:2380"))(t)
 	defer l.Close()
 	for _, n := range []Next{{Do: MakeSecrets}, {Do: Create}} {
 		if err := r.checkExcluded(t.Context(), n); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "m2") {
@@ -63,9 +61,7 @@ func TestSecretsAreOnlySharedWhileTheClusterIsCreated(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := master.EnsureSecrets(l, c); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(l, c))(t)
 	seen := func(p rendezvous.Phase) cards {
 		return cards{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m2, Phase: p}}}}
 	}

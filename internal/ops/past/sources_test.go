@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/stored"
+	"github.com/hactl/hactl/test/must"
 )
 
 // shelf is a directory with backups, on a machine that is in no cluster.
@@ -112,10 +113,7 @@ func BenchmarkLargeBackup(b *testing.B) {
 		b.Fatal(err)
 	}
 	for b.Loop() {
-		a, err := Open(b.Context(), s.Config)
-		if err != nil {
-			b.Fatal(err)
-		}
+		a := must.Get(Open(b.Context(), s.Config))(b)
 		if found, err := a.BeforeDeletion(b.Context(), stored.Selector{Type: "ns", Name: "shop"}, ""); err != nil || len(found.State) != len(all) {
 			b.Fatal(err)
 		}

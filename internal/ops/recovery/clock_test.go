@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A master that boots with a wrong, old clock is recovered. The other masters, which lost power
@@ -22,21 +23,14 @@ func TestTheClockFellBack(t *testing.T) {
 	c := config.Default()
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "127.0.0.1"}}
 	l := layout.Layout{Root: t.TempDir()}
-	r, err := newRun(Config{Cluster: c, Layout: l, Self: "m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(newRun(Config{Cluster: c, Layout: l, Self: "m1"}))(t)
 	r.etcd.NoFsync = true
 	emptyDatabase(t, datadir.ToBackendFileName(scratchDir(l)))
 
 	written := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
 	r.old = etcddata.Holding{ClusterID: "a", Written: written}
-	if _, err := r.prepare(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := r.move(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(r.prepare(t.Context()))(t)
+	must.Get(r.move(t.Context()))(t)
 	g, err := etcddata.ReadGeneration(l.State())
 	if err != nil || !g.Began.After(written) {
 		t.Errorf("%s, %v; want that it began after the last write, at %s", g, err, written)

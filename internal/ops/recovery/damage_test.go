@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -81,9 +82,7 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 
 	t.Log("the user has nothing better")
 	cfg.UseDamaged = true
-	if _, err := Run(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(Run(t.Context(), cfg))(t)
 	if _, err := client(t, c, bad).Put(t.Context(), "k", "repaired"); err != nil {
 		t.Error(err)
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -73,9 +74,7 @@ func TestTheOthersJoinByThemselves(t *testing.T) {
 		}
 		return err
 	})
-	if _, err := Run(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(Run(t.Context(), cfg))(t)
 	testwait.For(t, "three voters", patience, func() error {
 		ms := etcdadmin.Observe(t.Context(), c.EtcdClientURLs(), clientTLS(t, hosts[2]))
 		if well, all := etcdadmin.Voters(ms); well != 3 || all != 3 {
@@ -89,10 +88,7 @@ func TestTheOthersJoinByThemselves(t *testing.T) {
 func startAgent(t *testing.T, c *config.Cluster, h *host) *supervised {
 	t.Helper()
 	m := &supervised{host: h}
-	a, err := agent.New(agent.Config{Cluster: c, Name: h.name, Layout: h.l, Manager: m, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("master", h.name)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	a := must.Get(agent.New(agent.Config{Cluster: c, Name: h.name, Layout: h.l, Manager: m, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("master", h.name)}))(t)
 	ctx, stop := context.WithCancel(context.Background())
 	ended := make(chan error, 1)
 	go func() { ended <- a.Run(ctx) }()

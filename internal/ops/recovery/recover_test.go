@@ -37,6 +37,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -188,10 +189,7 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 func clientTLS(t testing.TB, h *host) *tls.Config {
 	t.Helper()
 	files := etcdconf.ClientFiles(h.l)
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		t.Fatal(err)
-	}
+	conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
 	return conf
 }
 
@@ -203,10 +201,7 @@ func client(t testing.TB, c *config.Cluster, hosts ...*host) *clientv3.Client {
 		m, _ := c.MasterByName(h.name)
 		urls = append(urls, m.EtcdClientURL())
 	}
-	cl, err := clientv3.New(clientv3.Config{Endpoints: urls, TLS: clientTLS(t, hosts[0]), Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	cl := must.Get(clientv3.New(clientv3.Config{Endpoints: urls, TLS: clientTLS(t, hosts[0]), Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
@@ -253,10 +248,7 @@ func write(ctx context.Context, cl *clientv3.Client, began chan<- struct{}) []st
 // logged returns the keys in the log of a stopped member, committed or not.
 func logged(t testing.TB, h *host) map[string]bool {
 	t.Helper()
-	w, err := wal.OpenForRead(zap.NewNop(), datadir.ToWALDir(h.l.EtcdData()), &walpb.Snapshot{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	w := must.Get(wal.OpenForRead(zap.NewNop(), datadir.ToWALDir(h.l.EtcdData()), &walpb.Snapshot{}))(t)
 	defer w.Close()
 	_, _, entries, err := w.ReadAll()
 	if err != nil {
@@ -326,19 +318,13 @@ func recoverFrom(t *testing.T, n int) {
 	have := logged(t, newest)
 	warnsOfCronJobs(t, cfg, func(o Options) error { _, err := Recover(t.Context(), o); return err })
 
-	r, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(Run(t.Context(), cfg))(t)
 	t.Logf("%d acknowledged, %d in the log of %s; %+v", len(acked), len(have), newest.name, r)
 	if r.Backup == "" || r.Aside == "" {
 		t.Errorf("no backup, or nothing kept aside: %+v", r)
 	}
 	cl := client(t, c, newest)
-	got, err := cl.Get(t.Context(), "written/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Get(cl.Get(t.Context(), "written/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	now := map[string]bool{}
 	for _, kv := range got.Kvs {
 		now[string(kv.Key)] = true
@@ -365,22 +351,14 @@ func recoverFrom(t *testing.T, n int) {
 // remaining masters still run.
 func joinAnew(t *testing.T, c *config.Cluster, h *host) {
 	t.Helper()
-	cfg, err := etcdconf.FromConfig(c, h.l, h.name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := must.Get(etcdconf.FromConfig(c, h.l, h.name))(t)
 	admin := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: clientTLS(t, h)})
-	ms, err := admin.Members(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	ms := must.Get(admin.Members(t.Context()))(t)
 	if well, all := etcdadmin.Voters(ms); well != 1 || all != 1 {
 		t.Errorf("%d of %d voters are well, want the one of the new cluster: %+v", well, all, ms)
 	}
 	h.end(syscall.SIGTERM)
-	if _, err := admin.Rejoin(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(admin.Rejoin(t.Context(), cfg))(t)
 	if err := h.Start(t.Context(), ""); err != nil {
 		t.Fatal(err)
 	}
@@ -510,10 +488,7 @@ func TestOneCommandAtATime(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	unlock, err := steps.Lock(l.State())
-	if err != nil {
-		t.Fatal(err)
-	}
+	unlock := must.Get(steps.Lock(l.State()))(t)
 	defer unlock()
 	if _, err := Run(t.Context(), Config{Cluster: c, Layout: l, Self: "m1", Manager: nobody{}, Say: t.Logf}); err == nil || !strings.Contains(err.Error(), "another hactl") {
 		t.Errorf("beside another command: %v", err)
@@ -545,10 +520,7 @@ func TestKilledAnywhere(t *testing.T) {
 	}
 	cfg := Config{Cluster: c, Layout: m3.l, Self: "m3", Lost: []string{"m1", "m2"}, Manager: m3, Say: t.Logf}
 	endedByItsUser(t, cfg)
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	exe := must.Get(os.Executable())(t)
 	for _, step := range append(steps.Names(append(new(run).preparation(), new(run).exchange()...)), stepStart) {
 		for _, state := range []string{"begun", "done"} {
 			if step+state == stepStart+"done" {
@@ -571,9 +543,7 @@ func TestKilledAnywhere(t *testing.T) {
 	if !Begun(m3.l) {
 		t.Error("nothing tells that a recovery was begun")
 	}
-	if _, err := Run(t.Context(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(Run(t.Context(), cfg))(t)
 	if got, err := client(t, c, m3).Get(t.Context(), "written/kept"); err != nil || len(got.Kvs) != 1 {
 		t.Errorf("after it: %v, %v", got, err)
 	}

@@ -6,19 +6,15 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestIsSilent(t *testing.T) {
 	t.Parallel()
-	serving, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	serving := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer serving.Close()
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	closed := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	closed.Close()
 	open, refused, mute := serving.Addr().String(), closed.Addr().String(), muteAddress(t)
 	for _, c := range []struct {
@@ -43,10 +39,7 @@ func TestIsSilent(t *testing.T) {
 // queue of unaccepted ones is full.
 func muteAddress(t *testing.T) string {
 	t.Helper()
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
 	t.Cleanup(func() { unix.Close(fd) })
 	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
 		t.Fatal(err)
@@ -54,10 +47,7 @@ func muteAddress(t *testing.T) string {
 	if err := unix.Listen(fd, 0); err != nil {
 		t.Fatal(err)
 	}
-	name, err := unix.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	name := must.Get(unix.Getsockname(fd))(t)
 	at, ok := name.(*unix.SockaddrInet4)
 	if !ok {
 		t.Fatalf("%T", name)

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -16,10 +17,7 @@ func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 func TestOneHolder(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	m1, m2, m3 := etcd.Client(), etcd.Client(), etcd.Client()
-	held, err := Try(t.Context(), m1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	held := must.Get(Try(t.Context(), m1))(t)
 	if _, err := Try(t.Context(), m2); !errors.Is(err, ErrTaken) {
 		t.Fatalf("a second one: %v", err)
 	}
@@ -59,10 +57,7 @@ func TestOneHolder(t *testing.T) {
 	}
 	next.Release()
 	// Neither the one that stopped waiting nor those that released the lock block it.
-	last, err := Try(t.Context(), m3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	last := must.Get(Try(t.Context(), m3))(t)
 	last.Release()
 }
 
@@ -79,28 +74,19 @@ func TestWithoutQuorum(t *testing.T) {
 
 func holds(t *testing.T, c *clientv3.Client, l *Lock) bool {
 	t.Helper()
-	resp, err := c.Txn(t.Context()).If(l.Held()).Commit()
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(c.Txn(t.Context()).If(l.Held()).Commit())(t)
 	return resp.Succeeded
 }
 
 // A restart begins as soon as another master's ends. If that takes long, the user is told.
 func TestTheNextRestart(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
-	other, err := Try(t.Context(), etcd.Client())
-	if err != nil {
-		t.Fatal(err)
-	}
+	other := must.Get(Try(t.Context(), etcd.Client()))(t)
 	own := etcd.Client()
 	if _, err := TryFor(t.Context(), own, time.Millisecond); !errors.Is(err, ErrTaken) {
 		t.Errorf("while another master restarts: %v", err)
 	}
 	time.AfterFunc(100*time.Millisecond, other.Release)
-	lock, err := TryFor(t.Context(), own, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(TryFor(t.Context(), own, time.Minute))(t)
 	lock.Release()
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // besideMaintenance says who may take down a part of m1 while a master is in maintenance.
@@ -60,13 +61,8 @@ func TestMaintenanceAndItsMutants(t *testing.T) {
 
 func TestAwaitWaitsForMaintenance(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
-	all, err := downtime.Read(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := all.Put(t.Context(), client, downtime.Record{Maintenance: status.Maintenance{Machine: "m3", Role: status.AsMaster, State: status.ReadyToGo}}); err != nil {
-		t.Fatal(err)
-	}
+	all := must.Get(downtime.Read(t.Context(), client))(t)
+	must.Get(all.Put(t.Context(), client, downtime.Record{Maintenance: status.Maintenance{Machine: "m3", Role: status.AsMaster, State: status.ReadyToGo}}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	lock, err := Await(ctx, Request{

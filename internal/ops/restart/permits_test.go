@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/watchdog"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -33,10 +34,7 @@ func permitsOf(client *clientv3.Client, masters, index, budget int, file string)
 func TestOnePermitInTheCluster(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	m1, m2 := permitsOf(etcd.Client(), 2, 0, 10, ""), permitsOf(etcd.Client(), 2, 1, 10, "")
-	release, err := m1.Permit(t.Context(), hungAPIServer)
-	if err != nil {
-		t.Fatal(err)
-	}
+	release := must.Get(m1.Permit(t.Context(), hungAPIServer))(t)
 	if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 		t.Error("a second master was permitted, too")
 	}
@@ -191,10 +189,7 @@ func TestPermitWithoutSpace(t *testing.T) {
 		t.Error("a leak was permitted: it can wait")
 	}
 	for range 4 {
-		release, err := m1.Permit(t.Context(), hungAPIServer)
-		if err != nil {
-			t.Fatal(err)
-		}
+		release := must.Get(m1.Permit(t.Context(), hungAPIServer))(t)
 		if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
 			t.Errorf("a second master meanwhile: %v", err)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // full starts an etcd that stays out of space: its data are as large as its quota.
@@ -26,10 +27,7 @@ func full(t *testing.T) *etcdtest.Cluster {
 
 func TestOneHolderWithoutSpace(t *testing.T) {
 	etcd := full(t)
-	held, err := Try(t.Context(), etcd.Client())
-	if err != nil {
-		t.Fatal(err)
-	}
+	held := must.Get(Try(t.Context(), etcd.Client()))(t)
 	if _, err := Try(t.Context(), etcd.Client()); !errors.Is(err, ErrTaken) {
 		t.Errorf("a second one: %v", err)
 	}
@@ -65,10 +63,7 @@ func TestOneHolderWithoutSpace(t *testing.T) {
 // A lock that was taken before etcd was full is still held when it is full.
 func TestMutexCountsWithoutSpace(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{Quota: 2 << 20})
-	held, err := Try(t.Context(), etcd.Client())
-	if err != nil {
-		t.Fatal(err)
-	}
+	held := must.Get(Try(t.Context(), etcd.Client()))(t)
 	etcd.Fill(t)
 	if _, err := Try(t.Context(), etcd.Client()); !errors.Is(err, ErrTaken) {
 		t.Errorf("a second one: %v", err)
@@ -84,10 +79,7 @@ func TestMutexCountsWithoutSpace(t *testing.T) {
 // A lock that was taken while etcd was full is still held when it has space again.
 func TestRoleCountsWithSpace(t *testing.T) {
 	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
-	held, err := takeRole(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	held := must.Get(takeRole(t.Context(), client))(t)
 	if _, err := Try(t.Context(), client); !errors.Is(err, ErrTaken) {
 		t.Errorf("a second one: %v", err)
 	}
@@ -108,10 +100,7 @@ func TestRoleCountsWithSpace(t *testing.T) {
 		t.Errorf("%v was renewed by %v", before, after)
 	}
 	held.Release()
-	next, err := Wait(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	next := must.Get(Wait(t.Context(), client))(t)
 	next.Release()
 }
 
@@ -122,9 +111,7 @@ func TestExpiredRole(t *testing.T) {
 		taken bool
 	}{{roleTTL + time.Minute, false}, {roleTTL - time.Minute, true}, {-roleTTL - time.Minute, false}} {
 		name := fmt.Sprintf("%s%d-X", rolePrefix, time.Now().Add(-c.age).Unix())
-		if _, err := client.RoleAdd(t.Context(), name); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(client.RoleAdd(t.Context(), name))(t)
 		l, err := Try(t.Context(), client)
 		if errors.Is(err, ErrTaken) != c.taken {
 			t.Errorf("a role of age %v: %v, want the lock taken: %v", c.age, err, c.taken)
@@ -156,10 +143,7 @@ func (b *busy) Revoke(ctx context.Context, id clientv3.LeaseID) (*clientv3.Lease
 func TestReleaseOutlastsABusyEtcd(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	client := etcd.Client()
-	held, err := Try(t.Context(), client)
-	if err != nil {
-		t.Fatal(err)
-	}
+	held := must.Get(Try(t.Context(), client))(t)
 	client.Lease = &busy{client.Lease, 3}
 	held.Release()
 	next, err := Try(t.Context(), etcd.Client())
@@ -171,10 +155,7 @@ func TestReleaseOutlastsABusyEtcd(t *testing.T) {
 
 func lockRoles(t *testing.T, client *clientv3.Client) []string {
 	t.Helper()
-	roles, err := client.RoleList(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	roles := must.Get(client.RoleList(t.Context()))(t)
 	var out []string
 	for _, role := range roles.Roles {
 		if strings.HasPrefix(role, rolePrefix) {

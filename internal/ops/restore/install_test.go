@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A restore ends after it has moved the old keys aside, and before it has written all files. The same
@@ -34,10 +35,7 @@ func TestInterruptedWhileReplacingTheKeys(t *testing.T) {
 	if err := os.Remove(l.Under("/etc/new")); err != nil {
 		t.Fatal(err)
 	}
-	result, err := Run(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	result := must.Get(Run(t.Context(), o))(t)
 	if got := contentOf(l.Under(own)); got != "only here" || contentOf(l.Under("/etc/new/audit.yaml")) != "restored" || len(result.Rotated) != 1 {
 		t.Errorf("its own file has %q; rotated keys: %v", got, result.Rotated)
 	}
@@ -59,10 +57,7 @@ func TestInterruptedWhileMovingTheKeysAside(t *testing.T) {
 	if err := errors.Join(checkpoint.Begin(l, clusterID, o.Source.ID), os.Rename(kube.EncryptionFile(l), stray)); err != nil {
 		t.Fatal(err)
 	}
-	result, err := Run(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	result := must.Get(Run(t.Context(), o))(t)
 	if len(result.Rotated) != 1 || contentOf(stray) != "" {
 		t.Errorf("rotated keys: %v; the old key is among the new ones: %t", result.Rotated, contentOf(stray) != "")
 	}
@@ -108,9 +103,7 @@ func TestARunningMemberIsRefusedBeforeTheBackupIsRead(t *testing.T) {
 func TestAnOutdatedUndoIsRefused(t *testing.T) {
 	t.Parallel()
 	o, _, _ := rotatedMaster(t, databaseOf(t, 1))
-	if _, err := Run(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(Run(t.Context(), o))(t)
 	slow := o
 	slow.Confirm = func(string) (bool, error) {
 		o.Again = true

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/local"
+	"github.com/hactl/hactl/test/must"
 )
 
 // catches expects the real rule, whose name is empty, to pass, and every mutant to fail. judge returns
@@ -158,9 +159,7 @@ func TestUndoMutants(t *testing.T) {
 			t.Fatal(err)
 		}
 		mutate(u)
-		if _, err := newSession(o).applyUndo(t.Context(), u, false); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(newSession(o).applyUndo(t.Context(), u, false))(t)
 		if own, err := local.Generation(l); err != nil || own.ClusterID != clusterID {
 			return fmt.Sprintf("the data is of %v (%v)", own, err)
 		}

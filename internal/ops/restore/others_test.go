@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // serveAPI answers with the certificate of a new cluster's API server, and returns the port and that cluster's CA.
@@ -76,10 +77,7 @@ func TestAnOldMasterIsFoundByItsAPI(t *testing.T) {
 
 func TestADropInCannotLeadAPracticeCopyToTheOriginal(t *testing.T) {
 	m := newMachines(t, 1)[0]
-	text, err := config.Marshal(m.Cluster.ForPractice())
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Marshal(m.Cluster.ForPractice()))(t)
 	put(t, m.Layout.ConfigFile(), string(text))
 	r := &run{session: newSession(Options{Machine: m.Config(nil)}), src: sourceOf("prod-1", nil, nil)}
 	if err := r.plan(); strings.Contains(fmt.Sprint(err), "practice") {

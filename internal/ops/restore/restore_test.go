@@ -73,10 +73,7 @@ func (m *machine) bootstrap() error {
 
 // repeated reports whether the last restore found that an earlier one had been completed.
 func (m *machine) repeated() bool {
-	last, err := journal.Read(m.Layout)
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	last := must.Get(journal.Read(m.Layout))(m.T)
 	return last.Repeated
 }
 
@@ -89,9 +86,7 @@ func (m *machine) cutWhileMoving(database []byte) {
 		m.T.Fatal(err)
 	}
 	cfg.NoFsync = true
-	if _, err := etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}); err != nil {
-		m.T.Fatal(err)
-	}
+	must.Get(etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}))(m.T)
 	staging := m.Layout.EtcdData() + ".restoring"
 	err = errors.Join(os.Mkdir(staging, 0o700),
 		os.Rename(filepath.Join(m.Layout.EtcdData(), "member"), filepath.Join(staging, "member")),
@@ -105,21 +100,12 @@ func (m *machine) cutWhileMoving(database []byte) {
 func databaseOf(t *testing.T, n int) []byte {
 	t.Helper()
 	c := etcdtest.Start(t, n, etcdtest.Options{})
-	if _, err := c.Client().Put(t.Context(), "kept", "before"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := c.Client().Put(t.Context(), layout.KeyUpgrade, `{"format": 1, "from": "v1.36.3", "to": "v1.37.3"}`); err != nil {
-		t.Fatal(err)
-	}
-	from, err := c.Client(c.Leader()).Snapshot(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.Client().Put(t.Context(), "kept", "before"))(t)
+	must.Get(c.Client().Put(t.Context(), layout.KeyUpgrade, `{"format": 1, "from": "v1.36.3", "to": "v1.37.3"}`))(t)
+	from := must.Get(c.Client(c.Leader()).Snapshot(t.Context()))(t)
 	defer from.Close()
 	var b bytes.Buffer
-	if _, err := b.ReadFrom(etcdrestore.StripHash(from)); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(b.ReadFrom(etcdrestore.StripHash(from)))(t)
 	return b.Bytes()
 }
 
@@ -168,14 +154,8 @@ func areRestored(t *testing.T, ms []*machine) {
 	for _, m := range ms {
 		self, _ := m.Cluster.MasterByName(m.Name)
 		files := etcdconf.ClientFiles(m.Layout)
-		conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-		if err != nil {
-			t.Fatal(err)
-		}
-		client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf})
-		if err != nil {
-			t.Fatal(err)
-		}
+		conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
+		client := must.Get(etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf}))(t)
 		defer client.Close()
 		if got, err := client.Get(t.Context(), "kept"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("%s has %v, %v", m.Name, got, err)
@@ -252,9 +232,7 @@ func TestRestoreOnAnotherNumberOfMachines(t *testing.T) {
 // cancel until then.
 func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 	m := newMachines(t, 1)[0]
-	if _, err := master.EnsureSecrets(m.Layout, m.Cluster); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(m.Layout, m.Cluster))(t)
 	host, err := master.New(m.Cluster, m.Name, m.Layout, master.Binaries{})
 	if err == nil {
 		_, err = host.EnsureCertificates(false)

@@ -99,15 +99,10 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	t.Parallel()
 	database, m := databaseOf(t, 1), newMachines(t, 1)[0]
-	cfg, err := etcdconf.FromConfig(m.Cluster, m.Layout, m.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := must.Get(etcdconf.FromConfig(m.Cluster, m.Layout, m.Name))(t)
 	cfg.NoFsync = true
 	for range 2 {
-		if _, err := etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}))(t)
 	}
 	if undo, err := planUndo(m.Layout, ""); err != nil || undo.data == nil {
 		t.Fatalf("right after the restore: %+v, %v", undo, err)

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/membership"
+	"github.com/hactl/hactl/test/must"
 )
 
 const m1, m2, m3 = "m1", "m2", "m3"
@@ -72,10 +73,7 @@ func TestResetKeepsDataThatMayBeNeeded(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	text, err := config.Marshal(testCluster())
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Marshal(testCluster()))(t)
 	if err := os.WriteFile(l.ConfigFile(), text, 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -134,10 +132,7 @@ func TestACopyDoesNotLeaveForTheOriginal(t *testing.T) {
 	// Bootstrap also refuses, whatever the configuration says; reset is allowed.
 	r := membership.New(cfg, membership.Request{}, converge.Wanted{})
 	r.Cluster, r.Self = l.Cluster, l.Self
-	own, err := local.ReadState(cfg.Layout, r.Cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
+	own := must.Get(local.ReadState(cfg.Layout, r.Cluster))(t)
 	if _, err := r.Resume(t.Context(), own); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "copy") {
 		t.Errorf("bootstrap: %v", err)
 	}

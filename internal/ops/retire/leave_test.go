@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // recorder is a fake systemd that records its commands; other methods are not called.
@@ -71,10 +72,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 	}
 	have, want := etcd.TLSFiles(), etcdconf.ClientFiles(l)
 	for from, to := range map[string]string{have.CA: want.CA, have.Cert: want.Cert, have.Key: want.Key} {
-		text, err := os.ReadFile(from)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(os.ReadFile(from))(t)
 		write(to, text)
 	}
 	c := config.Default()

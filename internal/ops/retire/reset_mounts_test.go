@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/test/mountstest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // etcd's own disk is emptied. Other mounts stay, and so do backups, wherever they are.
@@ -34,9 +35,7 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 		}
 	}
 	var said bytes.Buffer
-	if _, err := ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)
 	if _, err := os.Stat(data); err == nil {
 		t.Error("etcd's data is left")
 	}

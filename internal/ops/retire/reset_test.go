@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // bare is a fake systemd without units.
@@ -64,9 +65,7 @@ func TestResetLeavesNoKey(t *testing.T) {
 			write(l.Under(path), secret)
 		}
 		var said bytes.Buffer
-		if _, err := ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)
 		err := filepath.WalkDir(l.Root, func(path string, d fs.DirEntry, err error) error {
 			if err != nil || !d.Type().IsRegular() {
 				return err
@@ -124,10 +123,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	issue := func() {
 		t.Helper()
-		store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
 		_, cas := store.EnsureCAs()
 		_, leaves := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"})
 		_, kubeconfigs := store.EnsureKubeconfigs(l.Kubernetes(), "https://127.0.0.1:6443")
@@ -138,10 +134,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 		}
 	}
 	issue()
-	aside, err := master.MoveSecretsAside(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	aside := must.Get(master.MoveSecretsAside(l))(t)
 	issue()
 	users := []string{l.PKI() + "/etcd/prometheus.key", l.PKI() + "/oidc-ca.crt", l.PKI() + "/server.key", l.PKI() + "/webhook/ca.crt", aside + "/oidc-ca.crt"}
 	for _, file := range users {
@@ -151,9 +144,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 	}
 	for range 2 {
 		var said bytes.Buffer
-		if _, err := ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)
 		var left []string
 		err := filepath.WalkDir(l.Kubernetes(), func(path string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
