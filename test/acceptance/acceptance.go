@@ -13,6 +13,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -33,6 +34,7 @@ func Run(t *testing.T, cfg Config) {
 	r := newRun(t, cfg)
 	r.startKWOK(t)
 	r.nodes(t)
+	var all sync.WaitGroup // t.Parallel would be subject to -parallel, which is 1 in the lab
 	for _, step := range []struct {
 		name string
 		do   func(*run, *testing.T)
@@ -47,11 +49,9 @@ func Run(t *testing.T, cfg Config) {
 		{"rolling update and rollback", (*run).rollout},
 		{"a deleted namespace is emptied", (*run).deleteNamespace},
 	} {
-		t.Run(step.name, func(t *testing.T) {
-			t.Parallel()
-			step.do(r, t)
-		})
+		all.Go(func() { t.Run(step.name, func(t *testing.T) { step.do(r, t) }) })
 	}
+	all.Wait()
 }
 
 // run is one execution of all steps.

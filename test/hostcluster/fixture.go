@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/hactl/hactl/test/hosts"
 )
 
 // Hosts is what a Fixture needs of a cluster.
 type Hosts interface {
-	Save(ctx context.Context, dir string) error
+	Save(ctx context.Context) (*hosts.Snapshot, error)
 	Down(ctx context.Context) error
 	Diagnosis(ctx context.Context) string
 }
@@ -21,7 +23,7 @@ type Fixture[C Hosts] struct {
 	Create func(C, *testing.T)                // makes new hosts a cluster
 	Await  func(C, *testing.T)                // waits until it is healthy
 
-	snapshot string
+	snapshot *hosts.Snapshot
 }
 
 // shared is the cluster that the last test has left running. Up ends it, so only one lab runs at a time.
@@ -30,7 +32,7 @@ var shared struct {
 	cluster Hosts
 }
 
-var snapshots []string
+var snapshots []*hosts.Snapshot
 
 // Share returns the cluster for a test that leaves it healthy and configured as it was. The next test gets
 // the same one, with its history, unless this one fails.
@@ -38,7 +40,7 @@ func (f *Fixture[C]) Share(t *testing.T) C {
 	t.Helper()
 	running := shared.fixture == f
 	if !running {
-		shared.cluster = f.Boot(t, f.snapshot)
+		shared.cluster = f.Boot(t, f.snapshot.Disks())
 		shared.fixture = f
 	}
 	c := shared.cluster.(C)
@@ -48,7 +50,7 @@ func (f *Fixture[C]) Share(t *testing.T) C {
 			End(t, c)
 		}
 	})
-	if !running && f.snapshot == "" {
+	if !running && f.snapshot == nil {
 		f.Create(c, t)
 	}
 	f.Await(c, t)
@@ -69,10 +71,10 @@ func (f *Fixture[C]) Take(t *testing.T) C {
 // Copy returns the cluster from a snapshot, for a test that may leave it in any state.
 func (f *Fixture[C]) Copy(t *testing.T) C {
 	t.Helper()
-	if f.snapshot == "" {
+	if f.snapshot == nil {
 		f.save(t)
 	}
-	c := f.Boot(t, f.snapshot)
+	c := f.Boot(t, f.snapshot.Disks())
 	t.Cleanup(func() { End(t, c) })
 	f.Await(c, t)
 	return c
@@ -84,15 +86,11 @@ func (f *Fixture[C]) save(t *testing.T) {
 	defer End(t, c)
 	f.Create(c, t)
 	f.Await(c, t)
-	dir, err := os.MkdirTemp("/var/tmp", "hactl-snapshot-")
+	s, err := c.Save(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	snapshots = append(snapshots, dir)
-	if err := c.Save(t.Context(), dir); err != nil {
-		t.Fatal(err)
-	}
-	f.snapshot = dir
+	f.snapshot, snapshots = s, append(snapshots, s)
 }
 
 // End ends a test's cluster. If the test has failed, it logs the diagnosis first.
@@ -119,8 +117,8 @@ func Main(m *testing.M) {
 	os.Args = append(os.Args, "-test.parallel=1")
 	code := m.Run()
 	err := endShared()
-	for _, dir := range snapshots {
-		err = errors.Join(err, os.RemoveAll(dir))
+	for _, s := range snapshots {
+		err = errors.Join(err, s.Remove(context.Background()))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -7,10 +7,53 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+
+	"github.com/hactl/hactl/test/hosts/internal/labdir"
 )
 
-// Save cuts the power of all hosts, and copies their disks to dir, for Config.Disks.
-func (l *Lab) Save(ctx context.Context, dir string) error {
+// Snapshot is a copy of a lab's disks. It has a folder and a lock like a lab, so the next Up removes it
+// if its process has died.
+type Snapshot struct {
+	dir  string
+	lock *os.File
+}
+
+// Disks returns the value for Config.Disks, which is empty for a nil Snapshot.
+func (s *Snapshot) Disks() string {
+	if s == nil {
+		return ""
+	}
+	return filepath.Join(s.dir, "disks")
+}
+
+// Remove removes the copy.
+func (s *Snapshot) Remove(ctx context.Context) error {
+	return errors.Join(labdir.Remove(ctx, s.dir), s.lock.Close())
+}
+
+// Save cuts the power of all hosts, and copies their disks.
+func (l *Lab) Save(ctx context.Context) (*Snapshot, error) {
+	root, err := labdir.LockRoot(filepath.Dir(l.dir))
+	if err != nil {
+		return nil, err
+	}
+	defer root.Close()
+	dir, err := os.MkdirTemp(filepath.Dir(l.dir), "snapshot-")
+	if err != nil {
+		return nil, err
+	}
+	lock, err := labdir.Create(dir)
+	if err != nil {
+		return nil, err
+	}
+	s := &Snapshot{dir, lock}
+	if err := l.saveTo(ctx, s.Disks()); err != nil {
+		return nil, errors.Join(err, s.Remove(ctx))
+	}
+	return s, nil
+}
+
+func (l *Lab) saveTo(ctx context.Context, dir string) error {
 	for _, h := range l.hosts { // so that none reacts to the loss of another
 		if err := h.Freeze(ctx); err != nil {
 			return err

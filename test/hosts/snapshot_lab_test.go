@@ -2,22 +2,36 @@
 
 package hosts
 
-import "testing"
+import (
+	"os"
+	"testing"
+)
 
 func TestEachLabGetsItsOwnCopyOfASnapshot(t *testing.T) {
-	cfg, snapshot := Config{Hosts: 1, Volumes: []string{"/srv"}, NoSync: true, Environment: []string{"WORD=yes"}}, t.TempDir()
+	cfg := Config{Hosts: 1, Dir: labs(t), Volumes: []string{"/srv"}, NoSync: true, Environment: []string{"WORD=yes"}}
+	var snapshot *Snapshot
 	t.Run("save", func(t *testing.T) {
 		lab := up(t, cfg)
 		run(t, lab.Host(1), "sh", "-ec", "cp /etc/machine-id /root/id; touch /srv/kept; rm /etc/fstab")
-		if err := lab.Save(t.Context(), snapshot); err != nil {
+		var err error
+		if snapshot, err = lab.Save(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	})
-	cfg.Disks = snapshot
+	if snapshot == nil {
+		return
+	}
+	cfg.Disks = snapshot.Disks()
 	for range 2 {
 		t.Run("boot", func(t *testing.T) {
 			run(t, up(t, cfg).Host(1), "sh", "-exc", `cmp /etc/machine-id /root/id; test ! -e /etc/fstab; rm /root/id /srv/kept
 				test "$WORD" = yes; systemd-run --wait printenv WORD`)
 		})
+	}
+
+	snapshot.lock.Close() // as if its process had died
+	up(t, Config{Hosts: 1, Dir: cfg.Dir})
+	if _, err := os.Stat(snapshot.dir); err == nil {
+		t.Error("an abandoned snapshot was not removed")
 	}
 }

@@ -23,18 +23,12 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
-// The steps of test/acceptance/README.md on systemd hosts, through each host's front door in turn.
+// The steps of test/acceptance/README.md on systemd hosts. Each command goes through the next host's front door.
 func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
-	m := controlPlane.Copy(t) // its steps are parallel subtests
-	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), EtcdGet: m.etcdGet(t, "m1")}
+	m := shared(t)
+	cfg := acceptance.Config{Kubectl: filepath.Join("..", "..", "bin", "kube", "kubectl"), Kubeconfig: m.kubeconfig(t), EtcdGet: m.etcdGet(t, "m1")}
 	cfg.KWOK, cfg.KWOKStages = kwok(t)
-	for _, n := range three {
-		t.Run(n, func(t *testing.T) {
-			through := cfg
-			through.Kubeconfig = m.kubeconfigThrough(t, n)
-			acceptance.Run(t, through)
-		})
-	}
+	t.Run("steps", func(t *testing.T) { acceptance.Run(t, cfg) })
 	m.healthy(t, three...)
 }
 
@@ -48,11 +42,10 @@ func kwok(t *testing.T) (program, stages string) {
 
 var serverLine = regexp.MustCompile(`server: \S+`)
 
-// kubeconfigThrough returns an administrator's kubeconfig for programs on this machine, which
-// reaches the API through a host's front door.
-func (m *masters) kubeconfigThrough(t *testing.T, host string) string {
+// kubeconfig returns an administrator's kubeconfig for programs on this machine.
+func (m *masters) kubeconfig(t *testing.T) string {
 	t.Helper()
-	text := serverLine.ReplaceAll(m.read(t, host, "/etc/kubernetes/admin.conf"), []byte("server: https://"+m.forward(t, host+":6443")))
+	text := serverLine.ReplaceAll(m.read(t, "m1", "/etc/kubernetes/admin.conf"), []byte("server: https://"+m.forward(t)))
 	file := filepath.Join(t.TempDir(), "admin.conf")
 	succeeds(t, os.WriteFile(file, text, 0o600))
 	return file
@@ -67,20 +60,20 @@ func (m *masters) read(t *testing.T, host, path string) []byte {
 	return data
 }
 
-// forward returns a loopback address that leads to an address in the lab.
-func (m *masters) forward(t *testing.T, address string) string {
+// forward returns a loopback address that leads to the three front doors in turn.
+func (m *masters) forward(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	succeeds(t, err)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // cleanup functions use it too
 	var conns sync.WaitGroup
 	conns.Go(func() {
-		for {
+		for i := 0; ; i++ {
 			client, err := l.Accept()
 			if err != nil {
 				return
 			}
-			conns.Go(func() { m.carry(ctx, client, address) })
+			conns.Go(func() { m.carry(ctx, client, three[i%3]+":6443") })
 		}
 	})
 	t.Cleanup(func() {

@@ -3,48 +3,79 @@
 package masters
 
 import (
-	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
 )
 
-// A changed configuration is applied on all masters at once, by the same command everywhere. API
-// servers and members restart, never two of a kind at the same time, and no client that opens a new
-// connection notices.
+// Each change is applied on all masters at once, by the same command everywhere.
 func TestAChangedConfigurationEverywhereAtOnce(t *testing.T) {
 	m := controlPlane.Copy(t)
 	w := m.writer(t, three...)
-	w.progress(t, "before the change")
-
-	units := []string{"hactl-etcd", "kube-apiserver"}
-	before := map[string]int{}
-	for _, n := range three {
-		for _, u := range units {
-			before[n+u] = m.mainPID(t, n, u)
-		}
-	}
-	m.apply(t, "etcd: {heartbeat: 150ms, election: 1500ms}\napiServer: {extraArgs: {v: \"1\"}}\n", three...)
-	w.progress(t, "after the change")
-
-	for _, u := range units {
-		var gaps []gap
-		for _, n := range three {
-			if now := m.mainPID(t, n, u); now == before[n+u] || now == 0 {
-				t.Errorf("%s of %s: process %d, before %d: it was not restarted", u, n, now, before[n+u])
+	settings := ""
+	// change wants exactly these units restarted, never two of a kind at a time, and no new connection refused.
+	change := func(t *testing.T, to string, restarted ...string) {
+		settings = to
+		before := map[string]map[string]gap{"hactl-etcd": {}, "kube-apiserver": {}, "hactl-lb": {}}
+		for unit := range before {
+			for _, n := range three {
+				before[unit][n] = m.lastGap(t, n, unit)
 			}
-			gaps = append(gaps, m.lastGap(t, n, u))
 		}
-		for i, a := range gaps {
-			for _, b := range gaps[:i] {
-				if a.from < b.to && b.from < a.to {
-					t.Errorf("%s was restarted on two masters at a time: %v, %v", u, a, b)
+		stop := m.ask(t, "m2")
+		m.apply(t, settings, three...)
+		stop()
+		w.progress(t, "after the change")
+		for unit := range before {
+			var gaps []gap
+			for _, n := range three {
+				g, want := m.lastGap(t, n, unit), slices.Contains(restarted, unit)
+				if want == (g == before[unit][n]) {
+					t.Errorf("%s on %s: restarted: %v, want %v", unit, n, !want, want)
 				}
+				if want && unit != "hactl-lb" && slices.ContainsFunc(gaps, g.overlaps) { // a balancer's socket stays open
+					t.Errorf("%s was restarted on two masters at a time: %v, %v", unit, g, gaps)
+				}
+				gaps = append(gaps, g)
 			}
 		}
-		t.Logf("measure: %s restarted one after the other: %v", u, gaps)
 	}
+
+	const timers = "loadBalancer: {check: {every: 700ms}}\netcd:\n  heartbeat: 150ms\n  election: 1500ms\n"
+	t.Run("timers", func(t *testing.T) {
+		before := m.mainPIDs(t, "hactl-lb")
+		change(t, timers, "hactl-etcd")
+		for i, now := range m.mainPIDs(t, "hactl-lb") {
+			if now == before[i] {
+				t.Errorf("the balancer of %s has no successor", three[i])
+			}
+		}
+	})
+	t.Run("a file that the sandboxes must hide", func(t *testing.T) {
+		for _, n := range three {
+			m.write(t, n, "/etc/hactl/s3", "[default]\naws_access_key_id = id\naws_secret_access_key = key\n", 0o600)
+		}
+		change(t, timers+"  backup: {s3: {credentialsFile: /etc/hactl/s3}}\n", "hactl-etcd", "kube-apiserver", "hactl-lb")
+	})
 	w.lost(t)
+
+	t.Run("a master's new address, and a virtual one that other software moves", func(t *testing.T) {
+		at := map[string]string{"m1": m.changeAddress(t, "m1")}
+		m.configureAt(t, at, settings+"frontDoor: {host: "+virtualIP+", virtual: true}\n", three...)
+		m.bootstrap(t, three)
+		for i, n := range three {
+			if i > 0 {
+				m.shell(t, three[i-1], "ip address del "+virtualIP+"/24 dev host0")
+			}
+			m.shell(t, n, "ip address add "+virtualIP+"/24 dev host0")
+			for _, client := range three {
+				m.shell(t, client, "ip neighbour flush dev host0")
+				m.kubectlOn(t, client, "--server", "https://"+virtualIP+":6443", "get", "namespaces")
+			}
+		}
+		m.healthy(t, three...)
+	})
 }
 
 // gap is a period in which a unit was not active, in microseconds of the clock that all hosts
@@ -54,7 +85,7 @@ type gap struct {
 	from, to int64
 }
 
-func (g gap) String() string { return fmt.Sprintf("%s for %.2f s", g.host, float64(g.to-g.from)/1e6) }
+func (g gap) overlaps(other gap) bool { return g.from < other.to && other.from < g.to }
 
 // lastGap returns the time between a unit's last stop and its start.
 func (m *masters) lastGap(t *testing.T, host, unit string) gap {
@@ -66,7 +97,7 @@ func (m *masters) lastGap(t *testing.T, host, unit string) gap {
 			t.Fatal(err)
 		}
 	}
-	if g.from == 0 || g.to <= g.from {
+	if g.to <= g.from {
 		t.Fatalf("%s of %s: left at %d, active again at %d", unit, host, g.from, g.to)
 	}
 	return g

@@ -29,7 +29,7 @@ func TestDefragmentationUnderClients(t *testing.T) {
 		}
 	}
 	w.lost(t)
-	m.kubectlOn(t, "m1", "delete", "configmaps", "-n", "kube-public", "-l", "filler")
+	m.kubectlOn(t, "m1", "delete", "configmaps", "-n", "kube-public", "-l", "filler", "--wait=false")
 	if len(w.faults) > 0 { // a request that the end of the test cut off does not count
 		t.Errorf("writes failed: %q", w.faults)
 	}

@@ -129,6 +129,9 @@ func (m *masters) must(t *testing.T, host string, args ...string) outcome {
 	if o.code != 0 {
 		t.Fatal(o)
 	}
+	if o.took > 10*time.Second {
+		t.Log("measure:", o)
+	}
 	return o
 }
 

@@ -5,6 +5,7 @@ package masters
 import (
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"path"
 	"strings"
@@ -41,7 +42,7 @@ func (m *masters) patchAndReboot(t *testing.T) {
 		boots[n] = m.boots(t, n)
 	}
 	_, err = reboot.Run(t.Context(), reboot.Options{
-		Cluster: cluster, Host: func(c config.Machine) reboot.Host { return console{m, c.Name} },
+		Cluster: cluster, Host: func(c config.Machine) reboot.Host { return &console{masters: m, host: c.Name} },
 		Command: "systemctl show -P ActiveState kube-apiserver >>/var/lib/patched", Timeout: patience, Progress: t.Output(),
 	})
 	succeeds(t, err)
@@ -56,12 +57,25 @@ func (m *masters) patchAndReboot(t *testing.T) {
 // console takes the place of ssh.
 type console struct {
 	*masters
-	host string
+	host   string
+	ending int // the boot that was told to end
 }
 
-func (console) Disconnect() {}
+func (*console) Disconnect() {}
 
-func (c console) Run(ctx context.Context, cmd remote.Command) error {
+// Run, like sshd, runs nothing during a shutdown. systemd would wait minutes for a process that is not its descendant.
+func (c *console) Run(ctx context.Context, cmd remote.Command) error {
+	h, err := c.Named(c.host)
+	if err != nil {
+		return err
+	}
+	s, err := h.Status(ctx)
+	if err != nil || s.Boots == c.ending {
+		return exitcode.Errorf(exitcode.Unreachable, "%w", errors.Join(remote.ErrUnreachable, err))
+	}
+	if strings.Contains(strings.Join(cmd.Args, " "), "systemctl reboot") {
+		c.ending = s.Boots
+	}
 	o := c.command(ctx, c.host, append([]string{"env", "PATH=" + path.Dir(hactl) + ":/usr/sbin:/usr/bin:/sbin:/bin"}, cmd.Args...)...)
 	io.WriteString(cmp.Or(cmd.Stdout, io.Discard), o.stdout)
 	io.WriteString(cmp.Or(cmd.Stderr, io.Discard), o.stderr)

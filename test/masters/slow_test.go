@@ -54,7 +54,7 @@ func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal fu
 func TestWatchdogSlowDisk(t *testing.T) {
 	m := shared(t)
 	w := m.writer(t, three...)
-	pids, began := m.apiServers(t, three), time.Now()
+	pids, began := m.mainPIDs(t, "kube-apiserver"), time.Now()
 
 	// Only the leader, by less than an election timeout: it stays leader, and every write waits for
 	// it.
@@ -91,7 +91,7 @@ func TestWatchdogSlowDisk(t *testing.T) {
 		heal()
 	}
 	m.healthy(t, three...)
-	if after := m.apiServers(t, three); !slices.Equal(pids, after) {
+	if after := m.mainPIDs(t, "kube-apiserver"); !slices.Equal(pids, after) {
 		t.Errorf("API servers were restarted: main processes %v, before %v", after, pids)
 	}
 	for _, e := range m.restarts(t, "m1", began) {
@@ -104,11 +104,11 @@ func TestWatchdogSlowDisk(t *testing.T) {
 	w.lost(t)
 }
 
-// apiServers returns the main processes of the API servers.
-func (m *masters) apiServers(t *testing.T, names []string) (pids []int) {
+// mainPIDs returns a unit's main processes on the three masters.
+func (m *masters) mainPIDs(t *testing.T, unit string) (pids []int) {
 	t.Helper()
-	for _, n := range names {
-		pids = append(pids, m.mainPID(t, n, "kube-apiserver"))
+	for _, n := range three {
+		pids = append(pids, m.mainPID(t, n, unit))
 	}
 	return pids
 }

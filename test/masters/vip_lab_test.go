@@ -103,7 +103,7 @@ func TestVirtualIP(t *testing.T) {
 
 // The holder of the virtual IP restarts, reboots, goes into maintenance and leaves, and no write fails.
 func TestVirtualIPDuringPlannedWork(t *testing.T) {
-	m := controlPlane.Copy(t)
+	m := up(t, 3) // adding the address to a snapshot would take longer
 	m.apply(t, withVIP, three...)
 	during := func(name string, work func(t *testing.T, holder string)) {
 		t.Run(name, func(t *testing.T) { m.movesVIP(t, func(holder string) { work(t, holder) }) })

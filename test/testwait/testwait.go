@@ -12,12 +12,17 @@ import (
 func For(tb testing.TB, what string, timeout time.Duration, f func() error) {
 	tb.Helper()
 	began, pause := time.Now(), 5*time.Millisecond
+	var last error
 	for {
 		asked := time.Now()
 		err := f()
 		if err == nil {
+			if took := time.Since(began); took > 5*time.Second {
+				tb.Logf("measure: waiting for %s: %.0fs, in the end because of %.200q", what, took.Seconds(), last)
+			}
 			return
 		}
+		last = err
 		if time.Since(began) > timeout {
 			tb.Fatalf("waiting for %s: still not after %v: %v", what, timeout, err)
 		}
