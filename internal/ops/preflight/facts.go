@@ -89,6 +89,7 @@ type Systemd struct {
 	Version int    // major version; 0: unknown
 	State   string // running, degraded, …; empty: unknown
 	BusErr  error  // why it does not respond over D-Bus
+	Proxy   bool   // it gives every unit HTTPS_PROXY
 }
 
 // PortUse is the state of one of the master's ports.

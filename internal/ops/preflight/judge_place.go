@@ -302,7 +302,8 @@ func podmasterRuns(p Program) bool {
 func judgeKubernetes(f *Facts, v *verdict) {
 	want := f.Cluster.Kubernetes.Version
 	fix := "put " + want + " there, or correct kubernetes.version"
-	if f.member() && f.Serving != "" && f.Serving != want {
+	switches := f.member() && f.Serving != "" && f.Serving != want
+	if switches {
 		fix = "set kubernetes.version to " + f.Serving + ", which runs here; hactl upgrade apply changes a cluster's version"
 	}
 	for _, p := range f.Programs {
@@ -318,6 +319,9 @@ func judgeKubernetes(f *Facts, v *verdict) {
 	effective := f.Cluster.Kubernetes.Effective()
 	if next > minor(effective)+1 {
 		v.Add(Error, "hactl upgrade finalize, before you change kubernetes.version", "this master still emulates %s, and kubernetes.version is %s", effective, want)
+	}
+	if switches && !f.Restoring && len(v.Findings) == 0 {
+		v.Add(Warning, fix, "hactl bootstrap switches this master from Kubernetes %s to %s, without an upgrade's checks or emulation", f.Serving, want)
 	}
 	switch {
 	case newerMinor(f.Kubelet, effective):

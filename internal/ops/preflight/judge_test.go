@@ -125,6 +125,7 @@ var faults = []fault{
 	{"a user", func(f *Facts) { f.UID = 1000 }, CheckRoot, Error, "this is user 1000", "sudo"},
 	{"no systemd", func(f *Facts) { f.Systemd = Systemd{} }, CheckSystemd, Error, "PID 1 is not systemd", "hactl dev up"},
 	{"shutting down", func(f *Facts) { f.Systemd.State = "stopping" }, CheckSystemd, Error, "systemd is stopping", "is-system-running"},
+	{"a proxy for all units", func(f *Facts) { f.Systemd.Proxy = httpsProxy.MatchString(`["LANG=C", "https_proxy=p:1"]`) }, CheckSystemd, Warning, "HTTPS_PROXY", "DefaultEnvironment"},
 	{"old systemd", func(f *Facts) { f.Systemd.Version = 246 }, CheckSystemd, Warning, "systemd 246 is older than 247", "upgrade"},
 	{"a systemd that cannot kill what hangs", func(f *Facts) { f.Systemd.Version = 239 }, CheckSystemd, Error, "240 is the first version that can", "247 or newer"},
 	{"the same under a master that runs", func(f *Facts) {
@@ -167,6 +168,9 @@ var faults = []fault{
 	{"a removed member", func(f *Facts) { f.Old.Intent = intent("prod", "m1", etcddata.Removed) }, CheckOld, Error, "the cluster has removed this machine's member", "hactl reset, then hactl join"},
 	{"a broken intent", func(f *Facts) { f.Old.IntentErr = errors.New("version 9") }, CheckOld, Error, "version 9", "hactl reset"},
 	{"two minor releases at once", func(f *Facts) { f.Serving = "v1.34.2" }, CheckKubernetes, Error, "kube-apiserver v1.34.2 runs here, but kubernetes.version is v1.36.3", "first upgrade all masters to v1.35"},
+	{"an upgrade by bootstrap", func(f *Facts) {
+		f.Serving, f.Old.Intent = "v1.35.4", intent("prod", "m1", etcddata.Used)
+	}, CheckKubernetes, Warning, "from Kubernetes v1.35.4 to v1.36.3", "hactl upgrade apply"},
 	{"two minor releases back", func(f *Facts) { f.Serving = "v1.38.0" }, CheckKubernetes, Error, "one minor release at a time", "v1.37"},
 	{"a kubelet that is too old", func(f *Facts) { f.Kubelet = "v1.32.9" }, CheckKubernetes, Warning, "more than 3 minor releases older", "upgrade kubelet"},
 	{"flags that are refused", func(f *Facts) {
@@ -278,6 +282,7 @@ func TestWhatIsAllowed(t *testing.T) {
 			f.Programs = append(f.Programs, Program{Path: "/opt/hactl/kube/kube-scheduler", Kubernetes: true, Version: f.Cluster.Kubernetes.Version, Label: "usr_t"})
 		},
 		"reserved ports":                 func(f *Facts) { f.Kernel.FirstPort, f.Kernel.ReservedPorts = 1024, "2000-11000" },
+		"an empty proxy":                 func(f *Facts) { f.Systemd.Proxy = httpsProxy.MatchString(`["HTTPS_PROXY=", "LANG=C"]`) },
 		"no kubelet":                     func(f *Facts) { f.Kubelet = "" },
 		"half a second":                  func(f *Facts) { f.Peers[0].Skew = -500 * time.Millisecond },
 		"a hostname that is no master's": func(f *Facts) { f.Hostname = "rack7" },

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"regexp"
 	"strconv"
 	"time"
 
@@ -228,8 +229,14 @@ func lookSystemd(ctx context.Context) Systemd {
 	} else {
 		s.BusErr = err
 	}
+	if env, err := conn.GetManagerProperty("Environment"); err == nil {
+		s.Proxy = httpsProxy.MatchString(env)
+	}
 	if state, err := conn.SystemStateContext(ctx); err == nil {
 		s.State, _ = state.Value.Value().(string)
 	}
 	return s
 }
+
+// httpsProxy matches that variable, unless it is empty, in a list of quoted assignments.
+var httpsProxy = regexp.MustCompile(`"(HTTPS_PROXY|https_proxy)=[^"]`)

@@ -95,6 +95,7 @@ type worker struct {
 	disks        []disk
 	resolver     resolver
 	watchdogs    int
+	softNoboot   string // the file that sets this option of softdog
 }
 
 // lookWorker gathers the facts that are in files.
@@ -102,7 +103,8 @@ func lookWorker(cfg WorkerConfig) worker {
 	root := files(cfg.Layout.Root)
 	return worker{
 		cfg: cfg, distribution: root.distribution(), container: root.container(), modules: lookModules(root, cfg.neededModules()),
-		cgroups: lookCgroups(root), bootSwap: lookBootSwap(root), disks: lookDisks(root), resolver: lookResolver(root, cfg), watchdogs: lookWatchdogs(root),
+		cgroups: lookCgroups(root), bootSwap: lookBootSwap(root), disks: lookDisks(root), resolver: lookResolver(root, cfg),
+		watchdogs: lookWatchdogs(root), softNoboot: lookSoftNoboot(root),
 	}
 }
 

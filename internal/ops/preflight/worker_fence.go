@@ -1,6 +1,9 @@
 package preflight
 
-import "slices"
+import (
+	"regexp"
+	"slices"
+)
 
 // CheckFencing is the check for nodeFailover: fence.
 const CheckFencing = "Fencing"
@@ -15,7 +18,22 @@ func lookWatchdogs(root files) int {
 	return n
 }
 
+var softNobootOption = regexp.MustCompile(`(?m)^[^#\n]*\bsoftdog\b.*\bsoft[_-]noboot=[1-9]`)
+
+// lookSoftNoboot returns the file that tells softdog not to reset the machine, if any. sysfs does not show that option.
+func lookSoftNoboot(root files) string {
+	for _, file := range root.glob("/proc/cmdline", "/etc/modprobe.d/*.conf") {
+		if softNobootOption.MatchString(root.text(file)) {
+			return file
+		}
+	}
+	return ""
+}
+
 func (w worker) judgeFencing(_ *Facts, v *verdict) {
+	if w.softNoboot != "" { // a fenceHook does not help: it is not run for a node that seems to have fenced itself
+		v.Add(Warning, "remove that option, and reboot", "%s sets soft_noboot, so softdog never resets this node: if fencing relies on it, a pod can run twice", w.softNoboot)
+	}
 	if c := w.cfg.Cluster; c != nil && len(c.FenceHook) > 0 {
 		return
 	}

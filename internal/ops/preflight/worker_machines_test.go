@@ -67,6 +67,7 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 	dphys := tree{"/etc/systemd/system/multi-user.target.wants/dphys-swapfile.service": "-> /lib/systemd/system/dphys-swapfile.service"}
 	mask := tree{"/etc/systemd/system/swap.target": "-> /dev/null"}
 	loopback := tree{"/etc/resolv.conf": "nameserver 10.0.0.1\nnameserver ::1\n"}
+	fence := func(w *worker, _ *Facts) { w.cfg.Fence = true }
 	memory := func(n uint64) func(*worker, *Facts) { return func(_ *worker, f *Facts) { f.Memory = n << 20 } }
 	free := func(n uint64) func(*worker, *Facts) {
 		return func(w *worker, _ *Facts) { w.disks[0].Free, w.disks[1].Free = n<<20, n<<20 }
@@ -123,8 +124,11 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 		"DNS forwards":       {files: []tree{loopback}, change: func(w *worker, _ *Facts) { w.cfg.Cluster.Addons.DNS.Forward = []string{"10.0.0.1"} }},
 		"another file":       {files: []tree{loopback, {"/etc/pods.conf": "nameserver 10.0.0.1"}}, settings: "resolvConf: /etc/pods.conf"},
 		"an unknown cluster": {files: []tree{loopback}, change: func(w *worker, _ *Facts) { w.cfg.Cluster = nil }, found: "warning Resolver"},
-		"no watchdog":        {change: func(w *worker, _ *Facts) { w.cfg.Fence = true }, found: "warning Fencing", says: "softdog"},
-		"a watchdog":         {files: []tree{{"/dev/watchdog0": ""}}, change: func(w *worker, _ *Facts) { w.cfg.Fence = true }},
+		"no watchdog":        {change: fence, found: "warning Fencing", says: "softdog"},
+		"a watchdog":         {files: []tree{{"/dev/watchdog0": ""}}, change: fence},
+		"soft_noboot":        {files: []tree{{"/dev/watchdog0": "", "/etc/modprobe.d/dog.conf": "options softdog soft_margin=9 soft_noboot=1"}}, change: fence, found: "warning Fencing", says: "dog.conf"},
+		"the same at boot":   {files: []tree{{"/dev/watchdog0": "", "/proc/cmdline": "ro softdog.soft_noboot=1"}}, change: fence, found: "warning Fencing", says: "/proc/cmdline"},
+		"soft_noboot is off": {files: []tree{{"/dev/watchdog0": "", "/etc/modprobe.d/dog.conf": "options softdog soft_noboot=0\n#options softdog soft_noboot=1"}}, change: fence},
 		"no name server":     {files: []tree{{"/etc/resolv.conf": ""}}, found: "warning Resolver"},
 
 		"a public address":     {change: func(w *worker, _ *Facts) { w.cfg.Addresses = []string{"203.0.113.7"} }, found: "error Address", says: "address: 10.0.0.21, ssh: {host: 203.0.113.7}"},
