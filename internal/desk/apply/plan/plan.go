@@ -75,6 +75,8 @@ type Plan struct {
 	Kubernetes string
 	Skipped    map[string]string // why a machine is left as it is
 	Notes      []string
+	// Warnings are the Notes that are also shown before the first task.
+	Warnings []string
 	// Question must be answered with yes first; empty: nothing is destroyed.
 	Question string
 	// Caution is a question for a user at a terminal. A script goes on.
@@ -107,6 +109,11 @@ func (p *Plan) inTurn(n int, tasks ...Task) {
 
 func (p *Plan) note(format string, args ...any) {
 	p.Notes = append(p.Notes, fmt.Sprintf(format, args...))
+}
+
+func (p *Plan) warn(format string, args ...any) {
+	p.note(format, args...)
+	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
 // planner is a plan being made.

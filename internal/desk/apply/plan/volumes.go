@@ -50,10 +50,14 @@ func (p *planner) warnOfVolumes(removed []string) {
 func (p *planner) noteForApplications() {
 	for _, m := range p.Cluster.Masters {
 		if claims := p.Claims[m.Name]; len(claims) > 0 && p.taintsMasters() {
-			p.note("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable", summarize(claims), m.Name)
+			p.warn("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable", summarize(claims), m.Name)
 		}
 	}
-	if was := p.installed(); was != nil && !was.Addons.LoadBalancer.On() && p.Cluster.Addons.LoadBalancer.On() {
+	was := p.installed()
+	if was != nil && p.Cluster.Addons.Storage.KeepDeleted < was.Addons.Storage.KeepDeleted {
+		p.warn("the file shortens or removes addons.storage.keepDeleted, which deletes the kept volumes that it no longer covers")
+	}
+	if was != nil && !was.Addons.LoadBalancer.On() && p.Cluster.Addons.LoadBalancer.On() {
 		p.note("addons.loadBalancer needs port %d, TCP and UDP, between the nodes: open it if they have a firewall", config.SpeakerPort)
 	}
 }

@@ -3,6 +3,7 @@ package plan
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -40,6 +41,17 @@ func TestChangesThatHarmApplicationsAreNoted(t *testing.T) {
 		}
 		if !strings.Contains(strings.Join(p.Notes, "\n"), want) {
 			t.Errorf("no %q in %q", want, p.Notes)
+		}
+	}
+}
+
+func TestKeepingVolumesForLessTimeIsAWarning(t *testing.T) {
+	for keep, want := range map[time.Duration]int{0: 1, time.Minute: 1, time.Hour: 0, 2 * time.Hour: 0} {
+		w := running(t)
+		w.change(func(f *Facts) { f.Config.Addons.Storage.KeepDeleted = time.Hour }, "m1", "m2", "m3")
+		w.Cluster.Addons.Storage.KeepDeleted = keep
+		if p, err := Make(*w); err != nil || len(p.Warnings) != want || p.Question != "" {
+			t.Errorf("from 1h to %v: %+v, %v", keep, p, err)
 		}
 	}
 }
