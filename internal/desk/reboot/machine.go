@@ -30,8 +30,12 @@ const (
 // The scripts take all else as arguments, so that it stays text.
 const (
 	stateScript = `cat "$1" || exit; cat "$2" 2>/dev/null || :`
+	// commandScript runs the user's command, and writes its exit code to descriptor 4.
+	commandScript = `versions() { dpkg-query -W hactl hactl-node || rpm -q hactl hactl-node; } 2>/dev/null; hactl_before=$(versions); ` +
+		`DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; [ "$(versions)" = "$hactl_before" ] || ` +
+		`echo "warning: the package hactl or hactl-node has changed without the checks of an upgrade: hold both on the other machines, as with apt-mark hold"`
 	// When the desk goes away, the second cat takes over: SIGPIPE must not interrupt a package manager.
-	runScript = `umask "${LOGIN_UMASK:-$(umask)}"; exec 3>&1; exit $({ { DEBIAN_FRONTEND=noninteractive sh -c "$1" 2>&1 3>&- 4>&-; echo $? >&4; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
+	runScript = `umask "${LOGIN_UMASK:-$(umask)}"; exec 3>&1; exit $({ { ` + commandScript + `; } | { cat >&3; cat >/dev/null; }; } 4>&1)`
 	// In another boot, its maintenance may be over, and that of the next master have begun.
 	rebootScript = `[ "$(cat "$1")" = "$2" ] || exit 0; printf '%s\n' "$4" >"$3" && sync "$3" && systemctl reboot`
 )

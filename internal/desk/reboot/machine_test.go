@@ -116,6 +116,20 @@ func TestTheCommandsOutputAndExitCode(t *testing.T) {
 	}
 }
 
+func TestACommandThatUpgradesHactlIsReported(t *testing.T) {
+	for _, tool := range []string{"dpkg-query", "rpm"} {
+		m, s := newShell(t)
+		s.write(t, tool, "#!/bin/sh\ncat version\n")
+		s.write(t, "version", "1\n")
+		for _, changes := range []bool{true, false} {
+			var out strings.Builder
+			if err := m.execute(t.Context(), "echo 2 >version", &out); err != nil || strings.HasPrefix(out.String(), "warning:") != changes {
+				t.Errorf("%s, with a change %v: %v, %q", tool, changes, err, &out)
+			}
+		}
+	}
+}
+
 // The desk goes away during the command, and another one wants to reboot the machine.
 func TestTheCommandOutlivesItsConnection(t *testing.T) {
 	m, s := newShell(t)
