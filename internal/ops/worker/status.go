@@ -2,6 +2,8 @@ package worker
 
 import (
 	"context"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -115,12 +117,21 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joini
 	case apiclient.Is(err, http.StatusNotFound):
 		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "the cluster has no node of this name")
 	case apiclient.Is(err, http.StatusUnauthorized), apiclient.Is(err, http.StatusForbidden):
-		s.add(status.LevelDown, codeNotReady, "hactl reset, then hactl join --worker TOKEN", "the cluster refuses this node's certificate: %v", err)
+		s.add(status.LevelDown, codeNotReady, rejoinHint(l), "the cluster refuses this node's certificate: %v", err)
 	case err != nil:
 		s.add(status.LevelDown, status.CodeFrontDoor, "systemctl status hactl-lb; hactl status, on a master", "the API does not answer through this machine's balancer: %v", err)
 	case !ready:
 		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why, settings))
 	}
+}
+
+// rejoinHint says how to replace the node's certificate. A join keeps one that is still valid.
+func rejoinHint(l layout.Layout) string {
+	_, err := asNode(l)
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+		return "it has expired: hactl join --worker TOKEN; or, on your own machine, hactl apply --rejoin NAME"
+	}
+	return "hactl reset, then hactl join --worker TOKEN"
 }
 
 // ReachesAPI reports whether an API server has answered the worker, if only to say that its node is not ready.

@@ -3,6 +3,7 @@ package worker
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestStatusOfAWorker(t *testing.T) {
@@ -32,4 +33,16 @@ func TestStatusOfAWorker(t *testing.T) {
 	_, err := Leave(t.Context(), w.cfg)
 	w.ok(err)
 	want("down node-left")
+}
+
+func TestAnExpiredCertificateNeedsNoReset(t *testing.T) {
+	w := newWorld(t)
+	w.quick()
+	w.ok(w.join())
+	for left, reset := range map[time.Duration]bool{time.Hour: true, -time.Minute: false} {
+		w.shorten(time.Hour, left, "w1")
+		if hint := rejoinHint(w.cfg.Layout); strings.Contains(hint, "hactl reset") != reset {
+			t.Errorf("with %v left: %s", left, hint)
+		}
+	}
 }
