@@ -45,7 +45,7 @@ func TestNoHarmBehindAFirewall(t *testing.T) {
 			if after := s.must("desk", atDesk(desk)) + s.must("w1", worker); after != before {
 				s.t.Errorf("before the practice:\n%s\nafter it:\n%s", before, after)
 			}
-			s.must("n1", "! systemctl is-active kubelet && hactl reset --force --yes")
+			s.must("n1", "! systemctl is-active kubelet && hactl reset --wipe-voter --yes")
 		}},
 		{"two healthy masters are replaced, with an interruption", func(s site) {
 			s.must("desk", atDesk("cp cluster.yaml old.yaml\n"+s.listMasters("cluster.yaml", "m4", "m5")+"cp cluster.yaml both.yaml; sed -i -E '/name: m[12],/d' cluster.yaml"))

@@ -59,7 +59,7 @@ func TestBehindAProxy(t *testing.T) {
 			}
 		}},
 		{"the worker is pruned", func(s site) {
-			applies("sed -i /^workers:/d cluster.yaml", "--prune --yes --force", "true")(s)
+			applies("sed -i /^workers:/d cluster.yaml", "--prune --yes --accept-outage", "true")(s)
 			s.hasNoPassword("w1")
 		}},
 		{"the settings go", func(s site) {

@@ -65,7 +65,7 @@ func readManual(t *testing.T) manual {
 		purge:          command(t, "docs/install.md", "^apt purge hactl$"),
 		leave:          command(t, "docs/install.md", "^hactl leave"),
 		reset:          command(t, "docs/install.md", "^hactl reset$"),
-		resetLast:      command(t, "docs/install.md", "^hactl reset --force"),
+		resetLast:      command(t, "docs/install.md", "^hactl reset --wipe-voter"),
 		purgeAll:       command(t, "docs/install.md", "^apt purge hactl.|^apt purge '"),
 	}
 }

@@ -25,7 +25,7 @@ func TestVMMaster(t *testing.T) {
 		{"a power cut, and a hang while it recovers", func(s site) { v.powerCut(s); v.hang(s); v.lostNothing(s) }},
 		{"a reboot", v.reboot},
 		{"an upgrade", v.upgrade},
-		{"reset", func(s site) { v.run(s, "hactl reset --yes --force"); v.isClean(s) }},
+		{"reset", func(s site) { v.run(s, "hactl reset --yes --wipe-voter"); v.isClean(s) }},
 	})
 }
 

@@ -122,7 +122,7 @@ func (v *vmSite) upgrade(s site) {
 	s.ok(images.OpenRegistry(s.Lab).Push(s.t.Context(), v.images(s, patched)...))
 	v.desk(s, fmt.Sprintf(`rm -f prod.age; hactl backup save --context prod prod.age; kubectl delete pod client --ignore-not-found --wait=false
 		sed -i /^kubernetes:/d cluster.yaml; echo 'kubernetes: {version: %s}' >>cluster.yaml
-		%s --kube-release-url %s --force`, patched, applyAll, mirror.URL)) // the pods have no other node
+		%s --kube-release-url %s --accept-outage`, patched, applyAll, mirror.URL)) // the pods have no other node
 	v.desk(s, fmt.Sprintf("kubectl get --raw /version | grep -F %[1]s; kubectl get node %[2]s | grep -v SchedulingDisabled | grep -F %[1]s", patched, v.node))
 	v.desk(s, "kubectl run client --image=busybox -- sleep 3600")
 	v.serves(s)

@@ -131,9 +131,9 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
 	case p.BuiltIn:
-		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --adopt", p.Name))
+		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --take-over", p.Name))
 	default:
-		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with " + p.advice("--adopt", "--take-over "+p.Name))
+		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with " + p.advice("--take-over", "--take-over "+p.Name))
 	}
 	return nil
 }

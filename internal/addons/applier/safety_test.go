@@ -197,7 +197,7 @@ func lostObjects(w *world) string {
 func usersOwn(w *world) string {
 	w.create(configMap("b", "mine"))
 	w.want("x", configMap("a", "1"), configMap("b", "1"))
-	w.expect("x", addons.Failed, "ConfigMap", "--adopt")
+	w.expect("x", addons.Failed, "ConfigMap", "--take-over")
 	harm := w.harm("b=mine")
 	w.wantAs("x", removed)
 	w.pass("x")
