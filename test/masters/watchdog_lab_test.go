@@ -190,6 +190,8 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 			if now := m.mainPID(t, n, "kube-apiserver"); now != pids[n] {
 				t.Errorf("%s: the API server was restarted while etcd had no quorum", n)
 			}
+			// Each of about 70 caches tries at most once a second by now. Unpaced, they log this 1,000 times a second.
+			m.shell(t, n, "n=$(journalctl -u kube-apiserver --since -20s | grep -c 'etcdserver: no leader'); echo $n; test $n -lt 3000")
 		}
 		if got := m.restarts(t, "m3", sick); len(got) > 0 {
 			t.Errorf("restarts while etcd had no quorum: %+v", got)

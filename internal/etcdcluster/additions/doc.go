@@ -15,8 +15,8 @@
 //	keyguard  always on      only API servers write Kubernetes'       the list of requests that write
 //	                         keys (ADR 16); some clients reach only   keys
 //	                         leases (ADR 48)
-//	relay     -              forwards calls, for detour and standin   the errors after which etcd's
-//	                                                                  client repeats a write
+//	relay     -              forwards calls, for detour and standin,  the errors after which etcd's
+//	                         and paces watches without a leader       client repeats a write
 //	backstop  -              two listeners at one address, for        Linux prefers the more specific
 //	                         standin                                  socket, and closes a killed
 //	                                                                  process's highest descriptors first
