@@ -13,7 +13,6 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -95,11 +94,14 @@ func TestPrune(t *testing.T) {
 			}
 			return out, talk
 		}
-		var saved job.Result
-		if out, _ := run("save", "--name", "m1", "-o", "json"); json.Unmarshal([]byte(out), &saved) != nil || len(saved.Destinations) != 1 {
+		var saved struct { // as scripts read it
+			Name   string
+			Places []struct{ Place string }
+		}
+		if out, _ := run("save", "--name", "m1", "-o", "json"); json.Unmarshal([]byte(out), &saved) != nil || len(saved.Places) != 1 {
 			t.Fatalf("saved: %s", out)
 		}
-		place := saved.Destinations[0].Destination
+		place := saved.Places[0].Place
 		if out, _ := run("ls"); !strings.Contains(out, " "+place+" ") {
 			t.Errorf("saved in %s, and listed are\n%s", place, out)
 		}

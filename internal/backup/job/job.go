@@ -136,7 +136,7 @@ func (j *Job) Write(ctx context.Context, w io.Writer) (backup.Manifest, error) {
 
 // Stored is the result for one destination.
 type Stored struct {
-	Destination string `json:"destination"`
+	Destination string `json:"place"`
 	Error       string `json:"error,omitempty"` // empty: the backup is stored there
 	Hint        string `json:"hint,omitempty"`  // the next command
 	// Pruned are the names of backups that were removed to free space.
