@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"math"
 	"net/http"
 	"net/url"
 	"time"
@@ -53,10 +52,10 @@ func Follow[T any, P Object[T]](ctx context.Context, c *Client, r Resource, list
 // returns when ctx ends, or when a new list is needed.
 func ListAndWatch[T any, P Object[T]](ctx context.Context, c *Client, r Resource, listed func(version string, all []*T), changed func(watch.EventType, *T)) error {
 	var discard klog.Logger
-	source := listWatch[T, P]{c, r}
+	source := &listWatch[T, P]{client: c, resource: r, redials: backoff.Backoff{Base: minBackoff, Max: maxRedialBackoff, Jitter: -1}}
 	funcs := &cache.ListWatch{ListWithContextFunc: source.list, WatchFuncWithContext: source.watch}
 	reflector := cache.NewReflectorWithOptions(cache.ToListWatcherWithWatchListSemantics(funcs, source), new(T), store[T]{listed, changed}, cache.ReflectorOptions{
-		Name: string(r), Logger: &discard, Backoff: &wait.Backoff{Duration: minBackoff, Factor: 2, Steps: math.MaxInt, Cap: maxRedialBackoff},
+		Name: string(r), Logger: &discard, Backoff: &wait.Backoff{}, // source backs off
 	})
 	return reflector.ListAndWatchWithContext(klog.NewContext(ctx, discard))
 }
@@ -65,13 +64,16 @@ func ListAndWatch[T any, P Object[T]](ctx context.Context, c *Client, r Resource
 type listWatch[T any, P Object[T]] struct {
 	client   *Client
 	resource Resource
+	redials  backoff.Backoff // unlike the reflector's, it starts anew after any progress
+	watched  bool
+	version  string // at which the last watch began
 }
 
 // IsWatchListSemanticsUnSupported turns off streaming lists, which not every supported API server has.
-func (listWatch[T, P]) IsWatchListSemanticsUnSupported() bool { return true }
+func (*listWatch[T, P]) IsWatchListSemanticsUnSupported() bool { return true }
 
 // list ignores the reflector's options, which accept a stale cache. A node that is missing there would count as deleted.
-func (l listWatch[T, P]) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
+func (l *listWatch[T, P]) list(ctx context.Context, _ metav1.ListOptions) (runtime.Object, error) {
 	items, version, err := list(ctx, l.client, l.resource, nil, func(o T) runtime.RawExtension {
 		P(&o).SetManagedFields(nil)
 		return runtime.RawExtension{Object: P(&o)}
@@ -80,7 +82,14 @@ func (l listWatch[T, P]) list(ctx context.Context, _ metav1.ListOptions) (runtim
 }
 
 // watch reports a transient failure as "too many requests", after which a reflector resumes instead of listing again.
-func (l listWatch[T, P]) watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+func (l *listWatch[T, P]) watch(ctx context.Context, o metav1.ListOptions) (watch.Interface, error) {
+	if o.ResourceVersion != l.version {
+		l.redials.Reset()
+	}
+	if l.watched {
+		sleep.For(ctx, l.redials.Next())
+	}
+	l.watched, l.version = true, o.ResourceVersion
 	events, err := openWatch[T, P](ctx, l.client, l.resource, url.Values{"allowWatchBookmarks": {"true"}, "resourceVersion": {o.ResourceVersion}})
 	response, responded := errors.AsType[*Error](err)
 	switch {

@@ -98,7 +98,7 @@ func TestFollowBacksOffWithoutAServer(t *testing.T) {
 		}}
 		s.follow(t)
 		want := []string{
-			"0s list", "0s watch 5", "10ms watch 5", "30ms watch 5", "70ms watch 5", "150ms watch 5", "310ms watch 5", "510ms watch 5", "710ms watch 5", "910ms watch 6",
+			"0s list", "0s watch 5", "10ms watch 5", "30ms watch 5", "70ms watch 5", "150ms watch 5", "310ms watch 5", "510ms watch 5", "710ms watch 5", "720ms watch 6",
 		}
 		if !slices.Equal(s.asked, want) {
 			t.Errorf("asked for %q, want %q", s.asked, want)
