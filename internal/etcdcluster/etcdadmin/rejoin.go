@@ -88,7 +88,7 @@ func notElsewhere(ms []MemberStatus, cfg etcdconf.Config) error {
 			return &RefusedError{
 				Step: Step{Kind: AddLearner, Peer: etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}},
 				Why:  fmt.Sprintf("the cluster has %s at %s, and this machine is %s", m.Name, wire.Hostname(m.PeerURLs[0]), wire.Hostname(cfg.PeerURL)),
-				Safe: "a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --force, on this machine",
+				Safe: "a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --wipe-voter, on this machine",
 			}
 		}
 	}

@@ -29,7 +29,7 @@ type Replacement struct {
 func (a *Admin) PlanReplace(ctx context.Context, cfg etcdconf.Config) (Replacement, error) {
 	if !etcdconf.OwnsAddress(cfg) { // the master with that address would be replaced
 		return Replacement{}, exitcode.Errorf(exitcode.Refused, "%s is the machine at %s, and this one does not have that address", cfg.Name, wire.Hostname(cfg.PeerURL)).
-			WithHint("a copy of its disk: hactl reset --force, on this machine; a new address: write it into cluster.yaml on every master, then hactl bootstrap")
+			WithHint("a copy of its disk: hactl reset --wipe-voter, on this machine; a new address: write it into cluster.yaml on every master, then hactl bootstrap")
 	}
 	ms, err := a.Members(ctx)
 	if err != nil {
@@ -68,7 +68,7 @@ func planReplace(ms []MemberStatus, cfg etcdconf.Config, data bool) (Replacement
 		}
 		s := Step{Remove, etcddata.Peer{Name: cfg.Name, URL: wire.FirstURL(m.PeerURLs)}, m.IDText, "its data is given up"}
 		if m.Reachable {
-			return r, &RefusedError{Step: s, Why: "it is running and reachable", Safe: "stop it first, if it runs on this machine and its data is really to be given up; if it runs on another one, this machine has a copy of its disk: hactl reset --force here"}
+			return r, &RefusedError{Step: s, Why: "it is running and reachable", Safe: "stop it first, if it runs on this machine and its data is really to be given up; if it runs on another one, this machine has a copy of its disk: hactl reset --wipe-voter here"}
 		}
 		if err := Guard(ms, s); err != nil {
 			return r, err

@@ -79,7 +79,7 @@ func (s *session) refuse(f facts) error {
 	why, hint := f.conflicts(), "hactl maintenance ls"+s.Layout.RootFlag()
 	if len(why) == 0 {
 		why = slices.Concat(f.controlPlane(), f.workloads())
-		hint = "hactl status" + s.Layout.RootFlag() + "; to accept an outage, and leave pods that nothing would replace: --force"
+		hint = "hactl status" + s.Layout.RootFlag() + "; to accept an outage, and leave pods that nothing would replace: --accept-outage"
 		if s.Force {
 			s.result.Obstacles = append([]string{}, why...)
 			return nil

@@ -68,7 +68,7 @@ func (s *session) checkExists(ctx context.Context) error {
 }
 
 func (s *session) awaitOrForce() string {
-	return "it stays in maintenance. To wait again: " + s.command("end") + "; if it will not be healthy: the same with --force"
+	return "it stays in maintenance. To wait again: " + s.command("end") + "; if it will not be healthy: the same with --skip-wait"
 }
 
 // serve tells a master's agent to start its units, and waits for the result.

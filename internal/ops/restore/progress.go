@@ -39,6 +39,9 @@ func readInterrupted(l layout.Layout) (progress, error) {
 	}
 	change, _ := checkpoint.Pending(l) // up to 0.4.0, only this shows that an earlier run came further
 	p.Changed = p.Changed || !p.checking() || change.Stage == checkpoint.Restoring && change.Backup == p.Backup
+	if change.Stage == checkpoint.Undone { // an undo leaves the journal alone
+		p.Changed = false
+	}
 	return p, nil
 }
 
@@ -89,7 +92,7 @@ func withRecoveryHint(l layout.Layout, interrupted bool, err error) error {
 	case pending && change.Stage == checkpoint.Restoring:
 		back := "hactl restore --undo, on every master where it has begun"
 		if change.Back == "" {
-			back = "hactl reset --force"
+			back = "hactl reset --wipe-voter"
 		}
 		return exitcode.Errorf(code, "%w\nthe restore is unfinished, and this machine does not serve", err).WithHint("to continue: %s. To go back: %s", hint, back)
 	case !interrupted:

@@ -77,4 +77,8 @@ func TestAMomentSurvivesASecondInterruption(t *testing.T) {
 			t.Errorf("%+v: got %q, %v", c, got, err)
 		}
 	}
+	put(t, filepath.Join(m.Layout.State(), "restore.json"), `{"stage": "undone", "backup": "prod-1"}`)
+	if got := continuedMoment(m.Layout, src.from); got != "" {
+		t.Errorf("after an undo: got %q", got)
+	}
 }

@@ -64,7 +64,7 @@ func planUndo(l layout.Layout, dir string) (*undoPlan, error) {
 }
 
 var errNothingToUndo = exitcode.Errorf(exitcode.Refused, "this machine has no data from before a restore").
-	WithHint("nothing, if no restore has run here; if one made this empty machine a master, hactl reset --force empties it again")
+	WithHint("nothing, if no restore has run here; if one made this empty machine a master, hactl reset --wipe-voter empties it again")
 
 // undoWithin is how long a finished restore can be undone without naming the old data. Users type
 // the command on every master, also on those that their restore never reached.

@@ -211,7 +211,7 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 func leaveGuard(ms []etcdadmin.MemberStatus, s etcdadmin.Step) error {
 	err := etcdadmin.Guard(ms, s)
 	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok && strings.Contains(refused.Why, "last voter") {
-		return &etcdadmin.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --force"}
+		return &etcdadmin.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --wipe-voter"}
 	}
 	return err
 }

@@ -114,7 +114,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	}
 	unknown := func(err error) error {
 		return exitcode.Errorf(exitcode.Refused, "cannot tell whether this machine is a voter of cluster %s: %w", r.Cluster.Name, err).
-			WithHint("start etcd here and on the other masters; or, if nobody needs the data in %s: hactl reset --force", r.Layout.EtcdData())
+			WithHint("start etcd here and on the other masters; or, if nobody needs the data in %s: hactl reset --wipe-voter", r.Layout.EtcdData())
 	}
 	own, err := local.ReadState(r.Layout, r.Cluster)
 	if err != nil {
@@ -149,7 +149,7 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	}
 	hint := "hactl leave first"
 	if leaveGuard(ms, etcdadmin.Step{Kind: etcdadmin.Remove, ID: own.Intent.MemberID}) != nil {
-		hint = "bring the other masters up, then hactl leave; to end the cluster: hactl reset --force"
+		hint = "bring the other masters up, then hactl leave; to end the cluster: hactl reset --wipe-voter"
 	}
 	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it", r.Cluster.Name, own.Intent.MemberID).
 		WithHint("%s", hint)
@@ -162,7 +162,7 @@ func refuseUnexplainedData(l layout.Layout) error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "cannot tell whether this machine is a voter of a cluster: it has etcd's data, but no %s", l.ConfigFile()).
-		WithHint("put that file back; or, if nobody needs the data in %s: hactl reset --force", l.EtcdData())
+		WithHint("put that file back; or, if nobody needs the data in %s: hactl reset --wipe-voter", l.EtcdData())
 }
 
 // leftovers lists the files and units that there are to remove.
