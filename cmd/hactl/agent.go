@@ -53,7 +53,7 @@ func runAgent(c *cli.Context, e *env) error {
 	}
 	log = log.With("master", name)
 	if e.getenv("INVOCATION_ID") != "" { // under systemd, where other units must not use its view of the keys
-		if err := process.Conceal(); err != nil {
+		if err := process.SetUndumpable(); err != nil {
 			log.Warn("root's other processes can look into the agent", "err", err)
 		}
 	}

@@ -178,7 +178,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	}
 	empty.run(func(cl *clientv3.Client) {
 		got, err := cl.Get(t.Context(), "/x/kept")
-		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" || got.Header.Revision < etcdrestore.RevisionRaise {
+		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" || got.Header.Revision < etcdrestore.RevisionBump {
 			t.Errorf("restored: %v, %v", got, err)
 		}
 		if _, err := cl.Put(t.Context(), "/x/later", "after"); err != nil {

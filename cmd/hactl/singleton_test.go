@@ -24,7 +24,7 @@ import (
 // enlist lists a candidate until the test ends. An entry that is not refreshed expires.
 func enlist(t *testing.T, lock *etcdlock.Lock, name string) {
 	t.Helper()
-	presence, err := lock.Enlist(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
+	presence, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

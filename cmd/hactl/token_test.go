@@ -127,7 +127,7 @@ func TestTokenCommands(t *testing.T) {
 	m.must(print, "ls")
 
 	m.must("indefinitely", "rotate", "--ttl", "0")
-	m.ok(m.orders.Good(t.Context(), m.file()))
+	m.ok(m.orders.Verify(t.Context(), m.file()))
 	if r := m.ls(); r.Until != nil || r.Status != jointoken.Valid {
 		t.Errorf("without an end: %+v", r)
 	}

@@ -37,7 +37,7 @@ func hiddenMain(args []string) (err error, done bool) {
 	case singleton.GateArg:
 		return singleton.GateMain(), true
 	case stoppedArg:
-		_ = process.Conceal() // it may have the key, while the command still runs; the lock is released all the same
+		_ = process.SetUndumpable() // it may have the key, while the command still runs; the lock is released all the same
 		ctx, cancel := context.WithTimeout(context.Background(), 15*time.Second)
 		defer cancel()
 		return stopped(ctx), true

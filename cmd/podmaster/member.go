@@ -155,5 +155,5 @@ func (m membership) isMember(ctx context.Context) (bool, error) {
 	defer cancel()
 	members, err := m.client.Members(ctx)
 	at, listed := members[record.MemberID]
-	return listed && etcdlock.Elsewhere(ctx, at, etcdlock.IsLocal) == "", err
+	return listed && etcdlock.RemotePeer(ctx, at, etcdlock.IsLocal) == "", err
 }

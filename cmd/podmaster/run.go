@@ -46,7 +46,7 @@ func run(c *cli.Context, e *env, cluster string) error {
 		o.log.Warn("PODMASTER_QUICK_TTL does not fit the other settings, and is not used", "quick-ttl", o.droppedQuickTTL)
 	}
 	if o.tls.KeyFile == etcdlock.KeyOnStdin { // the command must not get at it
-		if err := process.Conceal(); err != nil {
+		if err := process.SetUndumpable(); err != nil {
 			return err
 		}
 		var stop func()
@@ -138,17 +138,17 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 		}
 		o.lease.Lock = history.New(history.Config{Who: o.whoami, Out: p.history, Logger: o.log}).Lock(lock)
 	}
-	var strain *singleton.Strain
+	var overload *singleton.OverloadHistory
 	if o.patient {
-		strain = singleton.NewStrain(runFile("strain"), lease.Boottime{}, pressure.Overloaded)
+		overload = singleton.NewOverloadHistory(runFile("strain"), lease.Boottime{}, pressure.Overloaded)
 		meter := new(pressure.Meter)
-		o.lease.Slow = strain.Slow
+		o.lease.Slow = overload.Slow
 		o.health.Slow = func() bool { return meter.CPU(c.Context) != nil && !frozen(o.command) }
 	}
 	if p.elector, err = lease.New(o.lease); err != nil {
 		return p, usage("%w", err)
 	}
-	p.notifier = &singleton.Notifier{Elector: p.elector, Strain: strain}
+	p.notifier = &singleton.Notifier{Elector: p.elector, OverloadHistory: overload}
 	if err := p.makeWork(c.Context, e); err != nil {
 		return p, err
 	}

@@ -44,10 +44,10 @@ func (a *Agent) newAPI(tcp, local net.Listener) (*api.Server, error) {
 	return api.New(api.Config{
 		Listener: tcp, TLS: tlsConfig, Masters: a.masterAddresses(), Local: local, ReadersCA: readersCA,
 		Master: a.Self.Name, Node: a.status, Health: a.endpoints(), Watchdog: a.watchdog.Watchdog, Missing: a.missing.Answer,
-		Holding: records.DataState, Generation: records.Generation, History: records.History, Discard: records.Discard,
+		DataStatus: records.DataState, Generation: records.Generation, History: records.History, Discard: records.Discard,
 		Control:  (&member.Control{StateDir: l.State(), Manager: a.Manager}).Do,
 		Events:   func(_ context.Context, q event.Query) ([]event.Event, error) { return a.events.Read(q) },
-		Handlers: a.handlers(), Shown: shown, Logger: a.Logger, Registerer: a.registry,
+		Handlers: a.handlers(), ReaderHandlers: shown, Logger: a.Logger, Registerer: a.registry,
 	})
 }
 

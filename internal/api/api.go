@@ -53,8 +53,8 @@ type Config struct {
 	Node func(ctx context.Context) (*status.Node, error)
 	// Status answers GET /v1/status. Nil: the path does not exist.
 	Status func(ctx context.Context) (*status.Report, error)
-	// Holding answers GET /v1/etcd/holding. Nil: the path does not exist.
-	Holding func(ctx context.Context) (etcddata.Holding, error)
+	// DataStatus answers GET /v1/etcd/holding. Nil: the path does not exist.
+	DataStatus func(ctx context.Context) (etcddata.DataStatus, error)
 	// Generation answers GET /v1/generation. Nil: the path does not exist.
 	Generation func(ctx context.Context) (etcddata.ReportedGeneration, error)
 	// History answers GET /v1/etcd/history, and Discard POST /v1/etcd/discard. Nil: the path does not exist.
@@ -75,9 +75,9 @@ type Config struct {
 	// Handlers are further paths, by their pattern (see http.ServeMux), with the same access
 	// control.
 	Handlers map[string]http.Handler
-	// Shown are paths that readers may use as well: clients with the organization pki.OrgReaders
+	// ReaderHandlers are paths that readers may use as well: clients with the organization pki.OrgReaders
 	// in a certificate of ReadersCA. They may use nothing else.
-	Shown map[string]http.Handler
+	ReaderHandlers map[string]http.Handler
 	// ReadersCA returns the CAs that currently sign readers' certificates; nil: there are no
 	// readers.
 	ReadersCA func() []*x509.Certificate

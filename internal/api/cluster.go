@@ -65,17 +65,17 @@ func Opener(l layout.Layout, cluster *config.Cluster, m config.Master) func(ctx 
 			client.Close()
 			return nil, err
 		}
-		return closing{answer, client}, nil
+		return closingBody{answer, client}, nil
 	}
 }
 
-// closing is a response body that also closes its connection.
-type closing struct {
+// closingBody is a response body that also closes its connection.
+type closingBody struct {
 	io.ReadCloser
 	client *Client
 }
 
-func (c closing) Close() error {
+func (c closingBody) Close() error {
 	defer c.client.Close()
 	return c.ReadCloser.Close()
 }

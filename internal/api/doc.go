@@ -10,12 +10,12 @@
 //	GET /v1/status         the whole cluster, as this master sees it (if the agent offers it)
 //	GET /v1/events         what happened on this master
 //	GET /v1/time           this master's clock
-//	GET /v1/watchdog       its watchdog; POST to /v1/watchdog/pause and /resume gives it orders
+//	GET /v1/watchdog       its watchdog; POST to /v1/watchdog/pause and /resume controls it
 //	GET /livez /readyz /metrics
 //
 // Guarantees:
 //
-//   - Over the network, a client must first show a certificate of the etcd CA with the
+//   - Over the network, a client must first present a certificate of the etcd CA with the
 //     organization hactl:masters. The CA alone is not enough, since it also signs certificates
 //     that are only for etcd. The exception is the generation, which those clients could read in
 //     etcd anyway.

@@ -41,7 +41,7 @@ func (s *Server) routes() {
 		s.mux.Handle(pattern, h)
 	}
 	s.shown = http.NewServeMux()
-	for pattern, h := range s.cfg.Shown {
+	for pattern, h := range s.cfg.ReaderHandlers {
 		s.mux.Handle(pattern, h)
 		s.shown.Handle(pattern, h)
 	}

@@ -58,15 +58,15 @@ func (s *Server) historyRoutes() {
 		})
 	}
 	if s.cfg.Discard != nil {
-		s.mux.Handle("POST "+PathDiscard, obey(func(_ context.Context, d etcddata.Discard) error { return s.cfg.Discard(d) }))
+		s.mux.Handle("POST "+PathDiscard, handleJSON(func(_ context.Context, d etcddata.Discard) error { return s.cfg.Discard(d) }))
 	}
 	if s.cfg.Control != nil {
-		s.mux.Handle("POST "+PathControl, obey(s.cfg.Control))
+		s.mux.Handle("POST "+PathControl, handleJSON(s.cfg.Control))
 	}
 }
 
-// obey passes the order in a request's body to do.
-func obey[T any](do func(context.Context, T) error) http.HandlerFunc {
+// handleJSON passes the order in a request's body to do.
+func handleJSON[T any](do func(context.Context, T) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var order T
 		if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
@@ -101,7 +101,7 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 	for range asked {
 		if h := <-answers; h != nil {
 			all = append(all, *h)
-			if h.Settles(own) {
+			if h.SufficesFor(own) {
 				break
 			}
 		}
@@ -109,17 +109,17 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 	return all
 }
 
-// OrderDiscard sends the order to the agent of master m. l has the certificates.
-func OrderDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcddata.Discard) error {
-	return postOrder(ctx, c, l, m, PathDiscard, order)
+// RequestDiscard sends the order to the agent of master m. l has the certificates.
+func RequestDiscard(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order etcddata.Discard) error {
+	return postJSON(ctx, c, l, m, PathDiscard, order)
 }
 
-// ControlMember is like OrderDiscard, but returns only when the order has been carried out.
+// ControlMember is like RequestDiscard, but returns only when the order has been carried out.
 func ControlMember(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, order Control) error {
-	return postOrder(ctx, c, l, m, PathControl, order)
+	return postJSON(ctx, c, l, m, PathControl, order)
 }
 
-func postOrder(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, path string, order any) error {
+func postJSON(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master, path string, order any) error {
 	client, err := ClientOf(l, c, m)
 	if err != nil {
 		return err

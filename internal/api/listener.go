@@ -9,8 +9,8 @@ import (
 // Limits for open connections. Each one needs memory before it has shown its certificate, and the
 // agent's memory is limited.
 const (
-	maxConns     = 256 // all together
-	maxStrangers = 64  // from addresses that are neither a master's nor loopback
+	maxConns        = 256 // all together
+	maxUnknownConns = 64  // from addresses that are neither a master's nor loopback
 )
 
 // limitedListener counts a listener's connections, and closes surplus ones immediately. Room is reserved
@@ -50,7 +50,7 @@ func (l *limitedListener) admit(conn net.Conn) (*countedConn, bool) {
 	c := &countedConn{Conn: conn, listener: l, stranger: err != nil || !from.Addr().IsLoopback() && !l.masters[from.Addr().Unmap()]}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.all >= maxConns || c.stranger && l.strangers >= maxStrangers {
+	if l.all >= maxConns || c.stranger && l.strangers >= maxUnknownConns {
 		return nil, false
 	}
 	l.count(c, 1)

@@ -52,12 +52,12 @@ func TestUnauthenticatedConnectionsAreLimited(t *testing.T) {
 		}
 	}
 	strangers := call("10.9.9.9:1000", 3*maxConns)
-	if len(strangers) != maxStrangers {
-		t.Errorf("%d connections of strangers are open, want %d", len(strangers), maxStrangers)
+	if len(strangers) != maxUnknownConns {
+		t.Errorf("%d connections of strangers are open, want %d", len(strangers), maxUnknownConns)
 	}
 	masters := call("10.0.0.1:1000", 2*maxConns)
-	if len(masters) != maxConns-maxStrangers {
-		t.Errorf("%d connections of a master are open, want %d", len(masters), maxConns-maxStrangers)
+	if len(masters) != maxConns-maxUnknownConns {
+		t.Errorf("%d connections of a master are open, want %d", len(masters), maxConns-maxUnknownConns)
 	}
 	_, _ = strangers[0].Close(), strangers[0].Close()
 	if n := len(call("10.9.9.9:1000", 5)); n != 1 {

@@ -37,8 +37,8 @@ func visitFault(t *testing.T, noCA, noOrganization bool) string {
 	reg := prometheus.NewRegistry()
 	cfg := Config{
 		Registerer: reg, Node: node,
-		Shown:     map[string]http.Handler{"GET /shown": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })},
-		ReadersCA: func() []*x509.Certificate { return []*x509.Certificate{readers.cert} },
+		ReaderHandlers: map[string]http.Handler{"GET /shown": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "{}") })},
+		ReadersCA:      func() []*x509.Certificate { return []*x509.Certificate{readers.cert} },
 	}
 	cfg.Listener, cfg.TLS = listen(t), serverConf(t, masters.leaf(t, t.TempDir(), "agent", Organization))
 	if noCA {

@@ -37,14 +37,14 @@ type WatchdogStatus struct {
 	watchdog.Status
 }
 
-// PauseOrder is the body of a POST to pause or resume a watchdog.
-type PauseOrder struct {
+// PauseRequest is the body of a POST to pause or resume a watchdog.
+type PauseRequest struct {
 	Unit    string  `json:"unit,omitempty"`       // empty: all of it
 	Seconds float64 `json:"forSeconds,omitempty"` // 0: until resumed
 	By      string  `json:"by,omitempty"`         // who gave the order
 }
 
-// maxPause limits the time in a PauseOrder. Without a time, a pause lasts until it is ended by
+// maxPause limits the time in a PauseRequest. Without a time, a pause lasts until it is ended by
 // hand.
 const maxPause = 10 * 365 * 24 * time.Hour
 
@@ -57,8 +57,8 @@ func (s *Server) moreRoutes() {
 	s.mux.HandleFunc("GET "+PathTime, func(w http.ResponseWriter, _ *http.Request) {
 		writeJSON(w, http.StatusOK, clock{time.Now()})
 	})
-	if s.cfg.Holding != nil {
-		s.mux.Handle("GET "+PathHolding, answer(s, s.cfg.Holding))
+	if s.cfg.DataStatus != nil {
+		s.mux.Handle("GET "+PathDataStatus, answer(s, s.cfg.DataStatus))
 	}
 	if s.cfg.Generation != nil {
 		s.mux.Handle("GET "+PathGeneration, answer(s, s.cfg.Generation))
@@ -73,10 +73,10 @@ func (s *Server) moreRoutes() {
 		return
 	}
 	s.mux.Handle("GET "+PathWatchdog, answer(s, func(context.Context) (WatchdogStatus, error) { return s.watchdog(), nil }))
-	s.mux.HandleFunc("POST "+PathWatchdogPause, s.order(func(o PauseOrder) error {
+	s.mux.HandleFunc("POST "+PathWatchdogPause, s.order(func(o PauseRequest) error {
 		return s.cfg.Watchdog.Pause(o.Unit, time.Duration(o.Seconds*float64(time.Second)), o.By)
 	}))
-	s.mux.HandleFunc("POST "+PathWatchdogResume, s.order(func(o PauseOrder) error { return s.cfg.Watchdog.Resume(o.Unit, o.By) }))
+	s.mux.HandleFunc("POST "+PathWatchdogResume, s.order(func(o PauseRequest) error { return s.cfg.Watchdog.Resume(o.Unit, o.By) }))
 }
 
 func (s *Server) watchdog() WatchdogStatus {
@@ -107,10 +107,10 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 	answer(s, func(ctx context.Context) ([]event.Event, error) { return s.cfg.Events(ctx, q) }).ServeHTTP(w, r)
 }
 
-// order reads a PauseOrder, and answers with the watchdog's resulting status.
-func (s *Server) order(do func(PauseOrder) error) http.HandlerFunc {
+// order reads a PauseRequest, and answers with the watchdog's resulting status.
+func (s *Server) order(do func(PauseRequest) error) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		var o PauseOrder
+		var o PauseRequest
 		d := json.NewDecoder(r.Body)
 		d.DisallowUnknownFields()
 		if err := d.Decode(&o); err != nil {
@@ -166,16 +166,16 @@ func (c *Client) Watchdog(ctx context.Context) (*WatchdogStatus, error) {
 }
 
 // PauseWatchdog pauses it, and returns its resulting state.
-func (c *Client) PauseWatchdog(ctx context.Context, o PauseOrder) (*WatchdogStatus, error) {
+func (c *Client) PauseWatchdog(ctx context.Context, o PauseRequest) (*WatchdogStatus, error) {
 	return c.order(ctx, PathWatchdogPause, o)
 }
 
 // ResumeWatchdog ends a pause, and returns the watchdog's resulting state.
-func (c *Client) ResumeWatchdog(ctx context.Context, o PauseOrder) (*WatchdogStatus, error) {
+func (c *Client) ResumeWatchdog(ctx context.Context, o PauseRequest) (*WatchdogStatus, error) {
 	return c.order(ctx, PathWatchdogResume, o)
 }
 
-func (c *Client) order(ctx context.Context, path string, o PauseOrder) (*WatchdogStatus, error) {
+func (c *Client) order(ctx context.Context, path string, o PauseRequest) (*WatchdogStatus, error) {
 	body, err := json.Marshal(o)
 	if err != nil {
 		return nil, fmt.Errorf("send an order to %s: %w", path, err)

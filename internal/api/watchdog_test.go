@@ -58,20 +58,20 @@ func TestWatchdogCommands(t *testing.T) {
 	if s, err := c.Watchdog(t.Context()); err != nil || s.Master != "m1" || s.Units[0].PID != 7 || s.Paused {
 		t.Errorf("Watchdog = %+v, %v", s, err)
 	}
-	if s, err := c.PauseWatchdog(t.Context(), PauseOrder{Unit: "u", Seconds: 1.5, By: "me"}); err != nil || !s.Paused {
+	if s, err := c.PauseWatchdog(t.Context(), PauseRequest{Unit: "u", Seconds: 1.5, By: "me"}); err != nil || !s.Paused {
 		t.Errorf("pause: %+v, %v", s, err)
 	}
-	if s, err := c.ResumeWatchdog(t.Context(), PauseOrder{By: "me"}); err != nil || s.Paused {
+	if s, err := c.ResumeWatchdog(t.Context(), PauseRequest{By: "me"}); err != nil || s.Paused {
 		t.Errorf("resume: %+v, %v", s, err)
 	}
 	if got := strings.Join(d.orders, "; "); got != "pause u 1.5s me; resume  me" {
 		t.Errorf("orders: %s", got)
 	}
 	var e *Error
-	if _, err := c.PauseWatchdog(t.Context(), PauseOrder{Unit: "nobody"}); !errors.As(err, &e) || e.Code != 404 {
+	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Unit: "nobody"}); !errors.As(err, &e) || e.Code != 404 {
 		t.Errorf("an unknown unit: %v, want 404", err)
 	}
-	if _, err := c.PauseWatchdog(t.Context(), PauseOrder{Seconds: -1}); !errors.As(err, &e) || e.Code != 400 {
+	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Seconds: -1}); !errors.As(err, &e) || e.Code != 400 {
 		t.Errorf("a negative time: %v, want 400", err)
 	}
 	at := time.Date(2026, 11, 22, 12, 0, 0, 5, time.UTC)

@@ -41,6 +41,6 @@ func (f *Directory) Pick(ctx context.Context, name string) (string, error) {
 	if name != "" {
 		return name, f.host(name)
 	}
-	running, _ := f.which(ctx, f.MasterNames(), true) // one that cannot be asked is no good choice either
+	running, _ := f.filterHosts(ctx, f.MasterNames(), true) // one that cannot be asked is no good choice either
 	return slices.Concat(running, f.MasterNames())[0], nil
 }

@@ -39,8 +39,8 @@ func (f *Directory) hasIntent(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// founded reports whether the directory has a cluster.
-func (f *Directory) founded() bool { return slices.ContainsFunc(f.MasterNames(), f.hasIntent) }
+// hasCluster reports whether the directory has a cluster.
+func (f *Directory) hasCluster() bool { return slices.ContainsFunc(f.MasterNames(), f.hasIntent) }
 
 // interrupted reports whether bootstrap or restore has begun on a master, and not finished.
 func (f *Directory) interrupted(name string) bool {
@@ -50,15 +50,15 @@ func (f *Directory) interrupted(name string) bool {
 
 // setUps returns the command for each master that cannot simply boot.
 func (f *Directory) setUps(who joining) map[string]setUp {
-	all, founded := map[string]setUp{}, f.founded()
+	all, founded := map[string]setUp{}, f.hasCluster()
 	for _, name := range f.MasterNames() {
 		switch {
 		case !founded && !who.restores:
-			all[name] = found
+			all[name] = bootstrapMaster
 		case slices.Contains(who.joins, name), !f.hasIntent(name):
 			all[name] = rejoin
 		case f.interrupted(name) && who.to.Cause != etcddata.Recovering: // after a recovery its agent takes over
-			all[name] = found
+			all[name] = bootstrapMaster
 		}
 	}
 	return all
@@ -137,12 +137,12 @@ func (f *Directory) joining(stopped []string) (joining, error) {
 	}
 	j, err := whoJoins(f.MasterNames(), empty, all)
 	if err != nil {
-		return j, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("choose the one to keep; for the other: %s", f.anew("MASTER"))
+		return j, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("choose the one to keep; for the other: %s", f.rejoinHint("MASTER"))
 	}
 	for _, name := range j.joins {
 		if j.to.LeftBy(f.Layout(name).State()) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s was rolled back, but %s was not", name, strings.Join(j.in, " and ")).
-				WithHint("hactl restore --root %s --put-back DIR, on each; or, to keep the restored cluster: %s", plain.Word(filepath.Join(f.Dir, j.in[0])), f.anew(name))
+				WithHint("hactl restore --root %s --put-back DIR, on each; or, to keep the restored cluster: %s", plain.Word(filepath.Join(f.Dir, j.in[0])), f.rejoinHint(name))
 		}
 		if !slices.Contains(stopped, name) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s must join the restored cluster, but it runs with its old data", name).
@@ -152,9 +152,9 @@ func (f *Directory) joining(stopped []string) (joining, error) {
 	return j, nil
 }
 
-// anew returns the commands with which a master joins the others as an empty one. They keep its
+// rejoinHint returns the commands with which a master joins the others as an empty one. They keep its
 // old directory.
-func (f *Directory) anew(name string) string {
+func (f *Directory) rejoinHint(name string) string {
 	dir := filepath.Join(f.Dir, name)
 	return fmt.Sprintf("%s; mv %s %s; %s", Command(f.Dir, "down"), plain.Word(dir), plain.Word(dir+".old"), Command(f.Dir, "up"))
 }
@@ -164,12 +164,12 @@ func (f *Directory) anew(name string) string {
 func (f *Directory) checkQuorum(stopped []string) error {
 	who, err := f.joining(stopped)
 	if err != nil || len(who.joins) == 0 {
-		return nil //nolint:nilerr // prepare finds the same error, after it has tried to mend the files
+		return nil //nolint:nilerr // prepare finds the same error, after it has tried to repair the files
 	}
-	var left []etcddata.Holding
+	var left []etcddata.DataStatus
 	for _, name := range who.in {
 		l := f.Layout(name)
-		left = append(left, etcddata.ReadHolding(l.State(), l.EtcdData()))
+		left = append(left, etcddata.ReadDataStatus(l.State(), l.EtcdData()))
 	}
 	if quorate(left) {
 		return nil
@@ -180,16 +180,16 @@ func (f *Directory) checkQuorum(stopped []string) error {
 
 // quorate reports whether members with these data can elect a leader, according to the newest of them. If
 // none can be read, nobody knows, and they may try.
-func quorate(held []etcddata.Holding) bool {
-	var newest etcddata.Holding
+func quorate(held []etcddata.DataStatus) bool {
+	var newest etcddata.DataStatus
 	for _, h := range held {
-		if h.State == etcddata.DataWhole && h.Newer(newest) {
+		if h.State == etcddata.DataIntact && h.Newer(newest) {
 			newest = h
 		}
 	}
 	n := 0
 	for _, h := range held {
-		if h.State == etcddata.DataWhole && slices.Contains(newest.Voters, h.MemberID) {
+		if h.State == etcddata.DataIntact && slices.Contains(newest.Voters, h.MemberID) {
 			n++
 		}
 	}

@@ -128,8 +128,8 @@ func TestWhichMastersRunBootstrap(t *testing.T) {
 			}
 		}
 		who, err := f.prepare(t.Context(), f.Hosts(), cfg)
-		if got := slices.Sorted(maps.Keys(f.setUps(who))); err != nil || len(who.lost) > 0 || f.founded() != c.founded || !slices.Equal(got, c.want) {
-			t.Errorf("%s: %v, want %v; founded: %v; %+v, %v", c.what, got, c.want, f.founded(), who, err)
+		if got := slices.Sorted(maps.Keys(f.setUps(who))); err != nil || len(who.lost) > 0 || f.hasCluster() != c.founded || !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v; founded: %v; %+v, %v", c.what, got, c.want, f.hasCluster(), who, err)
 		}
 	}
 }
@@ -262,18 +262,18 @@ func TestLostDataAreReportedAtOnce(t *testing.T) {
 // A restored cluster begins with one member, which lets the others join. Once they have joined, it needs
 // them.
 func TestQuorate(t *testing.T) {
-	held := func(id string, index uint64, voters ...string) etcddata.Holding {
-		return etcddata.Holding{State: etcddata.DataWhole, MemberID: id, Term: 2, Index: index, Voters: voters}
+	held := func(id string, index uint64, voters ...string) etcddata.DataStatus {
+		return etcddata.DataStatus{State: etcddata.DataIntact, MemberID: id, Term: 2, Index: index, Voters: voters}
 	}
 	for what, c := range map[string]struct {
-		held []etcddata.Holding
+		held []etcddata.DataStatus
 		want bool
 	}{
-		"restored a moment ago":        {[]etcddata.Holding{held("a", 5, "a")}, true},
-		"one of three":                 {[]etcddata.Holding{held("a", 9, "a", "b", "c")}, false},
-		"two of three":                 {[]etcddata.Holding{held("a", 9, "a", "b", "c"), held("b", 8, "a", "b", "c")}, true},
-		"one of two, and a former one": {[]etcddata.Holding{held("a", 9, "a", "b"), held("c", 8, "a", "b", "c")}, false},
-		"damaged":                      {[]etcddata.Holding{held("a", 9, "a", "b", "c"), {State: etcddata.DataDamaged, MemberID: "b"}}, false},
+		"restored a moment ago":        {[]etcddata.DataStatus{held("a", 5, "a")}, true},
+		"one of three":                 {[]etcddata.DataStatus{held("a", 9, "a", "b", "c")}, false},
+		"two of three":                 {[]etcddata.DataStatus{held("a", 9, "a", "b", "c"), held("b", 8, "a", "b", "c")}, true},
+		"one of two, and a former one": {[]etcddata.DataStatus{held("a", 9, "a", "b"), held("c", 8, "a", "b", "c")}, false},
+		"damaged":                      {[]etcddata.DataStatus{held("a", 9, "a", "b", "c"), {State: etcddata.DataDamaged, MemberID: "b"}}, false},
 		"nothing":                      {nil, true},
 	} {
 		if got := quorate(c.held); got != c.want {

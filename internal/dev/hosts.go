@@ -57,7 +57,7 @@ func (f *Directory) running(ctx context.Context, host string) (bool, error) {
 
 // Runs reports whether any host of the cluster runs.
 func (f *Directory) Runs(ctx context.Context) bool {
-	running, _ := f.which(ctx, f.Hosts(), true)
+	running, _ := f.filterHosts(ctx, f.Hosts(), true)
 	return len(running) > 0
 }
 
@@ -117,9 +117,9 @@ func (f *Directory) startHost(ctx context.Context, host, hactl string, flags ...
 // stopHosts stops hosts simultaneously, and ignores those that are not running. If no master
 // remains, the API servers are stopped first, while etcd has its quorum.
 func (f *Directory) stopHosts(ctx context.Context, hosts []string, progress io.Writer) error {
-	running, unknown := f.which(ctx, hosts, true)
+	running, unknown := f.filterHosts(ctx, hosts, true)
 	others := slices.DeleteFunc(f.MasterNames(), func(m string) bool { return slices.Contains(hosts, m) })
-	if left, err := f.which(ctx, others, true); err == nil && len(left) == 0 {
+	if left, err := f.filterHosts(ctx, others, true); err == nil && len(left) == 0 {
 		f.endAPIServers(ctx, running, progress)
 	}
 	var g errgroup.Group
@@ -246,7 +246,7 @@ func DryDown(ctx context.Context, dir string, purge bool, progress io.Writer) er
 		return err
 	}
 	if f != nil {
-		running, err := f.which(ctx, f.Hosts(), true)
+		running, err := f.filterHosts(ctx, f.Hosts(), true)
 		if err != nil {
 			return err
 		}
@@ -331,7 +331,7 @@ func (f *Directory) Start(ctx context.Context, host, hactl string) error {
 // Wake starts all hosts that do not run, and does not wait until they serve. Those that have lost
 // their files stay off.
 func (f *Directory) Wake(ctx context.Context, hactl string, progress io.Writer) error {
-	stopped, err := f.which(ctx, f.Hosts(), false)
+	stopped, err := f.filterHosts(ctx, f.Hosts(), false)
 	for _, host := range stopped {
 		if l := f.Layout(host); !ondisk.Exists(l.UnitsFile()) {
 			fmt.Fprintf(progress, "%s: has lost its files in %s, and stays off until the next %s\n", host, l.Root, Command(f.Dir, "up"))

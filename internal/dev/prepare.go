@@ -62,7 +62,7 @@ func (f *Directory) prepare(ctx context.Context, stopped []string, cfg Config) (
 		}
 		return joining{restores: true, joins: names[1:]}, err
 	}
-	if err := f.forgetHalfFounding(); err != nil || !f.founded() {
+	if err := f.removePartialIntents(); err != nil || !f.hasCluster() {
 		return joining{}, err
 	}
 	who, err := f.joining(stopped)
@@ -224,7 +224,7 @@ func (f *Directory) secrets(c *config.Cluster, who joining) (rendezvous.Secrets,
 	names := f.MasterNames()
 	for _, name := range slices.Concat(who.in, names) {
 		s, err := master.ReadSecrets(f.Layout(name), c)
-		if err != nil && !errors.Is(err, master.ErrHalfSecrets) {
+		if err != nil && !errors.Is(err, master.ErrIncompleteSecrets) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		if s != nil {
@@ -279,9 +279,9 @@ func keepForUndo(l layout.Layout, joins bool) error {
 	return nil
 }
 
-// forgetHalfFounding removes the intents of an older release's dev up that was interrupted while it
+// removePartialIntents removes the intents of an older release's dev up that was interrupted while it
 // wrote them. Those name all masters as peers, so nobody could join.
-func (f *Directory) forgetHalfFounding() error {
+func (f *Directory) removePartialIntents() error {
 	var files []string
 	for _, name := range f.MasterNames() {
 		l := f.Layout(name)

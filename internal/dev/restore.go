@@ -82,11 +82,11 @@ func (f *Directory) sameRestore(r *Restore) error {
 			WithHint("%s; then the same command again", Command(f.Dir, "down --purge"))
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s already contains a cluster", f.Dir).
-		WithHint("another --dir; or, to take that cluster back to the backup: %s", f.takeBack())
+		WithHint("another --dir; or, to take that cluster back to the backup: %s", f.restoreHint())
 }
 
-// takeBack are the commands that restore a backup over an existing cluster.
-func (f *Directory) takeBack() string {
+// restoreHint are the commands that restore a backup over an existing cluster.
+func (f *Directory) restoreHint() string {
 	return fmt.Sprintf("%s; hactl restore --root %s FILE; %s",
 		Command(f.Dir, "down"), plain.Word(filepath.Join(f.Dir, f.MasterNames()[0])), Command(f.Dir, "up"))
 }
@@ -121,7 +121,7 @@ func (f *Directory) mustRestore(cfg Config) (bool, error) {
 	case f.hasIntent(first) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()),
 		len(members) > 0 && members[first].ClusterID == "": // the restored cluster runs without this master, which joins it
 		if cfg.Restore != nil {
-			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n", f.Dir, cfg.Restore.backup, f.takeBack())
+			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n", f.Dir, cfg.Restore.backup, f.restoreHint())
 		}
 		return false, nil
 	case cfg.Restore == nil:

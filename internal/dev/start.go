@@ -88,8 +88,8 @@ func shareReports(ask reportFunc) reportFunc {
 // setUp is a command that makes a machine a master.
 type setUp func(context.Context, converge.Config) error
 
-// found is hactl bootstrap. The first master creates the cluster, and the others join as learners.
-func found(ctx context.Context, cfg converge.Config) error {
+// bootstrapMaster is hactl bootstrap. The first master creates the cluster, and the others join as learners.
+func bootstrapMaster(ctx context.Context, cfg converge.Config) error {
 	_, err := bootstrap.Run(ctx, cfg)
 	return err
 }

@@ -68,7 +68,7 @@ func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err er
 		}()
 	}
 
-	missing, err := f.which(ctx, f.Hosts(), false)
+	missing, err := f.filterHosts(ctx, f.Hosts(), false)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -174,7 +174,7 @@ func DryUp(ctx context.Context, cfg Config) error {
 	} else if f, err = openSame(cfg, want); err != nil {
 		return err
 	}
-	stopped, err := f.which(ctx, f.Hosts(), false)
+	stopped, err := f.filterHosts(ctx, f.Hosts(), false)
 	if err = errors.Join(err, f.checkPorts(stopped)); err == nil && len(stopped) > 0 {
 		fmt.Fprintf(cfg.Progress, "would start %s\n", strings.Join(stopped, ", "))
 	}
@@ -297,9 +297,9 @@ func (f *Directory) sameAs(want Info) error {
 			Command(f.Dir, "up"), Command(f.Dir, "down --purge"))
 }
 
-// which returns the hosts whose supervisors run or, with running false, do not run. err lists
+// filterHosts returns the hosts whose supervisors run or, with running false, do not run. err lists
 // those that did not respond.
-func (f *Directory) which(ctx context.Context, hosts []string, running bool) (found []string, err error) {
+func (f *Directory) filterHosts(ctx context.Context, hosts []string, running bool) (found []string, err error) {
 	for _, h := range hosts {
 		up, unknown := f.running(ctx, h)
 		err = errors.Join(err, unknown)

@@ -53,8 +53,8 @@ type Writes struct {
 	Wrong        string `json:"wrong,omitempty"` // what is lost, or contradicts itself; also if that could not be determined
 }
 
-// Seen is what one client noticed.
-type Seen struct {
+// ClientResult is what one client noticed.
+type ClientResult struct {
 	Client string  `json:"client"`
 	What   string  `json:"what"`
 	Gap    float64 `json:"gapSeconds"` // the longest time without a success, or without an event of the watch
@@ -85,7 +85,7 @@ var ErrUnderWay = errors.New("another drill is in progress")
 // If two begin at the same time, at least one of them finds the other's namespace.
 func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 	c.api = apiclient.Over(c.http(), c.Server)
-	if err := c.alone(ctx); err != nil {
+	if err := c.checkNoOtherDrill(ctx); err != nil {
 		return err
 	}
 	name := "hactl-drill-" + strings.ToLower(rand.Text()[:6])
@@ -95,9 +95,9 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 		return fmt.Errorf("create the namespace %s: %w", name, err)
 	}
 	c.namespace, c.path = name, namespaces+"/"+name
-	err := c.alone(ctx)
+	err := c.checkNoOtherDrill(ctx)
 	if err == nil {
-		err = c.furnish(ctx)
+		err = c.prepareNamespace(ctx)
 	}
 	if err != nil {
 		err = errors.Join(err, c.End(ctx))
@@ -105,8 +105,8 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 	return err
 }
 
-// furnish makes the namespace ready for the clients.
-func (c *Clients) furnish(ctx context.Context) error {
+// prepareNamespace makes the namespace ready for the clients.
+func (c *Clients) prepareNamespace(ctx context.Context) error {
 	if err := c.api.Do(ctx, http.MethodPost, c.path+"/configmaps", apiclient.Named("beat"), nil); err != nil {
 		return err
 	}
@@ -130,9 +130,9 @@ func (c *Clients) furnish(ctx context.Context) error {
 	return err
 }
 
-// alone returns ErrUnderWay if there is the namespace of another drill. If its command was killed, the
+// checkNoOtherDrill returns ErrUnderWay if there is the namespace of another drill. If its command was killed, the
 // namespace is deleted as soon as that drill has certainly ended.
-func (c *Clients) alone(ctx context.Context) error {
+func (c *Clients) checkNoOtherDrill(ctx context.Context) error {
 	var others corev1.NamespaceList
 	if err := c.api.Do(ctx, http.MethodGet, namespaces+"?labelSelector="+label, nil, &others); err != nil {
 		return fmt.Errorf("look for other drills: %w", err)
@@ -182,7 +182,7 @@ func (c *Clients) End(ctx context.Context) error {
 type object = map[string]any
 
 // Run runs the clients until ctx ends, and returns what each one noticed.
-func (c *Clients) Run(ctx context.Context) []Seen {
+func (c *Clients) Run(ctx context.Context) []ClientResult {
 	streams := []load.Config{
 		{Name: "new connection", Request: c.request(http.MethodGet, "", nil)},
 		{Name: "kept connection", Request: c.request(http.MethodGet, "", nil), KeepConnections: true},
@@ -217,7 +217,7 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 	wg.Wait()
 	pods := seen("new pods", "new pods that the scheduler has handled", podBeat, results[3])
 	pods.Good = placed
-	return []Seen{
+	return []ClientResult{
 		seen(streams[0].Name, "reads, each over a new connection", beat, results[0]),
 		seen(streams[1].Name, "reads over a persistent connection", beat, results[1]),
 		seen(streams[2].Name, "writes over a persistent connection", beat, results[2]),
@@ -227,8 +227,8 @@ func (c *Clients) Run(ctx context.Context) []Seen {
 }
 
 // seen sums up the requests of a client.
-func seen(client, what string, every time.Duration, results []load.Result) Seen {
-	s := Seen{Client: client, What: what, every: every, Sent: len(results)}
+func seen(client, what string, every time.Duration, results []load.Result) ClientResult {
+	s := ClientResult{Client: client, What: what, every: every, Sent: len(results)}
 	for _, r := range results {
 		if r.Err == nil {
 			s.Good = append(s.Good, r.End)

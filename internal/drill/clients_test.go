@@ -30,7 +30,7 @@ func TestWhatIsLeftOfOtherDrills(t *testing.T) {
 			fmt.Fprintf(w, `{"items":[{"metadata":{"name":"other",%s}}]}`, k.metadata)
 		}))
 		c := &Clients{api: apiclient.Over(api.Client(), api.URL)}
-		err := c.alone(t.Context())
+		err := c.checkNoOtherDrill(t.Context())
 		api.Close()
 		if errors.Is(err, ErrUnderWay) != (what == "under way") || strings.Join(deleted, ", ") != k.deleted {
 			t.Errorf("%s: %v, %s", what, err, deleted)
@@ -49,7 +49,7 @@ func TestPodsAreForbidden(t *testing.T) {
 	}))
 	defer api.Close()
 	c := &Clients{api: apiclient.Over(api.Client(), api.URL)}
-	if err := c.furnish(t.Context()); err == nil || !strings.Contains(err.Error(), "our registry") || !strings.Contains(err.Error(), label) {
+	if err := c.prepareNamespace(t.Context()); err == nil || !strings.Contains(err.Error(), "our registry") || !strings.Contains(err.Error(), label) {
 		t.Error(err)
 	}
 }

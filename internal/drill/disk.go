@@ -21,7 +21,7 @@ const spared = 128 << 20
 type ballast struct {
 	file  *os.File
 	ended chan struct{} // closed by drop
-	idle  chan struct{} // closed when giveWay no longer uses file
+	idle  chan struct{} // closed when keepSpaceFree no longer uses file
 }
 
 // fillDisk uses up all space on dir's disk except spared, and frees some when others need it.
@@ -30,7 +30,7 @@ func fillDisk(dir string) (*ballast, error) {
 	if err != nil {
 		return nil, err
 	}
-	size := give(free, 0)
+	size := ballastSize(free, 0)
 	if size < spared {
 		return nil, fmt.Errorf("the disk of %s has only %d MiB to spare, which is too little for this drill", dir, free>>20)
 	}
@@ -45,12 +45,12 @@ func fillDisk(dir string) (*ballast, error) {
 		return nil, errors.Join(fmt.Errorf("use up the space on the disk of %s: %w", dir, err), f.Close())
 	}
 	b := &ballast{f, make(chan struct{}), make(chan struct{})}
-	go b.giveWay(dir, size)
+	go b.keepSpaceFree(dir, size)
 	return b, nil
 }
 
-// giveWay keeps spared free.
-func (b *ballast) giveWay(dir string, size int64) {
+// keepSpaceFree keeps spared free.
+func (b *ballast) keepSpaceFree(dir string, size int64) {
 	defer close(b.idle)
 	for {
 		select {
@@ -62,7 +62,7 @@ func (b *ballast) giveWay(dir string, size int64) {
 		if err != nil {
 			free = 0
 		}
-		if now := give(free, size); now < size {
+		if now := ballastSize(free, size); now < size {
 			if err := b.file.Truncate(now); err == nil {
 				size = now
 			}
@@ -77,8 +77,8 @@ func (b *ballast) drop() {
 	_ = b.file.Close() // nothing was written
 }
 
-// give returns how large a ballast of this size may be if that much space is free beside it. It is pure.
-func give(free, size int64) int64 { return max(0, size+free-spared) }
+// ballastSize returns how large a ballast of this size may be if that much space is free beside it. It is pure.
+func ballastSize(free, size int64) int64 { return max(0, size+free-spared) }
 
 // room returns how much space any process can still use on dir's disk, without making a kubelet evict pods.
 func room(dir string) (int64, error) {

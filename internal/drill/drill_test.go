@@ -316,7 +316,7 @@ var judgements = []struct {
 var misjudgements = map[string]func(r *status.Report, on string){
 	"a sick cluster gets one more failure": func(r *status.Report, _ string) { r.Verdict = status.Healthy },
 	"what somebody has drained is no reason": func(r *status.Report, _ string) {
-		r.Reasons = slices.DeleteFunc(r.Reasons, func(x status.Reason) bool { return slices.Contains(undone, x.Code) })
+		r.Reasons = slices.DeleteFunc(r.Reasons, func(x status.Reason) bool { return slices.Contains(conflictingCodes, x.Code) })
 	},
 	"nobody needs to be left": func(r *status.Report, _ string) {
 		r.APIServers = append(r.APIServers, status.APIServer{Master: "m2"}, status.APIServer{Master: "m3"})
@@ -368,7 +368,7 @@ func TestReport(t *testing.T) {
 	r := Report{
 		Cluster: "prod", Drill: "kill-apiserver", Master: "m2", By: `<script>alert("ada")</script>`, Began: at, Harmed: at.Add(time.Second), Healed: at.Add(3 * time.Second),
 		Well: at.Add(4 * time.Second), MaxGap: 2,
-		Clients: []Seen{{Client: "writer", Gap: 1.5, Good: []time.Time{at, at.Add(beat), at.Add(2 * time.Second)}, every: beat}},
+		Clients: []ClientResult{{Client: "writer", Gap: 1.5, Good: []time.Time{at, at.Add(beat), at.Add(2 * time.Second)}, every: beat}},
 		Events:  []event.Event{{Time: at.Add(1500 * time.Millisecond), Master: "m2", Unit: "kube-apiserver", Action: "ended"}},
 	}
 	if r.Judge(); !r.Passed {
@@ -401,11 +401,11 @@ func TestReport(t *testing.T) {
 	}
 	ledger := filepath.Join(t.TempDir(), "drills.json")
 	for range kept + 2 {
-		if err := Keep(ledger, r); err != nil {
+		if err := AppendToLedger(ledger, r); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if all, err := Kept(ledger); err != nil || len(all) != kept || all[0].Drill != r.Drill {
+	if all, err := ReadLedger(ledger); err != nil || len(all) != kept || all[0].Drill != r.Drill {
 		t.Errorf("%d are kept, %v", len(all), err)
 	}
 }

@@ -131,14 +131,14 @@ func holder(singleton string) func(*status.Report) []string {
 	}
 }
 
-// undone are states in which the cluster can be healthy, but which a drill's repair would end, which would
+// conflictingCodes are states in which the cluster can be healthy, but which a drill's repair would end, which would
 // disturb its clients, or which it would disturb.
-var undone = []string{status.CodeBackendDrained, status.CodeSingletonPaused, status.CodeWatchdogPaused, status.CodeUpgrade}
+var conflictingCodes = []string{status.CodeBackendDrained, status.CodeSingletonPaused, status.CodeWatchdogPaused, status.CodeUpgrade}
 
 // Judge chooses the master on which to cause f: on, unless that is empty. It returns an error if f must not
 // be caused now. here is the master on which this command runs, if any: a whole machine only fails elsewhere.
 func Judge(r *status.Report, f Fault, on, here string) (string, error) {
-	can, err := Able(r, f, here)
+	can, err := Candidates(r, f, here)
 	switch {
 	case err != nil:
 		return "", err
@@ -152,8 +152,8 @@ func Judge(r *status.Report, f Fault, on, here string) (string, error) {
 	return on, nil
 }
 
-// Able returns the masters on which f can be caused now: at least one, or an error.
-func Able(r *status.Report, f Fault, here string) ([]string, error) {
+// Candidates returns the masters on which f can be caused now: at least one, or an error.
+func Candidates(r *status.Report, f Fault, here string) ([]string, error) {
 	if !r.ControlPlaneHealthy() {
 		why := "part of its state is unknown"
 		if len(r.Reasons) > 0 {
@@ -162,7 +162,7 @@ func Able(r *status.Report, f Fault, here string) ([]string, error) {
 		return nil, fmt.Errorf("the cluster is %s: %s", r.Verdict, why)
 	}
 	for _, reason := range r.Reasons {
-		if slices.Contains(undone, reason.Code) {
+		if slices.Contains(conflictingCodes, reason.Code) {
 			return nil, fmt.Errorf("not now: %s", reason.Text)
 		}
 	}

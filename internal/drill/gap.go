@@ -94,8 +94,8 @@ func split(events []event.Event, since, until time.Time) Split {
 }
 
 // Worst returns the client with the longest gap.
-func (r *Report) Worst() Seen {
-	w := Seen{Client: "-"}
+func (r *Report) Worst() ClientResult {
+	w := ClientResult{Client: "-"}
 	for _, c := range r.Clients {
 		if c.Gap > w.Gap {
 			w = c

@@ -10,9 +10,9 @@ import (
 // kept is how many results a ledger keeps: the latest ones.
 const kept = 100
 
-// Keep adds a result to the ledger at path, without its events.
-func Keep(path string, r Report) error {
-	all, err := Kept(path)
+// AppendToLedger adds a result to the ledger at path, without its events.
+func AppendToLedger(path string, r Report) error {
+	all, err := ReadLedger(path)
 	if err != nil {
 		return err
 	}
@@ -21,8 +21,8 @@ func Keep(path string, r Report) error {
 	return jsonfile.Compact.Write(path, all[max(0, len(all)-kept):])
 }
 
-// Kept returns the results in the ledger at path, the oldest first.
-func Kept(path string) ([]*Report, error) {
+// ReadLedger returns the results in the ledger at path, the oldest first.
+func ReadLedger(path string) ([]*Report, error) {
 	all, err := jsonfile.Read[[]*Report](path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return []*Report{}, nil

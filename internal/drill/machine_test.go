@@ -83,13 +83,13 @@ func TestAFullDiskKeepsSomeRoom(t *testing.T) {
 		}
 		return true
 	}
-	if !keeps(give) {
+	if !keeps(ballastSize) {
 		t.Error("it does not")
 	}
 	for what, mistake := range map[string]func(free, size int64) int64{
 		"all of the room is taken":  func(free, size int64) int64 { return size + free },
-		"it does not give way":      func(free, size int64) int64 { return max(size, give(free, size)) },
-		"it is not full":            func(free, size int64) int64 { return max(0, give(free, size)-1) },
+		"it does not give way":      func(free, size int64) int64 { return max(size, ballastSize(free, size)) },
+		"it is not full":            func(free, size int64) int64 { return max(0, ballastSize(free, size)-1) },
 		"more is given than it has": func(free, size int64) int64 { return size + free - spared },
 	} {
 		if keeps(mistake) {

@@ -8,8 +8,8 @@ import (
 	"github.com/hactl/hactl/internal/base/lenient"
 )
 
-// farthest is how far in the future a drill may begin.
-const farthest = 7 * 24 * time.Hour
+// maxStartDelay is how far in the future a drill may begin.
+const maxStartDelay = 7 * 24 * time.Hour
 
 // Moment returns the time that a user means: a time of day (the next one, in now's zone), a date and time (see
 // lenient.Time), or a duration from now. An empty text gives the zero time.
@@ -24,7 +24,7 @@ func Moment(text string, now time.Time) (time.Time, error) {
 		return time.Time{}, fmt.Errorf("%q %w; want one like 02:30, 2027-01-31T02:30:00Z or 10m", text, err)
 	case at.Before(now):
 		return time.Time{}, fmt.Errorf("%s is in the past", text)
-	case at.Sub(now) > farthest:
+	case at.Sub(now) > maxStartDelay:
 		return time.Time{}, fmt.Errorf("%s is more than 7 days from now", text)
 	}
 	return at, nil

@@ -25,7 +25,7 @@ func TestNoMachineFailsBeyondTheLimitOfSilentNodes(t *testing.T) {
 			if f.Name != "cut-power" && f.Name != "kill-apiserver" {
 				continue
 			}
-			if _, err := Able(r, f, ""); (err != nil) != (c.refused && f.Name == "cut-power") {
+			if _, err := Candidates(r, f, ""); (err != nil) != (c.refused && f.Name == "cut-power") {
 				t.Errorf("%s with %+v: %v", f.Name, c.nodes, err)
 			}
 		}

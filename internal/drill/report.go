@@ -22,22 +22,22 @@ var reportPage string
 
 // Report is the result of a drill, as `hactl drill run -o json` prints it.
 type Report struct {
-	Cluster string        `json:"cluster"`
-	Drill   string        `json:"drill"`
-	What    string        `json:"what"`
-	Master  string        `json:"master"` // on which the failure was caused
-	By      string        `json:"by"`
-	Reason  string        `json:"reason,omitempty"`
-	Began   time.Time     `json:"began"` // when the clients began
-	Harmed  time.Time     `json:"harmed"`
-	Healed  time.Time     `json:"healed"`
-	Well    time.Time     `json:"well,omitzero"` // when the cluster was healthy again; zero: it was not
-	MaxGap  float64       `json:"maxGapSeconds,omitempty"`
-	Passed  bool          `json:"passed"`
-	Error   string        `json:"error,omitempty"` // why the drill did not go as planned
-	Clients []Seen        `json:"clients"`
-	Writes  Writes        `json:"writes,omitzero"`
-	Events  []event.Event `json:"events"` // since the failure
+	Cluster string         `json:"cluster"`
+	Drill   string         `json:"drill"`
+	What    string         `json:"what"`
+	Master  string         `json:"master"` // on which the failure was caused
+	By      string         `json:"by"`
+	Reason  string         `json:"reason,omitempty"`
+	Began   time.Time      `json:"began"` // when the clients began
+	Harmed  time.Time      `json:"harmed"`
+	Healed  time.Time      `json:"healed"`
+	Well    time.Time      `json:"well,omitzero"` // when the cluster was healthy again; zero: it was not
+	MaxGap  float64        `json:"maxGapSeconds,omitempty"`
+	Passed  bool           `json:"passed"`
+	Error   string         `json:"error,omitempty"` // why the drill did not go as planned
+	Clients []ClientResult `json:"clients"`
+	Writes  Writes         `json:"writes,omitzero"`
+	Events  []event.Event  `json:"events"` // since the failure
 
 	ended time.Time // when the clients ended
 }
@@ -76,7 +76,7 @@ func (r *Report) Write(w io.Writer) error {
 	}
 	for _, e := range r.Events {
 		node, ofNode := strings.CutPrefix(e.Unit, "node/")
-		if words := cmp.Or(status.StageWords(e.Action), map[string]string{"back": "back"}[e.Action]); ofNode && words != "" {
+		if words := cmp.Or(status.DescribeStage(e.Action), map[string]string{"back": "back"}[e.Action]); ofNode && words != "" {
 			fmt.Fprintf(&failures, "after %s: node %s is %s\n", seconds(e.Time.Sub(r.Harmed).Seconds()), plain.Text(node), words)
 		}
 	}
@@ -115,7 +115,7 @@ var reportTemplate = template.Must(template.New("report").Funcs(template.FuncMap
 
 // strip is one client's line in the picture.
 type strip struct {
-	Seen
+	ClientResult
 	Good []span // in which it was served
 }
 
@@ -164,7 +164,7 @@ func KeepUnlessReport(file string, notes io.Writer) error {
 // view is what the page shows of one drill.
 type view struct {
 	*Report
-	Longest       Seen
+	Longest       ClientResult
 	Strips        []strip
 	Harm, Healing float64
 	Events        []timedEvent

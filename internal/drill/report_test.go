@@ -10,7 +10,7 @@ func TestTheReportSaysWhyRequestsFailed(t *testing.T) {
 	harmed := time.Now()
 	r := Report{
 		Harmed: harmed, Healed: harmed.Add(15 * time.Second), Well: harmed.Add(16 * time.Second),
-		Clients: []Seen{{Client: "reader"}, {Client: "writer", Failed: 2, Why: "reset\x1b[2J"}},
+		Clients: []ClientResult{{Client: "reader"}, {Client: "writer", Failed: 2, Why: "reset\x1b[2J"}},
 	}
 	r.Judge()
 	var out strings.Builder

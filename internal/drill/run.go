@@ -18,7 +18,7 @@ const (
 // Run is one drill, from its clients' first request until the cluster is healthy again.
 type Run struct {
 	// Work runs the clients until ctx ends, and returns what each one noticed.
-	Work func(ctx context.Context) []Seen
+	Work func(ctx context.Context) []ClientResult
 	// Check returns an error if the failure must not be caused after all: time has passed since the
 	// user was asked.
 	Check func(ctx context.Context) error
@@ -34,7 +34,7 @@ type Run struct {
 func (x Run) Do(ctx context.Context, r *Report) error {
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	done := make(chan []Seen, 1)
+	done := make(chan []ClientResult, 1)
 	r.Began = time.Now()
 	go func() { done <- x.Work(working) }()
 	sleep.For(ctx, quiet)

@@ -28,11 +28,11 @@ func TestInterrupted(t *testing.T) {
 			defer cancel()
 			r := &Report{}
 			err := Run{
-				Work: func(ctx context.Context) []Seen {
+				Work: func(ctx context.Context) []ClientResult {
 					_ = u.did("work")
 					<-ctx.Done()
 					_ = u.did("rest")
-					return []Seen{{Client: "writer"}}
+					return []ClientResult{{Client: "writer"}}
 				},
 				Check: func(context.Context) error { return nil },
 				Harm:  func(context.Context) error { return u.did("harm") },
@@ -57,7 +57,7 @@ func TestSickAfterAll(t *testing.T) {
 		never := func(context.Context) error { t.Error("something was done"); return nil }
 		r := &Report{}
 		err := Run{
-			Work:  func(ctx context.Context) []Seen { <-ctx.Done(); return nil },
+			Work:  func(ctx context.Context) []ClientResult { <-ctx.Done(); return nil },
 			Check: func(context.Context) error { return sick },
 			Harm:  never, Heal: never,
 		}.Do(t.Context(), r)
@@ -85,13 +85,13 @@ func TestWhatAGapWasFor(t *testing.T) {
 		{[]event.Event{is(600, "holds", "elected"), is(700, "ended", "")}, "start 0.40 s, unknown 0.60 s"},
 		{[]event.Event{is(-5, "ended", ""), is(600, "leads", "as found"), is(1200, "active", "")}, "unknown 1.00 s"},
 	} {
-		r := Report{Harmed: at, ended: ms(2000), Events: k.events, Clients: []Seen{{Good: []time.Time{ms(-300), ms(-10), ms(1000), ms(1500), ms(1990)}, every: beat}}}
+		r := Report{Harmed: at, ended: ms(2000), Events: k.events, Clients: []ClientResult{{Good: []time.Time{ms(-300), ms(-10), ms(1000), ms(1500), ms(1990)}, every: beat}}}
 		r.Measure()
 		if c := r.Clients[0]; c.Gap != 1 || c.Split.String() != k.want {
 			t.Errorf("%v: %v, %s, want %s", k.events, c.Gap, c.Split, k.want)
 		}
 	}
-	r := Report{Harmed: at, ended: ms(900), Clients: []Seen{{Good: []time.Time{ms(100)}, every: time.Second}, {Good: nil, every: beat}}}
+	r := Report{Harmed: at, ended: ms(900), Clients: []ClientResult{{Good: []time.Time{ms(100)}, every: time.Second}, {Good: nil, every: beat}}}
 	r.Measure()
 	if c := r.Clients; c[0].Gap != 0.8 || c[0].Split != (Split{}) || c[1].Gap != 0.9 || c[1].Split.Unknown != 0.9 {
 		t.Errorf("one that ends with the clients, a rhythm, and nothing at all: %+v", c)
@@ -150,7 +150,7 @@ func TestWhenThereWasAFailure(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			r := &Report{}
 			err := Run{
-				Work:  func(ctx context.Context) []Seen { <-ctx.Done(); return nil },
+				Work:  func(ctx context.Context) []ClientResult { <-ctx.Done(); return nil },
 				Check: func(context.Context) error { return nil },
 				Harm:  func(context.Context) error { return k.harm },
 				Heal:  func(context.Context) error { return k.heal },
@@ -174,7 +174,7 @@ func TestWhatIsSound(t *testing.T) {
 	}{
 		"healthy again":                  {func(r *Report) { r.Events = told("cut-power", resultOK) }, true, true},
 		"after the failure":              {func(r *Report) { r.Events = told(healAction, "the agent starts") }, true, true},
-		"a client waited":                {func(r *Report) { r.MaxGap, r.Clients = 1, []Seen{{Gap: 2}} }, true, false},
+		"a client waited":                {func(r *Report) { r.MaxGap, r.Clients = 1, []ClientResult{{Gap: 2}} }, true, false},
 		"writes are lost":                {func(r *Report) { r.Writes.Wrong = "lost" }, false, false},
 		"did not become healthy":         {func(r *Report) { r.Well = time.Time{} }, false, false},
 		"failed: interrupted":            {func(r *Report) { r.Error = "interrupted" }, false, false},

@@ -118,10 +118,10 @@ func (t *Target) Do(ctx context.Context, o Request) error {
 	}
 	latest.Wake(t.ordered)
 	if o.Unit == t.Own && o.Action != Drain || o.Action == CutPower {
-		t.tell(o, string(o.Action), nil) // afterwards it could not be recorded
+		t.recordEvent(o, string(o.Action), nil) // afterwards it could not be recorded
 		time.AfterFunc(answered, func() {
 			if err := t.Harm(context.WithoutCancel(ctx), o); err != nil {
-				t.tell(o, string(o.Action), err)
+				t.recordEvent(o, string(o.Action), err)
 			}
 		})
 		return nil
@@ -130,7 +130,7 @@ func (t *Target) Do(ctx context.Context, o Request) error {
 	if err != nil {
 		err = errors.Join(err, t.heal(ctx, o))
 	}
-	t.tell(o, string(o.Action), err)
+	t.recordEvent(o, string(o.Action), err)
 	return err
 }
 
@@ -231,7 +231,7 @@ func (t *Target) Heal(ctx context.Context) error {
 	err = t.heal(ctx, *o)
 	// It is tried again each second, which must not displace all other events.
 	if err == nil || !t.unhealed {
-		t.tell(*o, healAction, err)
+		t.recordEvent(*o, healAction, err)
 	}
 	if err != nil && !t.unhealed {
 		t.Logger.Error("a drill cannot be ended yet", "unit", o.Unit, "err", err)
@@ -287,7 +287,7 @@ const (
 	resultOK    = "ok"
 )
 
-func (t *Target) tell(o Request, action string, err error) {
+func (t *Target) recordEvent(o Request, action string, err error) {
 	e := event.Event{Source: eventSource, Unit: o.Unit, Action: action, Reason: o.Drill, Detail: o.Reason, By: o.By, Result: resultOK}
 	if err != nil {
 		e.Result = err.Error()

@@ -28,9 +28,9 @@ func vipHolder(r *status.Report) []string {
 	return nil
 }
 
-// Aim is like Judge, but prefers the holder of the virtual IP, through which the clients go.
-func Aim(r *status.Report, f Fault, on, here string) (string, error) {
-	if can, _ := Able(r, f, here); on == "" && slices.Contains(can, r.VIP.HeldBy()) {
+// ChooseTarget is like Judge, but prefers the holder of the virtual IP, through which the clients go.
+func ChooseTarget(r *status.Report, f Fault, on, here string) (string, error) {
+	if can, _ := Candidates(r, f, here); on == "" && slices.Contains(can, r.VIP.HeldBy()) {
 		on = r.VIP.HeldBy()
 	}
 	return Judge(r, f, on, here)

@@ -70,12 +70,12 @@ func (m *Member) admitStream(srv any, ss grpc.ServerStream, info *grpc.StreamSer
 // answerWhileStopping refuses calls to a member that was just removed, or is stopping, because
 // etcd panics if it is asked for its status then.
 func (m *Member) answerWhileStopping(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (resp any, err error) {
-	if m.ending() {
+	if m.isStopping() {
 		return nil, rpctypes.ErrGRPCStopped
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			if !m.ending() {
+			if !m.isStopping() {
 				panic(r)
 			}
 			resp, err = nil, rpctypes.ErrGRPCStopped
@@ -84,8 +84,8 @@ func (m *Member) answerWhileStopping(ctx context.Context, req any, _ *grpc.Unary
 	return handler(ctx, req)
 }
 
-// ending reports whether the member was removed, or its server is stopping.
-func (m *Member) ending() bool {
+// isStopping reports whether the member was removed, or its server is stopping.
+func (m *Member) isStopping() bool {
 	s := m.server.Load()
 	if s == nil {
 		return false

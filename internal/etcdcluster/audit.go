@@ -198,7 +198,8 @@ func votersOf(s *etcdserver.EtcdServer) (others []*membership.Member, ids []uint
 		if v.IsLearner {
 			continue
 		}
-		switch ids = append(ids, uint64(v.ID)); v.ID {
+		ids = append(ids, uint64(v.ID))
+		switch v.ID {
 		case s.MemberID():
 		case s.Leader():
 			others = slices.Insert(others, 0, v)

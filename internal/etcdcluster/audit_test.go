@@ -37,7 +37,7 @@ func TestOneDamagedMemberStopsOnlyItself(t *testing.T) {
 	good[1].Start()
 	good[1].WaitSaid("READY=1")
 	membertest.WantErr(t, bad.Wait(), ErrCorrupt)
-	if h := etcddata.ReadHolding(bad.Cfg.StateDir, bad.Cfg.DataDir); h.State != etcddata.DataDamaged || !h.Differs || h.Index == 0 {
+	if h := etcddata.ReadDataStatus(bad.Cfg.StateDir, bad.Cfg.DataDir); h.State != etcddata.DataDamaged || !h.Differs || h.Index == 0 {
 		t.Errorf("the agent and a recovery are told %+v", h)
 	}
 	membertest.MustPut(t, good[0], "other", "v")

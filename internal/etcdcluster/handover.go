@@ -22,7 +22,7 @@ func (m *Member) handOver(s *etcdserver.EtcdServer) {
 	defer cancel()
 	to, err := election.HandOver(ctx, m.cfg, s)
 	switch {
-	case errors.Is(err, election.ErrNobody):
+	case errors.Is(err, election.ErrNoOtherVoter):
 		m.cfg.Logger.Info("no other voter can take over the leadership", "member", m.cfg.Name)
 	case err != nil:
 		m.metrics.moves.WithLabelValues("failed").Inc()

@@ -109,7 +109,7 @@ func (m *Member) Run(ctx context.Context) error {
 	for startsAgain(err) {
 		m.cfg.Logger.Info("etcd member restarts", "member", m.cfg.Name, "why", err)
 		if errors.Is(err, errNobodyToJoin) {
-			m.askForTime()
+			m.extendStartTimeout()
 			m.status("waiting: %v", err)
 			if !sleep.For(ctx, joinPause) {
 				return nil
@@ -227,7 +227,7 @@ func (m *Member) start(ctx, streams context.Context, plan startPlan) (*embed.Etc
 			}
 			return r.e, nil
 		case <-ticker.C:
-			m.askForTime()
+			m.extendStartTimeout()
 		case <-stop:
 			giveUp, stop = time.After(m.cfg.CloseTimeout), nil
 		case <-giveUp:
@@ -293,7 +293,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 	began := time.Now()
 	ticker := time.NewTicker(startExtension / 3)
 	defer ticker.Stop()
-	m.askForTime()
+	m.extendStartTimeout()
 	quorum := e.Server.ReadyNotify()
 	compared := make(chan error, 1)
 	var ready <-chan time.Time
@@ -363,7 +363,7 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			background.Go(func() { m.serveBacklog(ctx, e.Server) })
 			background.Go(func() { standin.ServeOwn(ctx, m.cfg, e) })
 		case <-ticker.C:
-			m.askForTime()
+			m.extendStartTimeout()
 		case <-ctx.Done():
 			return nil
 		case <-e.Server.StopNotify():
@@ -377,8 +377,8 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 	}
 }
 
-// askForTime asks the supervisor for more time, because the member is still starting.
-func (m *Member) askForTime() {
+// extendStartTimeout asks the supervisor for more time, because the member is still starting.
+func (m *Member) extendStartTimeout() {
 	m.cfg.Notify(fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", startExtension.Microseconds()))
 	m.status("waiting for a quorum")
 }

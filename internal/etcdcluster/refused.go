@@ -28,7 +28,7 @@ func (m *Member) forgetRefusedChange(started <-chan struct{}) bool {
 	}
 }
 
-// ReplayedAddition is called when a restart reads that the member with this ID was added. If the
+// replayedAddition is called when a restart reads that the member with this ID was added. If the
 // database has never heard of it, the last process was killed before the snapshot. etcd cannot drop
 // such a peer, so the server writes the snapshot now, and starts again.
 func (m *Member) replayedAddition(id string, plan startPlan, started <-chan struct{}) {

@@ -36,27 +36,27 @@ func (m *Member) awaitVote(ctx context.Context, plan startPlan) (leave func(), e
 	said := ""
 	for began := time.Now(); ; {
 		// The mark comes first. So of two members that ask at the same time, at least one sees the other.
-		if leave, err = etcddata.Mark(m.cfg.StateDir, etcddata.RunningPart); err != nil || !plan.restart {
+		if leave, err = etcddata.LockPart(m.cfg.StateDir, etcddata.RunningPart); err != nil || !plan.restart {
 			return leave, err
 		}
 		s, silent := m.compareHistories(ctx, len(plan.at.others) == 0)
 		next, why := s.decide()
 		settled := slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Serves || p.Led })
-		if next == goOn && silent > 0 && !settled && s.mayBeOutdated() && time.Since(began) < bootWait {
+		if next == proceed && silent > 0 && !settled && s.mayBeOutdated() && time.Since(began) < bootWait {
 			next, why = holdBack, "not all masters have said how recent their data is"
 		}
-		if next == goOn {
+		if next == proceed {
 			return leave, m.noteDiverged("")
 		}
 		leave()
 		if next != holdBack {
-			return leave, m.stayOut(next, why)
+			return leave, m.refuseToRun(next, why)
 		}
 		if why != said {
 			said = why
 			m.cfg.Logger.Info("etcd member waits", "member", m.cfg.Name, "why", why)
 		}
-		m.askForTime()
+		m.extendStartTimeout()
 		m.status("waiting: %s", why)
 		pause := holdPause
 		if s.damaged {
@@ -83,7 +83,7 @@ func (m *Member) guardHistory(ctx context.Context, led func() bool) error {
 		if !is || !was {
 			s, _ := m.compareHistories(ctx, true)
 			if next, why := s.decide(); next == diverged {
-				return m.stayOut(next, why)
+				return m.refuseToRun(next, why)
 			}
 		}
 		was = is
@@ -91,8 +91,8 @@ func (m *Member) guardHistory(ctx context.Context, led func() bool) error {
 	return nil
 }
 
-// stayOut records why the member does not run, and returns the refusal.
-func (m *Member) stayOut(c historyAction, why string) error {
+// refuseToRun records why the member does not run, and returns the refusal.
+func (m *Member) refuseToRun(c historyAction, why string) error {
 	if c == outdated {
 		return errors.Join(refuse(ErrOutdated, "%s: %s", m.cfg.Name, why).
 			WithHint("its agent rebuilds it, and keeps the old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name),

@@ -17,7 +17,7 @@ import (
 type historyAction int
 
 const (
-	goOn     historyAction = iota
+	proceed  historyAction = iota
 	holdBack               // for now: it must not vote
 	outdated               // it has forgotten entries, and cannot catch up as the member that it is
 	diverged               // it has acknowledged writes that others have replaced with their own
@@ -71,7 +71,7 @@ func (s historyView) decide() (historyAction, string) {
 			return holdBack, fmt.Sprintf("%s has acknowledged writes that are missing here and on %s, and must lead first", ahead.Master, mastersOf(alike))
 		}
 	}
-	return goOn, ""
+	return proceed, ""
 }
 
 // isConfirmed reports whether a quorum, or a member with a leader, is known to share this member's

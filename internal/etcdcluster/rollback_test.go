@@ -31,22 +31,22 @@ var courses = map[string]struct {
 	peers  []peerHistory
 	want   historyAction
 }{
-	"nobody answers":                     {"abc", false, nil, goOn},
-	"it was only off":                    {"abc", false, []peerHistory{logAt("b", 20, "runs"), logAt("c", 20, "runs")}, goOn},
-	"it is the newest":                   {"abc", false, []peerHistory{logAt("b", 5, "runs"), logAt("c", 5, "")}, goOn},
-	"the first of two old ones":          {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "")}, goOn},
+	"nobody answers":                     {"abc", false, nil, proceed},
+	"it was only off":                    {"abc", false, []peerHistory{logAt("b", 20, "runs"), logAt("c", 20, "runs")}, proceed},
+	"it is the newest":                   {"abc", false, []peerHistory{logAt("b", 5, "runs"), logAt("c", 5, "")}, proceed},
+	"the first of two old ones":          {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "")}, proceed},
 	"the second of them":                 {"abc", false, []peerHistory{logAt("b", 12, "runs"), logAt("c", 20, "")}, holdBack},
-	"once the newest leads":              {"abc", false, []peerHistory{logAt("b", 12, "runs"), logAt("c", 20, "led")}, goOn},
-	"two old ones of five":               {"abcde", false, []peerHistory{logAt("b", 10, "runs"), logAt("c", 20, "")}, goOn},
+	"once the newest leads":              {"abc", false, []peerHistory{logAt("b", 12, "runs"), logAt("c", 20, "led")}, proceed},
+	"two old ones of five":               {"abcde", false, []peerHistory{logAt("b", 10, "runs"), logAt("c", 20, "")}, proceed},
 	"three of five":                      {"abcde", false, []peerHistory{logAt("b", 10, "runs"), logAt("d", 10, "runs"), logAt("c", 20, "")}, holdBack},
-	"a learner is behind, too":           {"abc", false, []peerHistory{logAt("x", 10, "runs"), logAt("c", 20, "")}, goOn},
+	"a learner is behind, too":           {"abc", false, []peerHistory{logAt("x", 10, "runs"), logAt("c", 20, "")}, proceed},
 	"an image from when it was alone":    {"a", false, []peerHistory{logAt("b", 20, "led")}, outdated},
 	"the leader knows that it forgot":    {"abc", true, []peerHistory{logAt("b", 20, "led")}, outdated},
-	"but is needed for a quorum":         {"abc", true, []peerHistory{logAt("b", 20, "runs")}, goOn},
+	"but is needed for a quorum":         {"abc", true, []peerHistory{logAt("b", 20, "runs")}, proceed},
 	"the others went on without it":      {"abc", true, []peerHistory{logAt("b", 20, "led conflicts"), logAt("c", 5, "")}, diverged},
 	"and are starting, too":              {"abc", false, []peerHistory{logAt("b", 20, "conflicts"), logAt("c", 20, "conflicts")}, diverged},
-	"it is one of those that went on":    {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "conflicts")}, goOn},
-	"one stays out, the other reboots":   {"abc", false, []peerHistory{logAt("c", 20, "conflicts out")}, goOn},
+	"it is one of those that went on":    {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "conflicts")}, proceed},
+	"one stays out, the other reboots":   {"abc", false, []peerHistory{logAt("c", 20, "conflicts out")}, proceed},
 	"one against one":                    {"abc", false, []peerHistory{logAt("c", 20, "conflicts")}, diverged},
 	"a quorum stays out because of it":   {"abc", false, []peerHistory{logAt("b", 20, "conflicts out"), logAt("c", 20, "conflicts out")}, diverged},
 	"while the other history still runs": {"abc", false, []peerHistory{logAt("b", 10, ""), logAt("c", 20, "runs conflicts")}, holdBack},
@@ -95,8 +95,8 @@ func TestADivergedMemberNeedsProofToReturn(t *testing.T) {
 		"nobody answers":             {"abc", nil, diverged},
 		"their logs have moved on":   {"abc", []peerHistory{logAt("b", 900, "led"), logAt("c", 900, "led")}, diverged},
 		"a minority shares its past": {"abcde", []peerHistory{withOwn(logAt("b", 10, ""))}, diverged},
-		"a quorum does":              {"abc", []peerHistory{logAt("b", 8, ""), logAt("c", 20, "conflicts")}, goOn},
-		"a member with a leader":     {"abcde", []peerHistory{withOwn(logAt("b", 20, "led"))}, goOn},
+		"a quorum does":              {"abc", []peerHistory{logAt("b", 8, ""), logAt("c", 20, "conflicts")}, proceed},
+		"a member with a leader":     {"abcde", []peerHistory{withOwn(logAt("b", 20, "led"))}, proceed},
 	} {
 		s := historyView{own: logAt("a", 10, "").History, voters: strings.Split(tt.voters, ""), peers: tt.peers, diverged: "as before"}
 		if got, why := s.decide(); got != tt.want {
@@ -192,7 +192,7 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 		ms[2].Start()
 		membertest.WantErr(t, ms[2].Wait(), ErrDiverged)
 	}
-	if why := etcddata.ReadHolding(ms[2].Cfg.StateDir, ms[2].Cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
+	if why := etcddata.ReadDataStatus(ms[2].Cfg.StateDir, ms[2].Cfg.DataDir).Diverged; !strings.Contains(why, "missing on m") {
 		t.Errorf("it says %q", why)
 	}
 	if h, err := etcddata.ReadHistory(ms[2].Cfg.StateDir, ms[2].Cfg.DataDir, 0); err != nil || !h.Diverged {
@@ -204,7 +204,7 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 
 	old, err := etcddata.ReadIntent(ms[2].Cfg.StateDir)
 	if err == nil {
-		err = etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Order(ms[2].Cfg.StateDir)
+		err = etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Request(ms[2].Cfg.StateDir)
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -24,7 +24,7 @@ const failurePause = 2 * time.Second
 // if underSystemd is set, it waits for failurePause before it returns that one's error.
 func RunUnit(ctx context.Context, cfg etcdconf.Config, underSystemd bool) error {
 	if underSystemd { // where other units must not use its view of the keys and the data
-		if err := process.Conceal(); err != nil {
+		if err := process.SetUndumpable(); err != nil {
 			cfg.Logger.Warn("root's other processes can look into the member", "err", err)
 		}
 		// Other units can open root's files, and a directory that replaced another is not hidden from them.

@@ -109,7 +109,7 @@ type Absence struct {
 	DefaultToleration int64 // the seconds that the API server gives a pod without a toleration of its own
 }
 
-// Obstacle returns why a pod stays. A Replaceable one also needs a Deployment that Surges, and Room.
+// Obstacle returns why a pod stays. A Replaceable one also needs a Deployment that Surges, and FreeResources.
 //
 // For an Exclusive one the answer does not depend on the time, so that all masters agree.
 func (a Absence) Obstacle(p Pod) Obstacle {

@@ -101,12 +101,12 @@ func Admits(n *corev1.Node, p *corev1.Pod) bool {
 	return matches && !tainted && !n.Spec.Unschedulable
 }
 
-// Room is what a node has left for further pods. A replacement that finds none could preempt a pod that was unharmed.
-type Room corev1.ResourceList
+// FreeResources is what a node has left for further pods. A replacement that finds none could preempt a pod that was unharmed.
+type FreeResources corev1.ResourceList
 
-// RoomOn returns the Room of a node with these unfinished pods.
-func RoomOn(n *corev1.Node, pods []corev1.Pod) Room {
-	r := Room(n.Status.Allocatable)
+// FreeResourcesOn returns the FreeResources of a node with these unfinished pods.
+func FreeResourcesOn(n *corev1.Node, pods []corev1.Pod) FreeResources {
+	r := FreeResources(n.Status.Allocatable)
 	for _, p := range pods {
 		r, _ = r.Without(&p)
 	}
@@ -114,12 +114,12 @@ func RoomOn(n *corev1.Node, pods []corev1.Pod) Room {
 }
 
 // Without returns what a pod leaves of the room, and whether it fits.
-func (r Room) Without(p *corev1.Pod) (rest Room, fits bool) {
+func (r FreeResources) Without(p *corev1.Pod) (rest FreeResources, fits bool) {
 	requests := resource.PodRequests(p, resource.PodResourcesOptions{})
 	one := requests[corev1.ResourcePods]
 	one.Set(1)
 	requests[corev1.ResourcePods] = one
-	rest, fits = Room{}, true
+	rest, fits = FreeResources{}, true
 	maps.Copy(rest, r)
 	for name, wanted := range requests {
 		left := r[name].DeepCopy()
@@ -129,7 +129,7 @@ func (r Room) Without(p *corev1.Pod) (rest Room, fits bool) {
 	return rest, fits
 }
 
-// preemptsDespiteRoom reports whether a pod outranks ordinary ones, and needs more of a node than Room can tell.
+// preemptsDespiteRoom reports whether a pod outranks ordinary ones, and needs more of a node than FreeResources can tell.
 func preemptsDespiteRoom(p *corev1.Pod) bool {
 	s := &p.Spec
 	if s.Priority == nil || *s.Priority <= 0 || s.PreemptionPolicy != nil && *s.PreemptionPolicy == corev1.PreemptNever {

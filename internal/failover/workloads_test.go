@@ -142,7 +142,7 @@ func TestAReplacementNeedsANodeWithRoom(t *testing.T) {
 	} {
 		n := parse[corev1.Node](t, "{metadata: {labels: {site: a}}, spec: {"+tc.node+"}, status: {allocatable: {cpu: 1, pods: 2}}}")
 		p := podOf(t, replicaSet, tc.pod)
-		rest, fits := RoomOn(n, []corev1.Pod{*podOf(t, job, half)}).Without(p)
+		rest, fits := FreeResourcesOn(n, []corev1.Pod{*podOf(t, job, half)}).Without(p)
 		_, another := rest.Without(podOf(t, replicaSet, ""))
 		if got := fits && Admits(n, p); got != tc.want || another {
 			t.Errorf("%+v: %v; a third pod fits: %v", tc, got, another)

@@ -56,7 +56,7 @@ func ControllerManager(l layout.Layout, c *config.Cluster, master string) ([]str
 	f.set("service-cluster-ip-range", c.Kubernetes.ServiceCIDR)
 	f.set("root-ca-file", h.pki("ca.crt"))
 	f.set("service-account-private-key-file", h.pki("sa.key"))
-	if !pki.Elsewhere(h.PKI(), "ca.key") { // otherwise the key's owner also signs for nodes
+	if !pki.HasExternalKey(h.PKI(), "ca.key") { // otherwise the key's owner also signs for nodes
 		f.set("cluster-signing-cert-file", h.pki(pki.SignerFile))
 		f.set("cluster-signing-key-file", h.pki("ca.key"))
 	}

@@ -20,9 +20,9 @@ import (
 // ErrAdminTaken is returned by New and Run if another balancer uses the admin socket.
 var ErrAdminTaken = errors.New("another balancer serves there")
 
-// aloneTimeout is how long another balancer on the admin socket may take to say that it is
+// otherBalancerTimeout is how long another balancer on the admin socket may take to say that it is
 // stopping. If it does not answer, it may still be serving.
-const aloneTimeout = 2 * time.Second
+const otherBalancerTimeout = 2 * time.Second
 
 // Suspect starts a probe of a backend at once. It is for unreliable hints, which may have no
 // other effect.
@@ -71,13 +71,13 @@ func (b *Balancer) SetBackends(list []Backend) error {
 	return nil
 }
 
-// alone returns an error if another balancer uses the admin socket, unless it is this one's
+// checkNoOtherBalancer returns an error if another balancer uses the admin socket, unless it is this one's
 // predecessor, or no longer accepts connections.
-func (b *Balancer) alone() error {
+func (b *Balancer) checkNoOtherBalancer() error {
 	if b.cfg.AdminSocket == "" || b.cfg.Successor {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), aloneTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), otherBalancerTimeout)
 	defer cancel()
 	s, err := NewClient(b.cfg.AdminSocket).Status(ctx)
 	var failed *net.OpError
@@ -100,7 +100,7 @@ func (b *Balancer) listenAdmin() (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
-	if err := b.alone(); err != nil {
+	if err := b.checkNoOtherBalancer(); err != nil {
 		return nil, err
 	}
 	tmp := fmt.Sprintf("%s.%d", path, os.Getpid())

@@ -30,23 +30,23 @@ type Balancer struct {
 	started time.Time
 	version string // finding it parses the list of all modules
 
-	mu       sync.Mutex
-	members  map[string]*member // by member.key
-	byTarget atomic.Pointer[map[*dataplane.Target]*member]
-	list     []Backend        // in use, with host names
-	listErr  string           // why the source's latest list is not in use
-	kept     bool             // list is the one from the disk
-	drains   map[string]bool  // by name; see drains.go
-	handing  bool             // a successor has the drains now; see HandDrains
-	names    map[string]*name // by host name
-	returned time.Time        // when a backend last returned; rebalancing follows
-	patient  time.Time        // until then no backend is judged early; see hang.go
-	overload pool.Overload    // see overload.go
-	hurried  time.Time        // when lost packets last began to start the samplers; see network.go
-	called   time.Time        // when it last made a distress call
-	serving  bool             // at least one backend is usable
-	turned   time.Time        // when that last changed
-	override Source           // from the admin API
+	mu                  sync.Mutex
+	members             map[string]*member // by member.key
+	byTarget            atomic.Pointer[map[*dataplane.Target]*member]
+	list                []Backend        // in use, with host names
+	listErr             string           // why the source's latest list is not in use
+	kept                bool             // list is the one from the disk
+	drains              map[string]bool  // by name; see drains.go
+	handing             bool             // a successor has the drains now; see HandOverDrains
+	names               map[string]*name // by host name
+	returned            time.Time        // when a backend last returned; rebalancing follows
+	noEarlyVerdictUntil time.Time        // until then no backend is judged early; see hang.go
+	overload            pool.Overload    // see overload.go
+	samplingSince       time.Time        // when lost packets last began to start the samplers; see network.go
+	distressAt          time.Time        // when it last made a distress call
+	serving             bool             // at least one backend is usable
+	turned              time.Time        // when that last changed
+	override            Source           // from the admin API
 
 	generations generations // guarded by mu
 
@@ -87,13 +87,13 @@ func New(cfg Config) (*Balancer, error) {
 	if b.own, err = listen.AddressesOf(cfg.Listeners); err != nil {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
-	if err := b.alone(); err != nil { // before firstList may write the list to disk
+	if err := b.checkNoOtherBalancer(); err != nil { // before firstList may write the list to disk
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
 	if err := b.firstList(); err != nil {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
-	b.recallGenerations()
+	b.restoreGenerations()
 	b.followGeneration()
 	data := cfg.Data
 	data.Router, data.Home, data.Logger = (*router)(b), b.home.Load, cfg.Logger

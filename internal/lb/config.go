@@ -81,7 +81,7 @@ type Config struct {
 	// Held says that a service manager also has the listening sockets, so that new clients wait
 	// there for the next balancer when this one stops. To keep their wait short, this one
 	// serves new clients until its old connections have finished, and then stops within
-	// lastCall.
+	// finalGrace.
 	Held      bool
 	StateFile string // keeps the last good list, and which backends are drained; empty: not kept
 	// Fixed says that Source has the right list at each start, so StateFile keeps only which

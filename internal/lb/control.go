@@ -40,7 +40,7 @@ func (b *Balancer) control(ctx context.Context) error {
 			return nil
 		case <-b.reload:
 			b.follow(ctx, true)
-			b.askNames()
+			b.resolveAllNames()
 		case <-b.troubled:
 			b.review(time.Now())
 		case now := <-tick:
@@ -70,7 +70,7 @@ func (b *Balancer) observed(m *member, r probe.Result) {
 // observe is observed for a caller that holds mu.
 func (b *Balancer) observe(m *member, r probe.Result, now time.Time) {
 	if r.Answer == pool.Silent && b.stillServes(m, r, now) {
-		r.Answer, r.Why = pool.Red, r.Why+", but it still answers its clients"
+		r.Answer, r.Why = pool.NotReady, r.Why+", but it still answers its clients"
 	}
 	if r.Answer == pool.Silent {
 		b.callIfCutOff(r.Took, now)
@@ -105,7 +105,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 		b.log.Info("backend changed", "backend", m.backend.Name, "address", m.backend.Address,
 			"from", change.From.String(), "to", change.To.String(), "why", r.Why, "connections", m.target.Active())
 		if change.To == pool.Ready {
-			b.returns(m, change.From, restarted, now)
+			b.becameReady(m, change.From, restarted, now)
 		}
 	}
 	if changed || hangs || moved || b.awaitsOthers(now) {
@@ -117,7 +117,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 // awaitsOthers reports whether a backend's connections may be reset as soon as another one answers.
 func (b *Balancer) awaitsOthers(now time.Time) bool {
 	for _, m := range b.members {
-		if m.hangs || m.calls(now) {
+		if m.hangs || m.inDistress(now) {
 			return true
 		}
 	}
@@ -138,10 +138,10 @@ func (b *Balancer) noteProbed() {
 	}
 }
 
-// returns is called when m has become ready. The first ready backends of a new balancer need
+// becameReady is called when m has become ready. The first ready backends of a new balancer need
 // neither a slow start nor connections of others. Nor does one that was only overloaded: that would
 // shift load to the others, and then close their connections.
-func (b *Balancer) returns(m *member, from pool.State, restarted bool, now time.Time) {
+func (b *Balancer) becameReady(m *member, from pool.State, restarted bool, now time.Time) {
 	m.distrustedAt, m.distrustedUntil = time.Time{}, time.Time{} // it is probably another process now
 	if from == pool.Starting && now.Sub(b.started) < 5*time.Second || from != pool.Starting && !restarted && b.overload.Overloaded(now) {
 		return
@@ -196,14 +196,14 @@ func (b *Balancer) refresh(now time.Time) {
 		b.engine.Cut(m.target)
 	}
 	b.cutForeign()
-	b.tellServing(now)
+	b.logServing(now)
 	b.cutHanging(now)
-	b.doubtNames(now)
+	b.resolveFailedNames(now)
 	b.noteChanges(now)
 }
 
-// tellServing logs when the last usable backend is lost, and when there is one again.
-func (b *Balancer) tellServing(now time.Time) {
+// logServing logs when the last usable backend is lost, and when there is one again.
+func (b *Balancer) logServing(now time.Time) {
 	serving := b.anyUsable(now)
 	if serving == b.serving {
 		return

@@ -32,7 +32,7 @@ const (
 // no other one, it tells the balancers that follow it. The caller holds mu.
 func (b *Balancer) callIfCutOff(silent time.Duration, now time.Time) {
 	// TCP has repeated the probe by then.
-	if !b.cfg.Master || silent < b.cfg.Check.Timeout*2/5 || now.Sub(b.called) < 2*distressTTL {
+	if !b.cfg.Master || silent < b.cfg.Check.Timeout*2/5 || now.Sub(b.distressAt) < 2*distressTTL {
 		return
 	}
 	news := false // one of the others has answered since the last call
@@ -43,12 +43,12 @@ func (b *Balancer) callIfCutOff(silent time.Duration, now time.Time) {
 		if m.path.Unreachable(now) < silent/4 {
 			return
 		}
-		news = news || m.good.After(b.called)
+		news = news || m.good.After(b.distressAt)
 	}
 	if news {
-		b.called = now
+		b.distressAt = now
 		b.log.Warn("no other master can be reached; the workers' balancers are told")
-		b.engine.Tell(distressCall)
+		b.engine.NotifyFollowers(distressCall)
 	}
 }
 
@@ -94,7 +94,7 @@ func awaitCall(ctx context.Context, address string) string {
 func (b *Balancer) heardDistress(m *member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	m.called = time.Now()
+	m.distressAt = time.Now()
 	for _, o := range b.members {
 		if o != m {
 			o.prober.Kick()
@@ -102,5 +102,5 @@ func (b *Balancer) heardDistress(m *member) {
 	}
 }
 
-// calls reports whether m's master has just said that it is cut off.
-func (m *member) calls(now time.Time) bool { return now.Sub(m.called) < distressTTL }
+// inDistress reports whether m's master has just said that it is cut off.
+func (m *member) inDistress(now time.Time) bool { return now.Sub(m.distressAt) < distressTTL }

@@ -20,7 +20,7 @@
 //	                     ClientHello is sent to another backend
 //	router.go            Trouble: the backend is probed at once
 //	probe/check.go       its probes get no answer either: pool.Silent
-//	probe/doubt.go       a healthy one is asked a second question; if that is not answered, either,
+//	probe/followup.go    a healthy one gets a second request; if that is not answered, either,
 //	hang.go              unanswered decides whether it hangs, without waiting for the timeout
 //	control.go           observed gets each probe's result, and passes it on:
 //	pool/health.go       Observe: the backend is ejected, so it gets no new connections

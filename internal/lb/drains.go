@@ -119,9 +119,9 @@ func (b *Balancer) isLast(name string, now time.Time) bool {
 	return changes
 }
 
-// recallDrains restores the drains that a predecessor handed over, or else those in saved, from
+// restoreDrains restores the drains that a predecessor handed over, or else those in saved, from
 // the disk.
-func (b *Balancer) recallDrains(saved []string) {
+func (b *Balancer) restoreDrains(saved []string) {
 	if b.cfg.Drained != nil {
 		saved = b.cfg.Drained
 	}
@@ -165,10 +165,10 @@ func (b *Balancer) keep() {
 
 func (b *Balancer) drained() []string { return slices.Sorted(maps.Keys(b.drains)) }
 
-// HandDrains hands the drains to cmd, a successor that handover.Succeed will start. From then on this
+// HandOverDrains hands the drains to cmd, a successor that handover.StartSuccessor will start. From then on this
 // balancer drains nothing and does not write the file on disk, because the successor would not
 // know of it, and the file belongs to the successor. KeepDrains ends this.
-func (b *Balancer) HandDrains(cmd *exec.Cmd) {
+func (b *Balancer) HandOverDrains(cmd *exec.Cmd) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.handing = true
@@ -180,7 +180,7 @@ func (b *Balancer) HandDrains(cmd *exec.Cmd) {
 	cmd.Env = append(cmd.Environ(), envDrained+"="+string(data))
 }
 
-// KeepDrains undoes HandDrains if the successor has not started.
+// KeepDrains undoes HandOverDrains if the successor has not started.
 func (b *Balancer) KeepDrains() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -197,7 +197,7 @@ const envDrained = "HACTL_LB_DRAINED"
 // variable.
 const maxHanded = 64 << 10
 
-// InheritedDrains returns the drains of a predecessor's HandDrains, or nil if there are none,
+// InheritedDrains returns the drains of a predecessor's HandOverDrains, or nil if there are none,
 // as with a predecessor of an older version.
 func InheritedDrains() (names []string) {
 	_ = json.Unmarshal([]byte(os.Getenv(envDrained)), &names)

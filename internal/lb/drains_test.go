@@ -114,7 +114,7 @@ func TestDrainsAreHandedOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd := exec.Command("true")
-	r.HandDrains(cmd)
+	r.HandOverDrains(cmd)
 	if err := r.Drain("b"); !errors.Is(err, ErrHandingOver) {
 		t.Errorf("a drain that the successor does not know of: %v", err)
 	}
@@ -220,7 +220,7 @@ func TestFullQueueIsNoDeadBalancer(t *testing.T) {
 		defer c.Close()
 	}
 	b := &Balancer{cfg: Config{AdminSocket: path}}
-	if err := b.alone(); !errors.Is(err, ErrAdminTaken) {
+	if err := b.checkNoOtherBalancer(); !errors.Is(err, ErrAdminTaken) {
 		t.Errorf("got %v", err)
 	}
 }

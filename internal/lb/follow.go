@@ -25,7 +25,7 @@ func (b *Balancer) firstList() error {
 	if kept != nil && !errors.Is(kept, fs.ErrNotExist) {
 		b.log.Warn("the kept list of backends cannot be read, nor which of them operators have drained", "err", kept)
 	}
-	b.recallDrains(saved.Drained)
+	b.restoreDrains(saved.Drained)
 	if b.cfg.Fixed && err != nil {
 		return err
 	}
@@ -207,7 +207,7 @@ func (b *Balancer) startProber(m *member) {
 			return nil
 		})
 	}
-	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= earlyQuestions {
+	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= minUnanswered {
 		b.probers.Go(func() error {
 			b.hearDistress(ctx, m, address)
 			return nil

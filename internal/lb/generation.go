@@ -34,8 +34,8 @@ func (b *Balancer) generationPath() string {
 	return filepath.Join(filepath.Dir(b.cfg.StateFile), generationFile)
 }
 
-// recallGenerations reads what the last process knew. Without that, the probes decide.
-func (b *Balancer) recallGenerations() {
+// restoreGenerations reads what the last process knew. Without that, the probes decide.
+func (b *Balancer) restoreGenerations() {
 	if b.cfg.StateFile == "" {
 		return
 	}

@@ -69,7 +69,7 @@ func TestHandOver(t *testing.T) {
 		t.Fatal(err)
 	}
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stdout
-	pid, err := handover.Succeed(ctx, cmd, []*os.File{spare}, patience)
+	pid, err := handover.StartSuccessor(ctx, cmd, []*os.File{spare}, patience)
 	_, _ = stdin.Close(), stdout.Close()
 	if err != nil {
 		said, _ := io.ReadAll(out)

@@ -68,12 +68,12 @@ func (m *member) stuckTooLong(now time.Time) bool {
 // for the full Check.Timeout during the next earlyJudgementPause.
 
 const (
-	earlyQuestions      = 2 // requests that the backend has not answered
+	minUnanswered       = 2 // requests that the backend has not answered
 	earlyJudgementPause = 10 * time.Minute
 )
 
-// doubt is what is known of a backend that answers neither a probe nor a follow-up request.
-type doubt struct {
+// suspicion is what is known of a backend that answers neither a probe nor a follow-up request.
+type suspicion struct {
 	sent     time.Time // the probe
 	answered time.Time // when its last probe ended
 	heard    time.Time // when it last sent something to a client
@@ -83,7 +83,7 @@ type doubt struct {
 // hangs reports whether the backend hangs. quiet is for how long a busy one may send nothing. If
 // it had sent nothing for that long before the probe, either, its clients are quiet and prove
 // nothing. Then only the time since the probe counts.
-func (d doubt) hangs(now time.Time, quiet time.Duration) bool {
+func (d suspicion) hangs(now time.Time, quiet time.Duration) bool {
 	since := d.heard
 	if d.sent.Sub(d.heard) >= quiet {
 		since = d.sent
@@ -99,12 +99,12 @@ func (b *Balancer) unanswered(m *member, silent time.Duration) bool {
 	now := time.Now()
 	b.callIfCutOff(silent, now)
 	sent := now.Add(-silent)
-	d := doubt{sent: sent, answered: m.lastAt, heard: m.target.Heard(), other: b.answeredSince(sent, now)}
+	d := suspicion{sent: sent, answered: m.lastAt, heard: m.target.Heard(), other: b.answeredSince(sent, now)}
 	if !m.usable(now) || !b.mayJudgeEarly(now) || !d.hangs(now, b.cfg.Check.Timeout/2) {
 		return false
 	}
 	r := probe.Result{Answer: pool.Silent, Why: "two probes unanswered for " + silent.Round(10*time.Millisecond).String(), Took: silent}
-	for range earlyQuestions {
+	for range minUnanswered {
 		b.count(m, r, now)
 	}
 	m.early = true
@@ -118,7 +118,7 @@ func (b *Balancer) mayJudgeEarly(now time.Time) bool {
 			return false
 		}
 	}
-	return b.cfg.Check.Fall <= earlyQuestions && !now.Before(b.patient)
+	return b.cfg.Check.Fall <= minUnanswered && !now.Before(b.noEarlyVerdictUntil)
 }
 
 // learn compares an early judgement of m with r, the result of the next probe that has ended.
@@ -127,8 +127,8 @@ func (b *Balancer) learn(m *member, r probe.Result, now time.Time) {
 		return
 	}
 	m.early = false
-	if answered := r.Answer == pool.OK || r.Answer == pool.Red; answered && now.Sub(m.silentSince) < b.cfg.Check.Timeout {
-		b.patient = now.Add(earlyJudgementPause)
+	if answered := r.Answer == pool.OK || r.Answer == pool.NotReady; answered && now.Sub(m.silentSince) < b.cfg.Check.Timeout {
+		b.noEarlyVerdictUntil = now.Add(earlyJudgementPause)
 		b.log.Info("backend did not hang, it was only slow; for a while only the check timeout counts", "backend", m.backend.Name, "for", earlyJudgementPause)
 	}
 }
@@ -137,7 +137,7 @@ func (b *Balancer) learn(m *member, r probe.Result, now time.Time) {
 // since. The caller holds mu.
 func (b *Balancer) cutHanging(now time.Time) {
 	for _, m := range b.members {
-		if !m.hangs || !b.othersWork(m.hangsSince(), now) || b.spares(m, now) {
+		if !m.hangs || !b.othersWork(m.hangsSince(), now) || b.postponesCut(m, now) {
 			continue
 		}
 		m.hangs = false

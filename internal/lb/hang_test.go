@@ -16,18 +16,18 @@ func TestDoubt(t *testing.T) {
 	at := func(ms int) time.Time { return t0.Add(time.Duration(ms) * time.Millisecond) }
 	const quiet = 500 * time.Millisecond
 	for name, tc := range map[string]struct {
-		doubt
+		suspicion
 		now  int
 		want bool
 	}{
-		"it hangs":                           {doubt{sent: at(300), answered: at(5), heard: at(10), other: true}, 600, true},
-		"it has no clients":                  {doubt{sent: at(300), answered: at(5), other: true}, 800, true},
-		"its clients are quiet":              {doubt{sent: at(700), answered: at(205), heard: at(10), other: true}, 1000, false},
-		"it sends to a client":               {doubt{sent: at(300), answered: at(5), heard: at(400), other: true}, 600, false},
-		"it sent something a moment ago":     {doubt{sent: at(300), answered: at(5), heard: at(200), other: true}, 600, false},
-		"it has sent something since, later": {doubt{sent: at(300), answered: at(5), heard: at(400), other: true}, 1000, false},
-		"it has answered a later probe":      {doubt{sent: at(300), answered: at(450), heard: at(10), other: true}, 600, false},
-		"nobody else answers":                {doubt{sent: at(300), answered: at(5), heard: at(10)}, 600, false},
+		"it hangs":                           {suspicion{sent: at(300), answered: at(5), heard: at(10), other: true}, 600, true},
+		"it has no clients":                  {suspicion{sent: at(300), answered: at(5), other: true}, 800, true},
+		"its clients are quiet":              {suspicion{sent: at(700), answered: at(205), heard: at(10), other: true}, 1000, false},
+		"it sends to a client":               {suspicion{sent: at(300), answered: at(5), heard: at(400), other: true}, 600, false},
+		"it sent something a moment ago":     {suspicion{sent: at(300), answered: at(5), heard: at(200), other: true}, 600, false},
+		"it has sent something since, later": {suspicion{sent: at(300), answered: at(5), heard: at(400), other: true}, 1000, false},
+		"it has answered a later probe":      {suspicion{sent: at(300), answered: at(450), heard: at(10), other: true}, 600, false},
+		"nobody else answers":                {suspicion{sent: at(300), answered: at(5), heard: at(10)}, 600, false},
 	} {
 		if got := tc.hangs(at(tc.now), quiet); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
@@ -50,7 +50,7 @@ func TestOneEarlyJudgementAtATime(t *testing.T) {
 		"a judgement was wrong long ago":    {patient: t0.Add(-time.Minute), fall: 2, want: true},
 		"a user wants three silent answers": {fall: 3},
 	} {
-		b := &Balancer{cfg: Config{Check: Check{Fall: tc.fall}}, members: map[string]*member{"other": {early: tc.early}, "m": {}}, patient: tc.patient}
+		b := &Balancer{cfg: Config{Check: Check{Fall: tc.fall}}, members: map[string]*member{"other": {early: tc.early}, "m": {}}, noEarlyVerdictUntil: tc.patient}
 		if got := b.mayJudgeEarly(t0); got != tc.want {
 			t.Errorf("%s: %v, want %v", name, got, tc.want)
 		}
@@ -67,7 +67,7 @@ func TestLearnsFromAWrongJudgement(t *testing.T) {
 		want   bool
 	}{
 		"answered after all":        {true, pool.OK, 700 * time.Millisecond, true},
-		"not ready, but it answers": {true, pool.Red, 700 * time.Millisecond, true},
+		"not ready, but it answers": {true, pool.NotReady, 700 * time.Millisecond, true},
 		"really frozen":             {true, pool.Silent, time.Second, false},
 		"killed while it hung":      {true, pool.Gone, 700 * time.Millisecond, false},
 		"frozen, and continues":     {true, pool.OK, 5 * time.Second, false},
@@ -76,7 +76,7 @@ func TestLearnsFromAWrongJudgement(t *testing.T) {
 		b := &Balancer{cfg: Config{Check: Check{Timeout: time.Second}}, log: logging.Discard()}
 		m := &member{early: tc.early, silentSince: t0}
 		b.learn(m, probe.Result{Answer: tc.answer}, t0.Add(tc.after))
-		if got := b.patient.After(t0); got != tc.want || m.early {
+		if got := b.noEarlyVerdictUntil.After(t0); got != tc.want || m.early {
 			t.Errorf("%s: patient %v, want %v; still undecided: %v", name, got, tc.want, m.early)
 		}
 	}

@@ -40,11 +40,11 @@ type member struct {
 	early       bool      // they were before Check.Timeout, and no probe has ended since
 	wasCut      bool      // they were although its machine responded, and no probe has succeeded since; see overload.go
 
-	path      probe.Path
-	loss      pool.Loss
-	called    time.Time // when its master last said that it is cut off
-	shunned   string    // why it is not used although it may be ready; see network.go
-	shunnedAt time.Time
+	path       probe.Path
+	loss       pool.Loss
+	distressAt time.Time // when its master last said that it is cut off
+	shunned    string    // why it is not used although it may be ready; see network.go
+	shunnedAt  time.Time
 
 	sighted    bool   // it has answered, so generation is known
 	generation string // of its cluster; see generation.go

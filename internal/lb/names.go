@@ -214,8 +214,8 @@ func (b *Balancer) resolveNew(ctx context.Context, list []Backend) error {
 	return nil
 }
 
-// askNames makes the resolver look up all host names now.
-func (b *Balancer) askNames() {
+// resolveAllNames makes the resolver look up all host names now.
+func (b *Balancer) resolveAllNames() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, n := range b.names {
@@ -224,10 +224,10 @@ func (b *Balancer) askNames() {
 	b.wakeResolver()
 }
 
-// doubtNames makes the resolver look up those host names now whose last working address has
+// resolveFailedNames makes the resolver look up those host names now whose last working address has
 // failed, because their servers may have moved. While none works, they are looked up as often
 // as after a failure. The caller holds mu.
-func (b *Balancer) doubtNames(now time.Time) {
+func (b *Balancer) resolveFailedNames(now time.Time) {
 	if len(b.names) == 0 {
 		return
 	}

@@ -16,9 +16,9 @@ const (
 	whyLossy  = "packets to it are lost"
 	whyCutOff = "its master reaches no other master"
 
-	// Lost packets start the samplers for at most hurryFor in each hurryEvery.
-	hurryFor   = 4 * time.Second
-	hurryEvery = 15 * time.Second
+	// Lost packets start the samplers for at most samplingFor in each samplingEvery.
+	samplingFor   = 4 * time.Second
+	samplingEvery = 15 * time.Second
 )
 
 // sampled handles a result of m's sampler.
@@ -42,10 +42,10 @@ func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
 	if !r.Lost || m.loss.Lossy() {
 		return
 	}
-	if now.Sub(b.hurried) >= hurryEvery {
-		b.hurried = now
+	if now.Sub(b.samplingSince) >= samplingEvery {
+		b.samplingSince = now
 	}
-	if now.Sub(b.hurried) < hurryFor {
+	if now.Sub(b.samplingSince) < samplingFor {
 		for _, each := range b.members {
 			if each.sampler != nil {
 				each.sampler.Start()
@@ -68,17 +68,17 @@ func (b *Balancer) shun(now time.Time) (newly []*member) {
 }
 
 func (b *Balancer) whyShun(m *member, now time.Time) string {
-	if !m.calls(now) && !m.loss.Lossy() {
+	if !m.inDistress(now) && !m.loss.Lossy() {
 		return ""
 	}
 	var better, answered bool // another backend is usable; and has answered since m's call
 	var waits bool            // another one only waits for etcd, whose leader m may be
 	clean := 0                // paths that are, less those that are not
 	for _, o := range b.members {
-		if o != m && o.usable(now) && !o.calls(now) && !o.loss.Lossy() {
-			better, answered = true, answered || o.good.After(m.called)
+		if o != m && o.usable(now) && !o.inDistress(now) && !o.loss.Lossy() {
+			better, answered = true, answered || o.good.After(m.distressAt)
 		}
-		waits = waits || o != m && o.last.Answer == pool.Red && (o.last.Stuck || !o.last.Verified) && now.Sub(o.good) < sparedStuck
+		waits = waits || o != m && o.last.Answer == pool.NotReady && (o.last.Stuck || !o.last.Verified) && now.Sub(o.good) < sparedStuck
 		switch {
 		case !o.loss.Clean():
 			clean--
@@ -87,7 +87,7 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 		}
 	}
 	switch {
-	case m.calls(now) && answered:
+	case m.inDistress(now) && answered:
 		return whyCutOff
 	case !m.loss.Lossy():
 	case better && clean > 0: // otherwise the fault may be ours

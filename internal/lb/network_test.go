@@ -28,7 +28,7 @@ func TestDistressCallMovesClients(t *testing.T) {
 		return name == "a"
 	})
 	eventually(t, "it to move", func() bool {
-		master.engine.Tell(distressCall) // the first may come before the worker follows
+		master.engine.NotifyFollowers(distressCall) // the first may come before the worker follows
 		name, _ := c.name()
 		return name == "b"
 	})

@@ -42,13 +42,13 @@ func (b *Balancer) noteOverload(m *member, r probe.Result, now time.Time) {
 	case m.wasCut:
 		b.overload.Assume(now)
 	case m.failures > 0, r.Took > b.cfg.Check.Timeout/4 && !r.Lost:
-		b.overload.Sign(now)
+		b.overload.NoteSymptom(now)
 	}
 	m.wasCut = false
 }
 
-// spares reports whether m, which seems to hang, keeps its connections for now.
-func (b *Balancer) spares(m *member, now time.Time) bool {
+// postponesCut reports whether m, which seems to hang, keeps its connections for now.
+func (b *Balancer) postponesCut(m *member, now time.Time) bool {
 	most := sparedSilent
 	if m.silentSince.IsZero() {
 		most = sparedStuck

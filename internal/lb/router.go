@@ -16,8 +16,8 @@ func (r *router) Pick(_ netip.Addr, tried []*dataplane.Target) *dataplane.Target
 	return t
 }
 
-func (r *router) Competitor(_ netip.Addr, tried []*dataplane.Target) *dataplane.Target {
-	t, _ := r.pool.Competitor(tried, rand.Uint64())
+func (r *router) Alternative(_ netip.Addr, tried []*dataplane.Target) *dataplane.Target {
+	t, _ := r.pool.Alternative(tried, rand.Uint64())
 	return t
 }
 

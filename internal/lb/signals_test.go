@@ -309,7 +309,7 @@ func overloadedForAWhile(t *testing.T) {
 	}
 	says(b, pool.Silent, pool.Silent)
 	ticks()
-	says(b, pool.Red)
+	says(b, pool.NotReady)
 	says(a, pool.OK)
 	ticks()
 	if n := r.Status().Counts.Cut; n != 0 || r.backend("b").Connections != 1 {

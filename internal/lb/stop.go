@@ -14,13 +14,13 @@ func (b *Balancer) finish(ctx context.Context) {
 		b.cfg.Notify("STOPPING=1")
 	}
 	patience, quiet := b.cfg.DrainTimeout, quietBeforeMove
-	if b.cfg.Held && !b.handedOver.Load() && patience > lastCall {
-		b.outlast(ctx, patience-lastCall)
-		patience, quiet = lastCall, lastCall/10
+	if b.cfg.Held && !b.handedOver.Load() && patience > finalGrace {
+		b.serveUntilIdle(ctx, patience-finalGrace)
+		patience, quiet = finalGrace, finalGrace/10
 	}
 	b.engine.StopAccepting()
 	b.stopping.Store(true)
-	b.changed.Set(time.Now().UTC()) // ends the requests that wait for news, so that they ask the next balancer
+	b.changed.Set(time.Now().UTC()) // ends the long polls, so that they ask the next balancer
 	b.log.Info("load balancer stops", "connections", b.engine.Open())
 	began := time.Now()
 	deadline := time.NewTimer(patience)
@@ -46,12 +46,12 @@ func (b *Balancer) finish(ctx context.Context) {
 	}
 }
 
-// lastCall is how long the last connections may continue when a balancer with Config.Held
+// finalGrace is how long the last connections may continue when a balancer with Config.Held
 // stops, because new clients must wait for the next balancer meanwhile.
-const lastCall = time.Second
+const finalGrace = time.Second
 
-// outlast continues to serve until the present connections have ended, or most is over.
-func (b *Balancer) outlast(ctx context.Context, most time.Duration) {
+// serveUntilIdle continues to serve until the present connections have ended, or most is over.
+func (b *Balancer) serveUntilIdle(ctx context.Context, most time.Duration) {
 	began := time.Now()
 	over := time.NewTimer(most)
 	defer over.Stop()

@@ -21,8 +21,8 @@ var answers = map[rune]probe.Result{
 	'.': {Answer: pool.OK, Verified: true, Took: time.Millisecond},
 	's': {Answer: pool.OK, Verified: true, Took: 600 * time.Millisecond},
 	'l': {Answer: pool.OK, Verified: true, Took: 300 * time.Millisecond, Lost: true},
-	'e': {Answer: pool.Red, Verified: true, Stuck: true},
-	't': {Answer: pool.Red, Took: time.Second}, // alive, but /readyz timed out
+	'e': {Answer: pool.NotReady, Verified: true, Stuck: true},
+	't': {Answer: pool.NotReady, Took: time.Second}, // alive, but /readyz timed out
 	'_': {Answer: pool.Silent, Took: time.Second},
 	'x': {Answer: pool.Gone},
 }
@@ -70,7 +70,7 @@ func (s story) tell(t *testing.T) (got ending) {
 			at, letter := now.Add(time.Duration(i)*time.Millisecond), rune(s[i][step])
 			switch letter {
 			case '!':
-				m.called, letter = at, '.'
+				m.distressAt, letter = at, '.'
 			case 'u':
 				r.unplug(servers[i], m)
 				letter = '_'

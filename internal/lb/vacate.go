@@ -51,7 +51,7 @@ func (g goawayState) awaited(now time.Duration) bool {
 	case g.answer == pool.Gone: // it closes its listener, and sends GOAWAY
 		return now < g.gone+lastStreams
 	}
-	return g.answer == pool.Red || g.probed < stopLag
+	return g.answer == pool.NotReady || g.probed < stopLag
 }
 
 // ownMember returns the backend on this machine, or nil. The caller holds mu.

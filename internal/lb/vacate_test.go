@@ -130,8 +130,8 @@ func TestGoodbyeMutants(t *testing.T) {
 			"a probe from before the move says nothing": {goawayState{answer: pool.OK, probed: -s}, s, true},
 			"a server that stays is not awaited":        {goawayState{answer: pool.OK, probed: s}, s, false},
 			"nor one that hangs":                        {goawayState{answer: pool.Silent, probed: s}, 2 * s, false},
-			"one that stops is awaited":                 {goawayState{answer: pool.Red, probed: s}, 4 * s, true},
-			"but not forever":                           {goawayState{answer: pool.Red, probed: 20 * s}, 20 * s, false},
+			"one that stops is awaited":                 {goawayState{answer: pool.NotReady, probed: s}, 4 * s, true},
+			"but not forever":                           {goawayState{answer: pool.NotReady, probed: 20 * s}, 20 * s, false},
 			"its last requests are awaited":             {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 5 * s, true},
 			"a shell is not":                            {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 7 * s, false},
 		} {

@@ -34,9 +34,9 @@ func (h *Host) Leaves() (pki.Leaves, error) {
 	return leaves, nil
 }
 
-// Moves reports whether the configuration on disk now has another address for this master. A
+// AddressChanged reports whether the configuration on disk now has another address for this master. A
 // program that still uses the old one must not issue certificates for it again.
-func (h *Host) Moves() bool {
+func (h *Host) AddressChanged() bool {
 	now, err := config.Load(h.layout)
 	if err != nil {
 		return false // half written, or invalid
@@ -53,9 +53,9 @@ func (h *Host) EnsureCertificates(dryRun bool) ([]pki.Change, error) {
 	return h.ensure(dryRun, false)
 }
 
-// ShowNewCA is EnsureCertificates for the time when all clients trust the API's new CA: the API
+// ServeWithNewCA is EnsureCertificates for the time when all clients trust the API's new CA: the API
 // server gets a certificate of that CA, too.
-func (h *Host) ShowNewCA() ([]pki.Change, error) { return h.ensure(false, true) }
+func (h *Host) ServeWithNewCA() ([]pki.Change, error) { return h.ensure(false, true) }
 
 func (h *Host) ensure(dryRun, learned bool) ([]pki.Change, error) {
 	if !dryRun {

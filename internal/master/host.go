@@ -161,7 +161,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	if s.Name == config.KubeScheduler && h.config.WarmScheduler() {
 		env = append(env, "PODMASTER_WARM_SCHEDULER=true") // an older podmaster ignores it, and runs the same command cold
 	}
-	if h.lone(s) {
+	if h.isOnOnlyMaster(s) {
 		// The controller manager exits after 10 s without a healthy API server, and each start takes CPU
 		// time from that server. With more masters, a holder that waits would keep the others from working.
 		balancer := net.JoinHostPort(h.self.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))
@@ -190,20 +190,20 @@ func (h *Host) leaseClient(runsUsers bool) (cert, key string) {
 	return both, both
 }
 
-// loneTTL replaces the default TTL of Kubernetes' components on the only master. Nobody waits to take
+// singleMasterTTL replaces the default TTL of Kubernetes' components on the only master. Nobody waits to take
 // over there, so a short one would only kill them when the machine is slow. It is Kubernetes' own.
 //
 // A master that joins waits for the TTL in the holder's claim, as every release does.
-const loneTTL = 15 * time.Second
+const singleMasterTTL = 15 * time.Second
 
-// lone reports whether s is one of Kubernetes' components on the only master.
-func (h *Host) lone(s config.Singleton) bool {
+// isOnOnlyMaster reports whether s is one of Kubernetes' components on the only master.
+func (h *Host) isOnOnlyMaster(s config.Singleton) bool {
 	return len(h.config.Masters) == 1 && len(s.Command) == 0
 }
 
 func (h *Host) ttl(s config.Singleton) time.Duration {
-	if h.lone(s) && s.TTL == config.DefaultTTL {
-		return loneTTL
+	if h.isOnOnlyMaster(s) && s.TTL == config.DefaultTTL {
+		return singleMasterTTL
 	}
 	return s.TTL
 }

@@ -87,7 +87,7 @@ func newCopy(l layout.Layout, name string) string {
 func completeReplacements(l layout.Layout) error {
 	var errs []error
 	for _, name := range secretFiles() {
-		errs = append(errs, pki.MendSecret(l.Under(name), newCopy(l, name)))
+		errs = append(errs, pki.RepairSecret(l.Under(name), newCopy(l, name)))
 	}
 	return errors.Join(errs...)
 }

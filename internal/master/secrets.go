@@ -21,9 +21,9 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// ErrHalfSecrets is returned, wrapped, if some of the shared secrets are missing: creating or
+// ErrIncompleteSecrets is returned, wrapped, if some of the shared secrets are missing: creating or
 // copying them was interrupted, or files were lost.
-var ErrHalfSecrets = errors.New("the shared secrets are incomplete")
+var ErrIncompleteSecrets = errors.New("the shared secrets are incomplete")
 
 // ErrForeignSecrets is returned, wrapped, if this machine has another cluster's secrets.
 var ErrForeignSecrets = errors.New("this machine holds another cluster's keys")
@@ -79,14 +79,14 @@ func secretFiles() []string {
 func relative(path string) string { return strings.TrimPrefix(filepath.ToSlash(path), "/") }
 
 // ReadSecrets returns the secrets that all masters share; nil if there are none. It returns
-// ErrHalfSecrets if some are missing, and an error if they cannot be used.
+// ErrIncompleteSecrets if some are missing, and an error if they cannot be used.
 func ReadSecrets(l layout.Layout, c *config.Cluster) (rendezvous.Secrets, error) {
 	s, missing, err := readSecrets(l)
 	if err != nil || len(s) == 0 {
 		return nil, err
 	}
 	if len(missing) > 0 {
-		return nil, exitcode.Errorf(exitcode.Refused, "%w: missing %s", ErrHalfSecrets, strings.Join(missing, ", ")).
+		return nil, exitcode.Errorf(exitcode.Refused, "%w: missing %s", ErrIncompleteSecrets, strings.Join(missing, ", ")).
 			WithHint("copy the missing files from another master or, if this machine was never part of a cluster, run hactl reset")
 	}
 	return s, checkSecrets(s)
@@ -107,8 +107,8 @@ func SecretsIn(files map[string][]byte) rendezvous.Secrets {
 // GossipKeyIn returns the gossip key among the shared secrets.
 func GossipKeyIn(s rendezvous.Secrets) []byte { return s[inPKI(pki.GossipKeyFile)] }
 
-// CAElsewhereIn reports whether masters with s lack the key of the Kubernetes CA.
-func CAElsewhereIn(s rendezvous.Secrets) bool { return pki.IsElsewhere(s[inPKI("ca.key")]) }
+// HasExternalCA reports whether masters with s lack the key of the Kubernetes CA.
+func HasExternalCA(s rendezvous.Secrets) bool { return pki.IsExternalKey(s[inPKI("ca.key")]) }
 
 func readSecrets(l layout.Layout) (s rendezvous.Secrets, missing []string, err error) {
 	s = rendezvous.Secrets{}

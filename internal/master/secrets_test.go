@@ -76,7 +76,7 @@ func TestSecretsAreCompleted(t *testing.T) {
 		if err := os.Remove(l.Under(name)); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := ReadSecrets(l, prod()); got != nil || !errors.Is(err, ErrHalfSecrets) || !strings.Contains(err.Error(), name) {
+		if got, err := ReadSecrets(l, prod()); got != nil || !errors.Is(err, ErrIncompleteSecrets) || !strings.Contains(err.Error(), name) {
 			t.Errorf("without %s: %d, %v", name, len(got), err)
 		}
 		if err := WriteSecrets(l, prod(), s); err != nil {

@@ -73,14 +73,14 @@ func TestUnknownAddressesDoNotCrowdOutPeers(t *testing.T) {
 // node is a running memberlist at a loopback address.
 func node(t *testing.T, name, bind string, peers ...string) *memberlist.Memberlist {
 	t.Helper()
-	return nodeWith(t, Config{Name: name, Bind: bind, Peers: peers, Trouble: func() {}})
+	return nodeWith(t, Config{Name: name, Bind: bind, Peers: peers, OnWarning: func() {}})
 }
 
 // nodeWith is like node, with the caller's parts of the configuration.
 func nodeWith(t *testing.T, c Config) *memberlist.Memberlist {
 	t.Helper()
 	c.Cluster, c.Key, c.PushPullEvery, c.Logger = "prod", make([]byte, 32), time.Minute, logging.Discard()
-	lib, err := c.Library()
+	lib, err := c.MemberlistConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -24,8 +24,8 @@ type line struct {
 	skipped int       // how many have been left out since
 }
 
-// particular matches the parts, numbers and addresses, that differ between lines of one kind.
-var particular = regexp.MustCompile(`[0-9a-fA-F.:\[\]]*[0-9][0-9a-fA-F.:\[\]]*`)
+// variableParts matches the parts, numbers and addresses, that differ between lines of one kind.
+var variableParts = regexp.MustCompile(`[0-9a-fA-F.:\[\]]*[0-9][0-9a-fA-F.:\[\]]*`)
 
 // libraryLogger returns memberlist's logger. It passes on warnings and errors, each kind once a
 // minute, and the rest at the level debug. It calls trouble for each warning and error. For quiet,
@@ -63,14 +63,14 @@ type deduplicator struct {
 
 var severe = regexp.MustCompile(`^\[(ERR|ERROR|WARN)\] `)
 
-// knock is what memberlist logs for a connection without a label. Masters open such connections, and
+// portCheckLine is what memberlist logs for a connection without a label. Masters open such connections, and
 // send nothing, to find out whether a firewall closes each other's ports.
-const knock = `[ERR] memberlist: discarding stream with unacceptable label "":`
+const portCheckLine = `[ERR] memberlist: discarding stream with unacceptable label "":`
 
 // Write passes one line on, or counts it as left out.
 func (d *deduplicator) Write(p []byte) (int, error) {
 	text := string(p)
-	if strings.HasPrefix(text, knock) {
+	if strings.HasPrefix(text, portCheckLine) {
 		text = "[DEBUG]" + strings.TrimPrefix(text, "[ERR]")
 	}
 	if !severe.MatchString(text) {
@@ -81,7 +81,7 @@ func (d *deduplicator) Write(p []byte) (int, error) {
 		return len(p), nil
 	}
 	d.trouble()
-	show, skipped := d.note(particular.ReplaceAllString(text, "#"))
+	show, skipped := d.note(variableParts.ReplaceAllString(text, "#"))
 	if !show {
 		return len(p), nil
 	}

@@ -51,7 +51,7 @@ func TestAQuietLibraryLogsOnlyForDebugging(t *testing.T) {
 func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
 	const bind = "127.77.18.3:7946"
 	var troubles atomic.Int32
-	nodeWith(t, Config{Name: "m1", Bind: bind, Trouble: func() { troubles.Add(1) }})
+	nodeWith(t, Config{Name: "m1", Bind: bind, OnWarning: func() { troubles.Add(1) }})
 	for _, c := range []struct {
 		says string
 		want int32
@@ -72,8 +72,8 @@ func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
 
 func TestNothingIsLoggedAfterShutdown(t *testing.T) {
 	var out strings.Builder
-	c := Config{Bind: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(&out, nil)), Trouble: func() {}}
-	lib, err := c.Library()
+	c := Config{Bind: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(&out, nil)), OnWarning: func() {}}
+	lib, err := c.MemberlistConfig()
 	if err != nil {
 		t.Fatal(err)
 	}

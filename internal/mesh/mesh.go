@@ -43,14 +43,14 @@ type Config struct {
 	Peers []string
 	// PushPullEvery is the time between two full exchanges with one peer, over TCP.
 	PushPullEvery time.Duration
-	// Slower multiplies ProbeEvery, and the time between other messages, for this node; 0 means
+	// IntervalFactor multiplies ProbeEvery, and the time between other messages, for this node; 0 means
 	// 1.
-	Slower int
+	IntervalFactor int
 
 	Events memberlist.EventDelegate // is not called after the shutdown; may be nil
 
-	Logger  *slog.Logger
-	Trouble func() // called for each warning and error that memberlist logs
+	Logger    *slog.Logger
+	OnWarning func() // called for each warning and error that memberlist logs
 	// Quiet logs those at the level debug. It is for commands, which report failures themselves:
 	// memberlist also logs an error whenever a peer, or this node, is just starting or leaving.
 	Quiet bool
@@ -78,9 +78,9 @@ func (c Config) Validate() error {
 	return errors.Join(errs...)
 }
 
-// Library returns a configuration for memberlist.Create, without other delegates. c must be valid.
+// MemberlistConfig returns a configuration for memberlist.Create, without other delegates. c must be valid.
 // The listeners are open already, and memberlist.Create takes them over.
-func (c Config) Library() (*memberlist.Config, error) {
+func (c Config) MemberlistConfig() (*memberlist.Config, error) {
 	addr := netip.MustParseAddrPort(c.Bind)
 	m := memberlist.DefaultLANConfig()
 	m.Name, m.Label = c.Name, c.Cluster
@@ -93,14 +93,14 @@ func (c Config) Library() (*memberlist.Config, error) {
 	m.GossipVerifyIncoming, m.GossipVerifyOutgoing = true, true
 	m.EnableCompression = false // the messages are small
 	m.ProbeInterval, m.ProbeTimeout = ProbeEvery, ProbeTimeout
-	if c.Slower > 1 {
-		m.ProbeInterval *= time.Duration(c.Slower)
-		m.GossipInterval *= time.Duration(c.Slower)
+	if c.IntervalFactor > 1 {
+		m.ProbeInterval *= time.Duration(c.IntervalFactor)
+		m.GossipInterval *= time.Duration(c.IntervalFactor)
 	}
 	m.SuspicionMult, m.SuspicionMaxTimeoutMult = suspicionMult, suspicionMax
 	m.AwarenessMaxMultiplier = 4 // a busy machine probes up to 4 times slower
 	m.PushPullInterval, m.TCPTimeout = c.PushPullEvery, StreamTimeout
-	m.Logger = libraryLogger(c.Logger, c.Trouble, c.Quiet)
+	m.Logger = libraryLogger(c.Logger, c.OnWarning, c.Quiet)
 	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{
 		BindAddrs: []string{m.BindAddr}, BindPort: m.BindPort, Logger: m.Logger,
 	})

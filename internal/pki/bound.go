@@ -10,15 +10,15 @@ const (
 	KubeletClient = "kube-apiserver-kubelet-client"
 )
 
-// orgEverything has every right, whatever RBAC says.
-const orgEverything = "system:masters"
+// orgSystemMasters has every right, whatever RBAC says.
+const orgSystemMasters = "system:masters"
 
 // subject is the current subject for want. Until RBAC is known to give it its rights, it is in
 // system:masters, except if somebody else has the CA's key and would have to sign twice, or it can wait.
 func (s *Store) subject(want leaf) pkix.Name {
 	name := want.subject
-	if want.rbac && !s.bound && !Elsewhere(s.dir, want.ca+".key") && !s.canWait(want) {
-		name.Organization = []string{orgEverything}
+	if want.rbac && !s.bound && !HasExternalKey(s.dir, want.ca+".key") && !s.canWait(want) {
+		name.Organization = []string{orgSystemMasters}
 	}
 	return name
 }

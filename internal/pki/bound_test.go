@@ -47,7 +47,7 @@ func TestRightsComeFromTheBindings(t *testing.T) {
 // kubeadm before 1.36 gives its API servers their rights at the kubelets through a group, and binds no role
 // to their name. From 1.36 on it does the opposite.
 func TestAnAdoptedAPIServerKeepsItsRightsAtTheKubelets(t *testing.T) {
-	for _, c := range []struct{ kubeadms, want []string }{{[]string{"kubeadm:cluster-admins"}, []string{orgEverything}}, {nil, nil}} {
+	for _, c := range []struct{ kubeadms, want []string }{{[]string{"kubeadm:cluster-admins"}, []string{orgSystemMasters}}, {nil, nil}} {
 		conf := t.TempDir()
 		s, _ := newStore(t, conf+"/pki")
 		mustEnsure(t, s, conf)

@@ -41,9 +41,9 @@ const (
 	saPub = "sa.pub"
 )
 
-// makingMark exists while the CA set is being created. It distinguishes a set whose creation was
+// creationMarker exists while the CA set is being created. It distinguishes a set whose creation was
 // interrupted, which is completed, from one that has lost files, which is not.
-const makingMark = ".making-ca-set"
+const creationMarker = ".making-ca-set"
 
 // caFiles lists all files of a CA set, with keys before the files that are made from them.
 func caFiles() []string {
@@ -75,7 +75,7 @@ func (s *Store) EnsureCAs() ([]Change, error) {
 		return nil, err
 	}
 	defer unlock()
-	making, err := exists(s.file(makingMark))
+	making, err := exists(s.file(creationMarker))
 	if err != nil {
 		return nil, err
 	}
@@ -97,13 +97,13 @@ func (s *Store) EnsureCAs() ([]Change, error) {
 	case len(present) > 0 && !s.ownCAs(present):
 		return nil, s.lost(present, missing)
 	default:
-		if left := s.leftLeaves(); len(left) > 0 {
+		if left := s.orphanedLeaves(); len(left) > 0 {
 			return nil, s.lost(left, missing)
 		}
 		if err := s.checkOwn(); err != nil {
 			return nil, err
 		}
-		if err := s.write(s.file(makingMark), []byte("The CA set is being made. If this stays, run the same command again.\n"), 0o600); err != nil {
+		if err := s.write(s.file(creationMarker), []byte("The CA set is being made. If this stays, run the same command again.\n"), 0o600); err != nil {
 			return nil, err
 		}
 		making = true
@@ -113,7 +113,7 @@ func (s *Store) EnsureCAs() ([]Change, error) {
 		return changes, err
 	}
 	if making {
-		if err := os.Remove(s.file(makingMark)); err != nil {
+		if err := os.Remove(s.file(creationMarker)); err != nil {
 			return changes, fmt.Errorf("finish the CA set: %w", err)
 		}
 	}
@@ -165,8 +165,8 @@ func are(names []string) string {
 	return strings.Join(names, ", ") + " are"
 }
 
-// leftLeaves lists certificates that a lost CA set must have signed.
-func (s *Store) leftLeaves() []string {
+// orphanedLeaves lists certificates that a lost CA set must have signed.
+func (s *Store) orphanedLeaves() []string {
 	var left []string
 	for _, stem := range leafNames {
 		if ok, _ := exists(s.file(stem + ".crt")); ok {
@@ -196,7 +196,7 @@ func (s *Store) completeCA(name, commonName string) ([]Change, error) {
 	own, _ := exists(certFile) // the user's own CA: one that is created here has its key first
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && own:
-		if err := s.write(keyFile, []byte(elsewhere), 0o600); err != nil {
+		if err := s.write(keyFile, []byte(externalKeyText), 0o600); err != nil {
 			return nil, err
 		}
 		changes = append(changes, Change{keyFile, "the key is kept elsewhere"})
@@ -208,7 +208,7 @@ func (s *Store) completeCA(name, commonName string) ([]Change, error) {
 			return nil, err
 		}
 		changes = append(changes, Change{keyFile, "missing"})
-	case err != nil && !errors.Is(err, errElsewhere):
+	case err != nil && !errors.Is(err, errExternalKey):
 		return nil, broken(keyFile, err)
 	}
 	if err := tighten(keyFile, 0o600); err != nil {
@@ -288,7 +288,7 @@ func (s *Store) authority(name string) (*authority, error) {
 		return nil, broken(certFile, err)
 	}
 	key, err := readKey(keyFile)
-	if err != nil && !errors.Is(err, errElsewhere) {
+	if err != nil && !errors.Is(err, errExternalKey) {
 		return nil, broken(keyFile, err)
 	}
 	cert, err := signer(certs, key)
@@ -311,7 +311,7 @@ func (s *Store) authority(name string) (*authority, error) {
 // key is kept elsewhere (nil), it is the first one.
 func signer(certs []*x509.Certificate, key crypto.Signer) (*x509.Certificate, error) {
 	for _, c := range certs {
-		if key != nil && !fits(c, key) {
+		if key != nil && !matchesKey(c, key) {
 			continue
 		}
 		if !c.IsCA || !c.BasicConstraintsValid {

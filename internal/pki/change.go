@@ -57,7 +57,7 @@ func (s *Store) ChangeCA(file string) (Stages, error) {
 		return Stages{}, fmt.Errorf("no CA %s", file)
 	}
 	retiring, err := parseKey(set[file+".key"])
-	if errors.Is(err, errElsewhere) {
+	if errors.Is(err, errExternalKey) {
 		return Stages{}, exitcode.Errorf(exitcode.Refused, "%s: %w", s.file(file+".key"), err).
 			WithHint("its owner signs new certificates: hactl cert renew; for the CA's own: hactl cert renew-ca FILE")
 	} else if err != nil {

@@ -47,7 +47,7 @@ func (set CASet) Check() error {
 		certs, err := parseCerts(set[ca.name+".crt"])
 		if err == nil {
 			key, kerr := parseKey(set[ca.name+".key"])
-			if err = kerr; err == nil || errors.Is(err, errElsewhere) {
+			if err = kerr; err == nil || errors.Is(err, errExternalKey) {
 				_, err = signer(certs, key)
 			}
 		}

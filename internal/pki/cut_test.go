@@ -89,7 +89,7 @@ func cutAt(t *testing.T, s *Store, conf string, n int) (done bool) {
 		}
 	}
 	for f := range now {
-		if strings.Contains(f, "tmp-") || strings.Contains(f, makingMark) {
+		if strings.Contains(f, "tmp-") || strings.Contains(f, creationMarker) {
 			t.Errorf("cut %d: %s is left", n, f)
 		}
 	}

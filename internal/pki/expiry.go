@@ -112,7 +112,7 @@ func (s *Store) MarkOutdated(certs []Cert, l Leaves) error {
 		if err != nil {
 			return err
 		}
-		if why := s.other(specs[at], have[0], roots); why != "" {
+		if why := s.specMismatch(specs[at], have[0], roots); why != "" {
 			c.Status, c.Problem = StatusOutdated, why
 		}
 	}
@@ -125,7 +125,7 @@ func (s *Store) describe(file string, certs []*x509.Certificate, err error) []Ce
 	}
 	all := make([]Cert, len(certs))
 	for i, c := range certs {
-		all[i] = Cert{File: file, Subject: c.Subject.String(), Issuer: c.Issuer.String(), CA: c.IsCA, Usages: usageWords(c.ExtKeyUsage),
+		all[i] = Cert{File: file, Subject: c.Subject.String(), Issuer: c.Issuer.String(), CA: c.IsCA, Usages: usageNames(c.ExtKeyUsage),
 			Names: append(sorted(c.DNSNames), addresses(c)...), NotBefore: c.NotBefore, NotAfter: c.NotAfter, Status: s.statusOf(c)}
 		if all[i].Names == nil {
 			all[i].Names = []string{}
@@ -147,7 +147,7 @@ func (s *Store) statusOf(c *x509.Certificate) string {
 	}
 }
 
-func usageWords(usages []x509.ExtKeyUsage) []string {
+func usageNames(usages []x509.ExtKeyUsage) []string {
 	words := []string{}
 	for _, u := range usages {
 		switch u {

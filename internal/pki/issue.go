@@ -87,9 +87,9 @@ func (s *Store) ensureLeaf(want leaf, renounce bool) ([]Change, error) {
 	case err != nil:
 		return s.issue(want, key, "", plain(err))
 	}
-	why := s.wrong(want, certs[0], key, roots)
+	why := s.reissueReason(want, certs[0], key, roots)
 	if why == "" && renounce {
-		why = s.former(want.ca, certs[0], roots)
+		why = s.signedByFormerCA(want.ca, certs[0], roots)
 	}
 	if why != "" {
 		return s.issue(want, key, "", why)
@@ -130,14 +130,14 @@ func (s *Store) issue(want leaf, key crypto.Signer, whyKey, why string) ([]Chang
 	if err := s.write(certFile, text, 0o644); err != nil {
 		return changes, err
 	}
-	s.answered(want)
+	s.removeRequest(want)
 	return append(changes, Change{certFile, why}), nil
 }
 
 // certify returns a certificate for key, in PEM, signed here or by the CA's owner.
 func (s *Store) certify(ca *authority, want leaf, key crypto.Signer, usable bool) ([]byte, error) {
 	if ca.key == nil {
-		text, err := s.ask(want, key, []*x509.Certificate{ca.cert}, usable)
+		text, err := s.signExternally(want, key, []*x509.Certificate{ca.cert}, usable)
 		if waits := (*unsigned)(nil); errors.As(err, &waits) {
 			return nil, s.unsignedHint(err)
 		}
@@ -154,7 +154,7 @@ func (s *Store) certify(ca *authority, want leaf, key crypto.Signer, usable bool
 func (s *Store) usable(want leaf, file string, key crypto.Signer) bool {
 	certs, err := readCerts(file)
 	roots, rerr := readCerts(s.file(want.ca + ".crt"))
-	return err == nil && rerr == nil && fits(certs[0], key) && s.statusOf(certs[0]) != StatusExpired && s.other(want, certs[0], roots) == ""
+	return err == nil && rerr == nil && matchesKey(certs[0], key) && s.statusOf(certs[0]) != StatusExpired && s.specMismatch(want, certs[0], roots) == ""
 }
 
 func plain(err error) string {

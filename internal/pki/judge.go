@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// wrong returns the reason to reissue the certificate have; "" if it is still valid for a while.
-func (s *Store) wrong(want leaf, have *x509.Certificate, key crypto.Signer, roots []*x509.Certificate) string {
+// reissueReason returns the reason to reissue the certificate have; "" if it is still valid for a while.
+func (s *Store) reissueReason(want leaf, have *x509.Certificate, key crypto.Signer, roots []*x509.Certificate) string {
 	now := s.now()
 	var lastRoot time.Time
 	for _, c := range roots {
@@ -20,7 +20,7 @@ func (s *Store) wrong(want leaf, have *x509.Certificate, key crypto.Signer, root
 		}
 	}
 	switch {
-	case !fits(have, key):
+	case !matchesKey(have, key):
 		return "it has another key"
 	case now.Before(have.NotBefore):
 		return "not valid before " + day(have.NotBefore)
@@ -29,7 +29,7 @@ func (s *Store) wrong(want leaf, have *x509.Certificate, key crypto.Signer, root
 	case now.After(s.renewAt(have)) && have.NotAfter.Before(lastRoot):
 		return "expires " + day(have.NotAfter) // and a new one would be valid for longer
 	}
-	return s.other(want, have, roots)
+	return s.specMismatch(want, have, roots)
 }
 
 // renewAt returns when a certificate is reissued: RenewBefore its expiry, or up to half of that
@@ -40,9 +40,9 @@ func (s *Store) renewAt(c *x509.Certificate) time.Time {
 	return c.NotAfter.Add(-s.renewBefore - time.Duration(early.Int64()))
 }
 
-// other returns how the certificate have differs from want, regardless of its validity; "" if it
+// specMismatch returns how the certificate have differs from want, regardless of its validity; "" if it
 // does not.
-func (s *Store) other(want leaf, have *x509.Certificate, roots []*x509.Certificate) string {
+func (s *Store) specMismatch(want leaf, have *x509.Certificate, roots []*x509.Certificate) string {
 	subject := s.subject(want)
 	dns, ips := sortNames(want.names)
 	wanted, named := append(dns, ips...), append(sorted(have.DNSNames), addresses(have)...)
@@ -65,8 +65,8 @@ func (s *Store) other(want leaf, have *x509.Certificate, roots []*x509.Certifica
 	return ""
 }
 
-// former returns a reason if have was signed by a CA that is still trusted but has been replaced.
-func (s *Store) former(ca string, have *x509.Certificate, roots []*x509.Certificate) string {
+// signedByFormerCA returns a reason if have was signed by a CA that is still trusted but has been replaced.
+func (s *Store) signedByFormerCA(ca string, have *x509.Certificate, roots []*x509.Certificate) string {
 	if len(roots) < 2 {
 		return ""
 	}

@@ -35,8 +35,8 @@ func TestKubeconfigsWork(t *testing.T) {
 		pool := x509.NewCertPool()
 		pool.AppendCertsFromPEM(k.CA)
 		_, err = certs[0].Verify(x509.VerifyOptions{Roots: pool, KeyUsages: clientOnly})
-		if err != nil || certs[0].Subject.String() != subject || !fits(certs[0], key) || k.Server != server || k.Cluster != "kubernetes" {
-			t.Errorf("%s: %v, %s, fits %v, %s, %s", file, err, certs[0].Subject, fits(certs[0], key), k.Server, k.Cluster)
+		if err != nil || certs[0].Subject.String() != subject || !matchesKey(certs[0], key) || k.Server != server || k.Cluster != "kubernetes" {
+			t.Errorf("%s: %v, %s, fits %v, %s, %s", file, err, certs[0].Subject, matchesKey(certs[0], key), k.Server, k.Cluster)
 		}
 	}
 }

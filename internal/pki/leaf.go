@@ -64,7 +64,7 @@ var (
 	serverOnly = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	// etcd's members connect to themselves and each other with their server certificate, and so do
 	// hactl's agents.
-	bothWays = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	serverAndClient = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
 )
 
 // specs lists the certificates of one master.
@@ -95,10 +95,10 @@ func (l Leaves) specs() ([]leaf, error) {
 		{"apiserver-kubelet-client", caKubernetes, org(KubeletClient), clientOnly, nil, true},
 		{"apiserver-etcd-client", caEtcd, org("kube-apiserver-etcd-client"), clientOnly, nil, false},
 		{"front-proxy-client", caFrontProxy, org("front-proxy-client"), clientOnly, nil, false},
-		{"etcd/server", caEtcd, org(l.Self.Name), bothWays, own, false},
-		{"etcd/peer", caEtcd, org(l.Self.Name), bothWays, own, false},
+		{"etcd/server", caEtcd, org(l.Self.Name), serverAndClient, own, false},
+		{"etcd/peer", caEtcd, org(l.Self.Name), serverAndClient, own, false},
 		{"etcd/healthcheck-client", caEtcd, org("hactl-etcd-client"), clientOnly, nil, false},
-		{"hactl/agent", caEtcd, org(l.Self.Name, OrgMasters), bothWays, own, false},
+		{"hactl/agent", caEtcd, org(l.Self.Name, OrgMasters), serverAndClient, own, false},
 		{"hactl/admin", caEtcd, org("hactl-admin", OrgMasters), clientOnly, nil, false},
 		{leafLeases, caEtcd, org("hactl-etcd-client", "hactl:leases"), clientOnly, nil, false},
 	}

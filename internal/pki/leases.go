@@ -16,7 +16,7 @@ const LeasesFile = leafLeases + ".pem"
 // LacksLeases reports whether the master with this PKI directory has no LeasesFile, and cannot sign one itself.
 func LacksLeases(dir string) bool {
 	has, _ := exists(filepath.Join(dir, LeasesFile))
-	return !has && Elsewhere(dir, caEtcd+".key")
+	return !has && HasExternalKey(dir, caEtcd+".key")
 }
 
 // skipsLeases reports whether leafLeases is not even requested. That is so on a master from an older release, because

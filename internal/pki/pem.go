@@ -96,8 +96,8 @@ var errPassphrase = errors.New("the key has a passphrase")
 // parseKey parses the first private key in a PEM text. It accepts PKCS #8, SEC 1 and PKCS #1,
 // since users may bring their own CA.
 func parseKey(data []byte) (crypto.Signer, error) {
-	if string(data) == elsewhere {
-		return nil, errElsewhere
+	if string(data) == externalKeyText {
+		return nil, errExternalKey
 	}
 	for rest := data; ; {
 		var b *pem.Block
@@ -155,8 +155,8 @@ func readKey(path string) (crypto.Signer, error) {
 	return key, nil
 }
 
-// fits reports whether cert belongs to key.
-func fits(cert *x509.Certificate, key crypto.Signer) bool {
+// matchesKey reports whether cert belongs to key.
+func matchesKey(cert *x509.Certificate, key crypto.Signer) bool {
 	pub, ok := cert.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
 	return ok && pub.Equal(key.Public())
 }

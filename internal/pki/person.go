@@ -41,7 +41,7 @@ func (s *Store) IssuePerson(p Person) (Pair, error) {
 		return Pair{}, err
 	}
 	pair, err := s.newPair(leaf{name: p.Name, ca: caKubernetes, subject: pkix.Name{CommonName: p.Name, Organization: p.Groups}, usages: clientOnly}, p.TTL)
-	if errors.Is(err, errElsewhere) {
+	if errors.Is(err, errExternalKey) {
 		err = exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("ask the CA's owner for a certificate, or use apiServer.oidc")
 	}
 	return pair, err

@@ -38,7 +38,7 @@ func TestIssuePerson(t *testing.T) {
 	}
 	for _, bad := range []Person{
 		{"ada", nil, 0}, {"ada", nil, leafLifetime + time.Hour}, {"", nil, time.Hour}, {"a\nb", nil, time.Hour}, {"ada", []string{""}, time.Hour},
-		{"system:node:w1", nil, time.Hour}, {KubeletClient, nil, time.Hour}, {"ada", []string{"dev", orgEverything}, time.Hour}, {"ada", []string{OrgMasters}, time.Hour},
+		{"system:node:w1", nil, time.Hour}, {KubeletClient, nil, time.Hour}, {"ada", []string{"dev", orgSystemMasters}, time.Hour}, {"ada", []string{OrgMasters}, time.Hour},
 	} {
 		if _, err := s.IssuePerson(bad); exitcode.Of(err) != exitcode.Usage {
 			t.Errorf("%+v: %v", bad, err)

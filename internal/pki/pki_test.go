@@ -212,7 +212,7 @@ func TestContentOfTheCertificates(t *testing.T) {
 			if got := cert.Subject.String(); got != c.subject {
 				t.Errorf("subject %s, want %s", got, c.subject)
 			}
-			if got := strings.Join(usageWords(cert.ExtKeyUsage), " "); got != c.usages {
+			if got := strings.Join(usageNames(cert.ExtKeyUsage), " "); got != c.usages {
 				t.Errorf("usages %s, want %s", got, c.usages)
 			}
 			if got := sorted(append(slices.Clone(cert.DNSNames), addresses(cert)...)); !slices.Equal(got, sorted(c.names)) {

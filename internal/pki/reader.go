@@ -30,7 +30,7 @@ func (s *Store) RenewServer(name string, have Pair) (Pair, error) {
 }
 
 func (s *Store) renew(want leaf, have Pair) (Pair, error) {
-	if s.lasts(want, have) {
+	if s.canKeep(want, have) {
 		return have, nil
 	}
 	return s.newPair(want, leafLifetime)
@@ -40,7 +40,7 @@ func (s *Store) renew(want leaf, have Pair) (Pair, error) {
 func (s *Store) newPair(want leaf, lifetime time.Duration) (Pair, error) {
 	ca, err := s.authority(want.ca)
 	if err == nil && ca.key == nil {
-		err = fmt.Errorf("%s.key: %w", want.ca, errElsewhere)
+		err = fmt.Errorf("%s.key: %w", want.ca, errExternalKey)
 	}
 	if err != nil {
 		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
@@ -60,8 +60,8 @@ func (s *Store) newPair(want leaf, lifetime time.Duration) (Pair, error) {
 	return Pair{encodeCert(der), key}, nil
 }
 
-// lasts reports whether have can be kept, by the rules for a master's own certificates.
-func (s *Store) lasts(want leaf, have Pair) bool {
+// canKeep reports whether have can be kept, by the rules for a master's own certificates.
+func (s *Store) canKeep(want leaf, have Pair) bool {
 	certs, err := parseCerts(have.Cert)
 	if err != nil {
 		return false
@@ -71,5 +71,5 @@ func (s *Store) lasts(want leaf, have Pair) bool {
 		return false
 	}
 	roots, err := readCerts(s.file(want.ca + ".crt"))
-	return err == nil && s.wrong(want, certs[0], key, roots) == "" && s.former(want.ca, certs[0], roots) == ""
+	return err == nil && s.reissueReason(want, certs[0], key, roots) == "" && s.signedByFormerCA(want.ca, certs[0], roots) == ""
 }

@@ -44,12 +44,12 @@ func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
 		t.Errorf("the former CA's certificate is kept: %v", err)
 	}
 
-	put(t, s.file("ca.key"), elsewhere)
+	put(t, s.file("ca.key"), externalKeyText)
 	if _, again := renewed(first); again {
 		t.Error("without the CA's key, a valid certificate is replaced")
 	}
 	clock.t = clock.t.Add(leafLifetime - DefaultRenewBefore + 1)
-	if _, err := s.RenewServer("collector.example", first); !errors.Is(err, errElsewhere) {
+	if _, err := s.RenewServer("collector.example", first); !errors.Is(err, errExternalKey) {
 		t.Errorf("a due certificate without the CA's key: %v", err)
 	}
 }

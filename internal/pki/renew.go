@@ -108,7 +108,7 @@ func (s *Store) renewLeaf(name string, r Renewal) ([]Change, error) {
 			return nil, fmt.Errorf("renew %s: %w", name, err)
 		}
 		var err error
-		if want, err = s.again(name, certs[0]); err != nil {
+		if want, err = s.specOf(name, certs[0]); err != nil {
 			return nil, err
 		}
 	}
@@ -165,8 +165,8 @@ func (s *Store) renewKubeconfig(path string, r Renewal) ([]Change, error) {
 	return []Change{{path, renewed(certs[0])}}, nil
 }
 
-// again describes an existing certificate, with the CA that signed it.
-func (s *Store) again(name string, have *x509.Certificate) (leaf, error) {
+// specOf describes an existing certificate, with the CA that signed it.
+func (s *Store) specOf(name string, have *x509.Certificate) (leaf, error) {
 	want := leaf{name: name, subject: have.Subject, usages: have.ExtKeyUsage, names: append(slices.Clone(have.DNSNames), addresses(have)...)}
 	want.subject.ExtraNames, want.subject.Names = nil, nil
 	for _, ca := range cas {

@@ -77,7 +77,7 @@ func WriteSecret(path string, data []byte) error {
 }
 
 // ReplaceSecret is WriteSecret for files that cannot be recreated. Until the file is complete,
-// there is a copy of its new content in spare, from which MendSecret restores it.
+// there is a copy of its new content in spare, from which RepairSecret restores it.
 func ReplaceSecret(path, spare string, data []byte) error {
 	if err := atomicfile.MkdirWrite(spare, data, 0o600, 0o700); err != nil {
 		return err
@@ -88,8 +88,8 @@ func ReplaceSecret(path, spare string, data []byte) error {
 	return os.Remove(spare)
 }
 
-// MendSecret completes an interrupted ReplaceSecret.
-func MendSecret(path, spare string) error {
+// RepairSecret completes an interrupted ReplaceSecret.
+func RepairSecret(path, spare string) error {
 	data, err := os.ReadFile(spare)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

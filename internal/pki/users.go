@@ -25,7 +25,7 @@ type user struct {
 
 var users = []user{
 	{"admin", "kubernetes-admin", []string{OrgAdmins}, false},
-	{"super-admin", "kubernetes-super-admin", []string{orgEverything}, false},
+	{"super-admin", "kubernetes-super-admin", []string{orgSystemMasters}, false},
 	{"scheduler", "system:kube-scheduler", nil, true},
 	{"controller-manager", "system:kube-controller-manager", nil, true},
 }
@@ -93,7 +93,7 @@ func (s *Store) EnsureKubeconfigs(directory, server string) ([]Change, error) {
 		} else {
 			want.CA = caPEM
 		}
-		why := s.wrongKubeconfig(path, want, u.leaf(path), roots)
+		why := s.kubeconfigReissueReason(path, want, u.leaf(path), roots)
 		if why == "" {
 			errs = append(errs, tighten(path, 0o600))
 			continue
@@ -128,7 +128,7 @@ func (s *Store) writeKubeconfig(path string, want Kubeconfig, u user, key crypto
 		}
 		spec := u.leaf(u.file + ".conf")
 		if ca.key == nil {
-			key, err = s.keyToAsk(spec)
+			key, err = s.pendingKey(spec)
 		} else if key == nil {
 			key, err = newKey()
 		}
@@ -138,7 +138,7 @@ func (s *Store) writeKubeconfig(path string, want Kubeconfig, u user, key crypto
 		if want.Cert, err = s.certify(ca, spec, key, s.usableKubeconfig(path, spec)); err != nil {
 			return err
 		}
-		defer s.answered(spec)
+		defer s.removeRequest(spec)
 		if want.Key, err = encodeKey(key); err != nil {
 			return err
 		}
@@ -150,9 +150,9 @@ func (s *Store) writeKubeconfig(path string, want Kubeconfig, u user, key crypto
 	return s.write(path, data, 0o600)
 }
 
-// keyToAsk returns the key for a kubeconfig that has not been written yet, which is stored next to
+// pendingKey returns the key for a kubeconfig that has not been written yet, which is stored next to
 // its request.
-func (s *Store) keyToAsk(want leaf) (crypto.Signer, error) {
+func (s *Store) pendingKey(want leaf) (crypto.Signer, error) {
 	file := s.file(RequestsDir + "/" + request(want.name) + ".key")
 	key, err := readKey(file)
 	if err == nil {
@@ -172,10 +172,10 @@ func (s *Store) usableKubeconfig(path string, want leaf) bool {
 	}
 	certs, err := parseCerts(k.Cert)
 	roots, rerr := readCerts(s.file(want.ca + ".crt"))
-	return err == nil && rerr == nil && s.statusOf(certs[0]) != StatusExpired && s.other(want, certs[0], roots) == ""
+	return err == nil && rerr == nil && s.statusOf(certs[0]) != StatusExpired && s.specMismatch(want, certs[0], roots) == ""
 }
 
-func (s *Store) wrongKubeconfig(path string, want Kubeconfig, spec leaf, roots []*x509.Certificate) string {
+func (s *Store) kubeconfigReissueReason(path string, want Kubeconfig, spec leaf, roots []*x509.Certificate) string {
 	data, err := os.ReadFile(path)
 	if err != nil {
 		return plain(err)
@@ -207,8 +207,8 @@ func (s *Store) wrongKubeconfig(path string, want Kubeconfig, spec leaf, roots [
 	if err != nil {
 		return plain(err)
 	}
-	if why := s.wrong(spec, certs[0], key, roots); why != "" {
+	if why := s.reissueReason(spec, certs[0], key, roots); why != "" {
 		return why
 	}
-	return s.former(caKubernetes, certs[0], roots)
+	return s.signedByFormerCA(caKubernetes, certs[0], roots)
 }

@@ -39,7 +39,7 @@ func (a Addon) Tone() Tone {
 	case addons.Failed, addons.Degraded:
 		return ToneBad
 	}
-	return ToneOdd
+	return ToneWarning
 }
 
 // Words is its state with the drift, as in "ready (2 drifted)".

@@ -65,8 +65,8 @@ var effects = map[string][]string{
 	CodeRestoreUnfinished: {CodeNothingAnswers, CodeEtcdNoQuorum, CodeEtcdNoSpare},
 }
 
-// effectsThere lists what follows from a fault of a master, or of a part of it, in the same place.
-var effectsThere = map[string][]string{
+// localEffects lists what follows from a fault of a master, or of a part of it, in the same place.
+var localEffects = map[string][]string{
 	CodePortBlocked: {CodeEtcdNoLeader, CodeEtcdUnreachable},
 	CodeProcessNotActive: {
 		CodeEtcdUnreachable, CodeAPIServerNotReady, CodeBalancerNotServing, CodeAgentUnreachable, CodeWatchdogHeld,
@@ -86,7 +86,7 @@ func leadsTo(x, y Reason) bool {
 	}
 	from, to := x.Place(), y.Place()
 	there := from == to || strings.HasPrefix(to, from+"/") || strings.HasSuffix(from, "/podmaster@"+to)
-	return there && slices.Contains(effectsThere[x.Code], y.Code)
+	return there && slices.Contains(localEffects[x.Code], y.Code)
 }
 
 // Place is the master and unit that the reason is about, such as m2/hactl-etcd, or its object if
@@ -98,8 +98,8 @@ func (x Reason) Place() string {
 	return x.Object
 }
 
-// Together joins reasons that differ only in the master, or the singleton, that they name.
-func Together(reasons []Reason) []Reason {
+// MergeReasons joins reasons that differ only in the master, or the singleton, that they name.
+func MergeReasons(reasons []Reason) []Reason {
 	type kind struct{ code, text, hint string }
 	var kinds []kind
 	var all []Reason

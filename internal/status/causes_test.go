@@ -76,13 +76,13 @@ func TestCausesKeepEveryReason(t *testing.T) {
 }
 
 func TestTogether(t *testing.T) {
-	got := Together([]Reason{
+	got := MergeReasons([]Reason{
 		{Code: "a", Object: "m1/x", Text: "x of m1 ended: m1.", Hint: "on m1: look x"},
 		{Code: "a", Object: "m2/x", Text: "x of m2 ended: m2.", Hint: "on m2: look x"},
 		{Code: "a", Object: "m1/x", Text: "x of m10 ended", Hint: "on m1: look x"},
 		{Code: "a", Object: "etcd/m3", Text: "x of m3 ended: m3.", Hint: "on m3: look x"},
 	})
-	dev := Together([]Reason{
+	dev := MergeReasons([]Reason{
 		{Object: "m1", Text: "m1 is off", Hint: "hactl dev start m1"}, {Object: "m2", Text: "m2 is off", Hint: "hactl dev start m2"},
 		{Object: "m1", Text: "m1 is late", Hint: "hactl cert renew --root /d/m1"}, {Object: "m2", Text: "m2 is late", Hint: "hactl cert renew --root /d/m2"},
 	})

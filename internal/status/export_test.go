@@ -13,7 +13,7 @@ func HintsOfAllRules(dev bool) map[string]string {
 			}
 		}
 		Judge(r)
-		for _, x := range Together(r.Reasons) {
+		for _, x := range MergeReasons(r.Reasons) {
 			hints[x.Hint] = x.Code
 		}
 	}

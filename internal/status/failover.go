@@ -38,8 +38,8 @@ var stages = []struct{ name, code, words string }{
 	{"fence", CodeNodeGivenUp, "given up, and pods that can move are replaced"},
 }
 
-// StageWords says what has become of a node at a stage; empty if that is no stage.
-func StageWords(stage string) string {
+// DescribeStage says what has become of a node at a stage; empty if that is no stage.
+func DescribeStage(stage string) string {
 	for _, s := range stages {
 		if s.name == stage {
 			return s.words

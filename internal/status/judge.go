@@ -127,12 +127,12 @@ func (j *judge) lostMasters() {
 		switch {
 		case !j.silent(m):
 			continue
-		case j.beyond(m.Name):
+		case j.isSurplus(m.Name):
 			j.add(Warning, CodeSpareMissing, m.Name, j.hint.start(m.Name, m.Agent.Error),
 				"spare %s is unreachable%s", m.Name, because(m.Agent.Error))
 		default:
 			j.add(LevelDegraded, CodeMasterUnreachable, m.Name, j.hint.start(m.Name, m.Agent.Error),
-				"nothing responds on %s: %s%s", m.Name, j.hint.whetherOn(m.Agent.Error), because(m.Agent.Error))
+				"nothing responds on %s: %s%s", m.Name, j.hint.unreachableCause(m.Agent.Error), because(m.Agent.Error))
 		}
 		j.lost[m.Name] = true
 	}
@@ -164,7 +164,7 @@ func answered(r *Report) bool {
 // unknown adds a reason for what is unknown, so that it never counts as healthy.
 func (j *judge) unknown() {
 	// What a spare does not report has no effect on how the cluster works.
-	unknown := slices.DeleteFunc(slices.Clone(j.r.Unknown), func(u Unknown) bool { return j.beyond(u.Object) })
+	unknown := slices.DeleteFunc(slices.Clone(j.r.Unknown), func(u Unknown) bool { return j.isSurplus(u.Object) })
 	if len(unknown) == 0 || slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Level != Warning }) {
 		return
 	}

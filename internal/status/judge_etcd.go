@@ -97,9 +97,9 @@ func (j *judge) alarms() {
 	}
 }
 
-// winnable is the share of its quota up to which a member may use space for the agents to end the
+// maxDataShare is the share of its quota up to which a member may use space for the agents to end the
 // alarm automatically; package upkeep has the rule.
-const winnable = 0.8
+const maxDataShare = 0.8
 
 // compactionGrace is how long the agents take to drop what etcd keeps of the past.
 const compactionGrace = 2 * time.Minute
@@ -112,7 +112,7 @@ func (e *Etcd) OutOfSpace() bool {
 func (j *judge) noSpace(who string) {
 	e := &j.r.Etcd
 	agents := slices.ContainsFunc(j.r.Masters, func(m Master) bool { return m.Agent.Reachable })
-	fullOfData := slices.ContainsFunc(e.Members, func(m Member) bool { return e.Quota > 0 && float64(m.DBInUse) >= winnable*float64(e.Quota) })
+	fullOfData := slices.ContainsFunc(e.Members, func(m Member) bool { return e.Quota > 0 && float64(m.DBInUse) >= maxDataShare*float64(e.Quota) })
 	since := j.r.Since(Reason{Code: CodeEtcdUsage, Object: "etcd"})
 	switch {
 	case fullOfData && !since.IsZero() && j.r.Time.Sub(since) > compactionGrace:
@@ -172,7 +172,7 @@ func (j *judge) member(m *Member) {
 	switch {
 	case m.Leader == "" && e.Quorum == Yes:
 		j.add(LevelDegraded, CodeEtcdNoLeader, object, j.hint.process(m.Name, "hactl-etcd"),
-			"member %s responds but sees no leader: it is cut off from the others%s%s", m.Name, because(m.Error), j.lastOnes())
+			"member %s responds but sees no leader: it is cut off from the others%s%s", m.Name, because(m.Error), j.quorumWarning())
 	case m.Leader == "": // the missing quorum is reported already
 	default:
 		if lead := leaderOf(e); lead != nil && lead.Index > m.Applied && lead.Index-m.Applied > BehindLimit {
@@ -182,7 +182,7 @@ func (j *judge) member(m *Member) {
 	}
 	if e.Quota > 0 && float64(m.DBSize) >= FullLimit*float64(e.Quota) && !e.OutOfSpace() {
 		hint := j.hint.anywhere("etcd defrag")
-		if float64(m.DBInUse) >= winnable*float64(e.Quota) {
+		if float64(m.DBInUse) >= maxDataShare*float64(e.Quota) {
 			hint = j.hint.anywhere("etcd usage")
 		}
 		j.add(Warning, CodeEtcdDatabaseFull, object, hint,
@@ -214,7 +214,7 @@ func (j *judge) membership() {
 		return
 	}
 	for _, m := range j.r.Masters {
-		if m.Outside == "" && !j.isMember(m.Name) && !j.inAnother(m.Name) && !j.beyond(m.Name) && standsBy(&m) == nil && !j.anew(&m) {
+		if m.Outside == "" && !j.isMember(m.Name) && !j.inAnother(m.Name) && !j.isSurplus(m.Name) && standsBy(&m) == nil && !j.explainNoMember(&m) {
 			j.add(LevelDegraded, CodeEtcdMemberMissing, m.Name, j.hint.anywhere("etcd member list"), "master %s has no etcd member", m.Name)
 		}
 	}
@@ -249,8 +249,8 @@ func (j *judge) spare() {
 	}
 }
 
-// lastOnes warns when the members that see a leader are just enough.
-func (j *judge) lastOnes() string {
+// quorumWarning warns when the members that see a leader are just enough.
+func (j *judge) quorumWarning() string {
 	if j.r.Etcd.Spare() > 0 {
 		return ""
 	}

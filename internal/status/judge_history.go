@@ -23,7 +23,7 @@ func (j *judge) histories() {
 			}
 			j.add(LevelDegraded, CodeEtcdDiverged, m.Name, hint, "the etcd member of %s keeps its data, and needs operator action: %s", m.Name, m.OwnEtcd.Diverged)
 		case j.r.Etcd.Membership == Yes && j.isMember(m.Name):
-			j.anew(m)
+			j.explainNoMember(m)
 		}
 	}
 	j.rewound()

@@ -11,10 +11,10 @@ func (j *judge) outsiders() {
 		if m.Outside != "" {
 			j.lost[m.Name] = true
 			level := LevelDegraded
-			if j.beyond(m.Name) { // a spare has replaced it
+			if j.isSurplus(m.Name) { // a spare has replaced it
 				level = Warning
 			}
-			j.add(level, CodeMasterOutside, m.Name, j.hint.comeBack(m.Name),
+			j.add(level, CodeMasterOutside, m.Name, j.hint.rejoin(m.Name),
 				"%s is not a member of the cluster, so its units are stopped: %s", m.Name, m.Outside)
 		}
 	}
@@ -26,7 +26,7 @@ func (j *judge) outsiders() {
 				continue
 			}
 			seen = append(seen, p.Name)
-			j.add(Warning, CodeMasterOutside, p.Name, j.hint.comeBack(p.Name),
+			j.add(Warning, CodeMasterOutside, p.Name, j.hint.rejoin(p.Name),
 				"%s (%s) runs as a master, but is not one: it was removed or replaced", p.Name, p.Address)
 		}
 	}

@@ -30,7 +30,7 @@ func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 		case !voters[m.Name]:
 		case o == nil && j.lost[m.Name]:
 			silent = append(silent, m.Name)
-		case o == nil || o.Data == DataWhole:
+		case o == nil || o.Data == DataIntact:
 			there++
 			on = cmp.Or(on, m.Name)
 			if o != nil && !o.AloneSince.IsZero() {
@@ -49,8 +49,8 @@ func (j *judge) onlyRestore() bool {
 	})
 }
 
-// anew reports why a master currently has no member, if that is known.
-func (j *judge) anew(m *Master) bool {
+// explainNoMember reports why a master currently has no member, if that is known.
+func (j *judge) explainNoMember(m *Master) bool {
 	switch o := m.OwnEtcd; {
 	case o == nil:
 		return false

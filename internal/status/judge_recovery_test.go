@@ -9,7 +9,7 @@ import (
 
 // hactl recover is suggested if nothing else helps, and not while a master may come back.
 func TestRecoveryIsSuggestedOnlyIfNeeded(t *testing.T) {
-	alone := func(d time.Duration) *OwnEtcd { return &OwnEtcd{Data: DataWhole, AloneSince: now.Add(-d)} }
+	alone := func(d time.Duration) *OwnEtcd { return &OwnEtcd{Data: DataIntact, AloneSince: now.Add(-d)} }
 	lost := &OwnEtcd{Data: "lost"}
 	for name, tt := range map[string]struct {
 		m1, m2, m3 *OwnEtcd // of three masters; nil: it is unreachable
@@ -60,7 +60,7 @@ func TestRestoreIsSuggestedIfNobodyHasData(t *testing.T) {
 		{DataLost, "", false, "on m1: hactl restore"},
 		{DataLost, "/d", true, "hactl dev down --dir /d; hactl restore --name m1 --root /d/m1; hactl dev up --dir /d"},
 		{DataLost, "", true, "hactl dev down; hactl restore --name m1 --root /d/m1; hactl dev up"},
-		{DataWhole, "", true, ""},
+		{DataIntact, "", true, ""},
 		{"none", "", true, ""},
 	} {
 		for _, runs := range []bool{false, true} {
@@ -89,9 +89,9 @@ func TestWhyAMasterHasNoMember(t *testing.T) {
 		code, hint string
 	}{
 		{nil, CodeEtcdMemberMissing, "hactl etcd member list"},
-		{&OwnEtcd{Data: DataWhole}, CodeEtcdMemberMissing, "hactl etcd member list"},
+		{&OwnEtcd{Data: DataIntact}, CodeEtcdMemberMissing, "hactl etcd member list"},
 		{&OwnEtcd{Data: "lost", Rejoins: "recovered on m3"}, CodeEtcdMemberAnew, ""},
-		{&OwnEtcd{Data: DataWhole, Overtaken: "restored on m3"}, CodeEtcdMemberOvertaken, "on m2: hactl restore, with the same backup"},
+		{&OwnEtcd{Data: DataIntact, Overtaken: "restored on m3"}, CodeEtcdMemberOvertaken, "on m2: hactl restore, with the same backup"},
 	} {
 		r := healthy(3)
 		r.Etcd.Members = append(r.Etcd.Members[:1], r.Etcd.Members[2])

@@ -58,9 +58,9 @@ func (r *Report) IsSpare(master string) bool {
 	return slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == master && standsBy(&m) != nil })
 }
 
-// beyond reports whether the machine called name has no member and needs none, because all member slots
+// isSurplus reports whether the machine called name has no member and needs none, because all member slots
 // are taken.
-func (j *judge) beyond(name string) bool {
+func (j *judge) isSurplus(name string) bool {
 	places, members := 0, 0
 	for i := range j.r.Masters {
 		if m := &j.r.Masters[i]; !m.Spare {

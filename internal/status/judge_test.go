@@ -58,8 +58,8 @@ var rules = []struct {
 	{"an alarm of the future", 3, func(r *Report) { r.Etcd.Members[1].Alarms = []string{"HOT"} }, Degraded, []string{"etcd-alarm etcd"}},
 	{"member cut off", 3, func(r *Report) { r.Etcd.Members[2].Leader = "" }, Degraded, []string{"etcd-no-leader etcd/m3"}},
 	{"a stale cache", 3, func(r *Report) { r.Masters[0].Cache = &Cache{Stale: "ahead"} }, Degraded, []string{"apiserver-stale m1/kube-apiserver"}},
-	{"a revision that has gone back", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataWhole, Rewound: true} }, Degraded, []string{"etcd-rewound m3"}},
-	{"writes that the others lack", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataWhole, Diverged: "missing on m1"} }, Degraded, []string{"etcd-diverged m3"}},
+	{"a revision that has gone back", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataIntact, Rewound: true} }, Degraded, []string{"etcd-rewound m3"}},
+	{"writes that the others lack", 3, func(r *Report) { r.Masters[2].OwnEtcd = &OwnEtcd{Data: DataIntact, Diverged: "missing on m1"} }, Degraded, []string{"etcd-diverged m3"}},
 	{"two clusters", 3, func(r *Report) {
 		r.Etcd.Members, r.Etcd.Clusters = r.Etcd.Members[:1], [][]string{{"m1"}, {"m2", "m3"}}
 	}, Down, []string{"etcd-two-clusters etcd", "singleton-no-standby kube-scheduler", "singleton-outside kube-controller-manager"}},
@@ -68,7 +68,7 @@ var rules = []struct {
 		r.Etcd.Members, r.Masters[2].OwnEtcd = r.Etcd.Members[:2], &OwnEtcd{Data: "damaged", Rejoins: "its data are damaged"}
 	}, Degraded, []string{"etcd-member-anew m3"}},
 	{"member of before a restore", 3, func(r *Report) {
-		r.Etcd.Members, r.Masters[2].OwnEtcd = r.Etcd.Members[:2], &OwnEtcd{Data: DataWhole, Overtaken: "generation 2"}
+		r.Etcd.Members, r.Masters[2].OwnEtcd = r.Etcd.Members[:2], &OwnEtcd{Data: DataIntact, Overtaken: "generation 2"}
 	}, Degraded, []string{"etcd-member-overtaken m3"}},
 	{"members unsure", 3, func(r *Report) { r.Etcd.Members = r.Etcd.Members[:2]; r.Etcd.Membership = No }, Healthy, nil},
 	{"member of no master", 3, func(r *Report) { r.Etcd.Members[2].Name = "m9" }, Degraded,

@@ -14,7 +14,7 @@ func (n KubeNode) Tone() Tone {
 	case ready != "Ready":
 		return ToneBad
 	case more != "":
-		return ToneOdd
+		return ToneWarning
 	}
 	return ToneGood
 }

@@ -22,8 +22,8 @@ func (r *Report) Lost() (names []string) {
 	return names
 }
 
-// TakeOut says how the cluster continues without a machine that is permanently lost.
-func (r *Report) TakeOut(name string) string {
+// RemovalHint says how the cluster continues without a machine that is permanently lost.
+func (r *Report) RemovalHint(name string) string {
 	member := slices.ContainsFunc(r.Etcd.Members, func(e Member) bool { return e.Name == name })
 	configured := slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == name })
 	switch {

@@ -21,7 +21,7 @@ func TestTakeOut(t *testing.T) {
 		"m3": "if m3 is permanently lost: hactl etcd member remove m3",
 		"m4": "if m4 is permanently lost: remove it from cluster.yaml on the others",
 	} {
-		if got := r.TakeOut(name); got != want {
+		if got := r.RemovalHint(name); got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}

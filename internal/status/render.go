@@ -140,7 +140,7 @@ func inOneSentence(c Cause) string {
 			noticed = append(noticed, o.text)
 		}
 	}
-	fault := Together(c.Reasons)[0].Text
+	fault := MergeReasons(c.Reasons)[0].Text
 	if len(noticed) == 0 {
 		return fault
 	}
@@ -216,7 +216,7 @@ func reasons(b *strings.Builder, r *Report) {
 		}
 	}
 	for _, c := range Causes(r.Reasons) {
-		for _, x := range Together(c.Reasons) {
+		for _, x := range MergeReasons(c.Reasons) {
 			since := ""
 			if t := r.Since(x); !t.IsZero() {
 				since = ", for " + age(r.Time.Sub(t))
@@ -224,7 +224,7 @@ func reasons(b *strings.Builder, r *Report) {
 			fmt.Fprintf(b, "%-9s %s%s\n", c.Level, plain.Text(x.Text), since)
 			try("          ", x.Hint)
 		}
-		for _, x := range Together(c.Effects) {
+		for _, x := range MergeReasons(c.Effects) {
 			fmt.Fprintf(b, "          so: %s\n", plain.Text(x.Text))
 			try("              ", x.Hint)
 		}

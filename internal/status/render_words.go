@@ -14,7 +14,7 @@ type Tone string
 // The tones, from good to unknown.
 const (
 	ToneGood    Tone = "good"
-	ToneOdd     Tone = "odd" // works, or will, but not as it should
+	ToneWarning Tone = "odd" // works, or will, but not as it should
 	ToneBad     Tone = "bad"
 	ToneUnknown Tone = "unknown" // nobody reported it
 )
@@ -40,7 +40,7 @@ func Cells(r *Report, m *Master) []Cell {
 var cellParts = []string{"etcd", "API server", "balancer", "agent", "processes", "certificates"}
 
 func good(word string) Cell { return Cell{Word: word, Tone: ToneGood} }
-func odd(word string) Cell  { return Cell{Word: word, Tone: ToneOdd} }
+func odd(word string) Cell  { return Cell{Word: word, Tone: ToneWarning} }
 func bad(word string) Cell  { return Cell{Word: word, Tone: ToneBad} }
 
 var (
@@ -55,7 +55,7 @@ func share(words string, n, of int) Cell {
 	case n == 0 && of > 0:
 		c.Tone = ToneBad
 	case n < of:
-		c.Tone = ToneOdd
+		c.Tone = ToneWarning
 	}
 	return c
 }

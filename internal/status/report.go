@@ -153,7 +153,7 @@ type Rendezvous struct {
 
 // OwnEtcd is what a master knows about its etcd member, whether or not that runs.
 type OwnEtcd struct {
-	Data string `json:"data"`          // DataWhole, DataLost, "damaged", "none", "removed"
+	Data string `json:"data"`          // DataIntact, DataLost, "damaged", "none", "removed"
 	Why  string `json:"why,omitempty"` // if they are not whole
 	// Sync is about how long its disk takes to sync a write; zero: unknown.
 	Sync Seconds `json:"syncSeconds,omitempty"`
@@ -179,8 +179,8 @@ type OwnEtcd struct {
 
 // Values of OwnEtcd.Data.
 const (
-	DataWhole = "whole" // nothing is known to be missing
-	DataLost  = "lost"  // all or some are lost
+	DataIntact = "whole" // nothing is known to be missing
+	DataLost   = "lost"  // all or some are lost
 )
 
 // Agent is what is known about a master's agent.

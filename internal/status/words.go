@@ -95,8 +95,8 @@ const switchOn = "power on the machines that are off, or repair the network"
 // refused reports whether the machine itself answered that nobody listens there: it is on.
 func refused(why string) bool { return strings.Contains(why, "connection refused") }
 
-// whetherOn says what is probably the matter with an unreachable master.
-func (h hints) whetherOn(why string) string {
+// unreachableCause says what is probably the matter with an unreachable master.
+func (h hints) unreachableCause(why string) string {
 	switch {
 	case h.dev:
 		return "stopped, or not started yet"
@@ -115,8 +115,8 @@ func (h hints) on(master, command string) string {
 	return "on " + master + ": " + command
 }
 
-// comeBack returns the commands that make a master of a machine that is no longer a member.
-func (h hints) comeBack(master string) string {
+// rejoin returns the commands that make a master of a machine that is no longer a member.
+func (h hints) rejoin(master string) string {
 	switch {
 	case !h.dev:
 		return fmt.Sprintf("on %s: hactl reset, then hactl join", master)

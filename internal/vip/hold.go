@@ -23,22 +23,22 @@ const (
 	firstRetake, lastRetake = 2 * time.Second, 30 * time.Second
 )
 
-// pace has the times that depend on whether another master could take over.
-type pace struct {
+// timing has the times that depend on whether another master could take over.
+type timing struct {
 	ttl, renewEvery, holdFor time.Duration
 	checkEvery               time.Duration
-	leastGrace               time.Duration // for any failed check
+	minGrace                 time.Duration // for any failed check
 }
 
 var (
-	usualPace = pace{ttl: lease.DefaultTTL, renewEvery: renewEvery, holdFor: holdFor, checkEvery: checkEvery}
-	// lonePace is for the only master, whose clients would have no address while it is slow. It renews
-	// within holdFor, or a master that joins would take its address for a stranger's.
-	lonePace = pace{ttl: 15 * time.Second, renewEvery: time.Second, holdFor: 10 * time.Second, checkEvery: time.Second, leastGrace: 30 * time.Second}
+	defaultTiming = timing{ttl: lease.DefaultTTL, renewEvery: renewEvery, holdFor: holdFor, checkEvery: checkEvery}
+	// singleMasterTiming is for the only master, whose clients would have no address while it is slow. It renews
+	// within holdFor, or a master that joins would take its address for a foreign machine's.
+	singleMasterTiming = timing{ttl: 15 * time.Second, renewEvery: time.Second, holdFor: 10 * time.Second, checkEvery: time.Second, minGrace: 30 * time.Second}
 )
 
 // remaining is how long a holder may still have the addresses.
-func (p pace) remaining(s lease.Status, now time.Duration) time.Duration {
+func (p timing) remaining(s lease.Status, now time.Duration) time.Duration {
 	return s.Renewed + p.holdFor - now
 }
 
@@ -67,7 +67,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		kept <- err
 	}()
 
-	worsens := k.worsens.Next()
+	worsens := k.becameLossy.Next()
 	failed := k.hooks.take(ctx, term.Token(), false)
 	if failed == nil {
 		retaking, enough := context.WithCancel(keeping)

@@ -27,7 +27,7 @@ func overstays(left func(lease.Status, time.Duration) time.Duration) string {
 }
 
 func TestHoldMutants(t *testing.T) {
-	if broken := overstays(usualPace.remaining); broken != "" {
+	if broken := overstays(defaultTiming.remaining); broken != "" {
 		t.Errorf("broken: %s", broken)
 	}
 	for name, from := range map[string]func(lease.Status) time.Duration{
@@ -37,7 +37,7 @@ func TestHoldMutants(t *testing.T) {
 	} {
 		if overstays(func(s lease.Status, now time.Duration) time.Duration {
 			s.Renewed = from(s)
-			return usualPace.remaining(s, now)
+			return defaultTiming.remaining(s, now)
 		}) == "" {
 			t.Errorf("not caught: %s", name)
 		}
@@ -46,20 +46,20 @@ func TestHoldMutants(t *testing.T) {
 
 // The only master keeps its address through a slow moment, and is safe when others join.
 func TestTheOnlyMasterIsPatient(t *testing.T) {
-	p := lonePace
+	p := singleMasterTiming
 	switch {
 	case p.remaining(lease.Status{}, 5*time.Second) <= 0:
 		t.Error("a renewal that takes seconds costs the address")
 	case p.holdFor+link.Lifetime(0) >= p.ttl:
 		t.Error("if it freezes, the address outlives the lease")
-	case p.renewEvery >= usualPace.holdFor:
+	case p.renewEvery >= defaultTiming.holdFor:
 		t.Error("a master that joins may see no renewal")
 	}
 }
 
 func TestALifetimeIsRenewedInTime(t *testing.T) {
-	for left := time.Millisecond; left <= lonePace.holdFor; left += time.Millisecond {
-		if pause := putPause(left); 2*pause > link.Lifetime(left) || left <= usualPace.holdFor && pause != putEvery {
+	for left := time.Millisecond; left <= singleMasterTiming.holdFor; left += time.Millisecond {
+		if pause := putPause(left); 2*pause > link.Lifetime(left) || left <= defaultTiming.holdFor && pause != putEvery {
 			t.Fatalf("a lifetime of %v is renewed after %v", left, pause)
 		}
 	}

@@ -23,8 +23,8 @@ type Hooks struct {
 	Take, Release []string
 	Timeout       time.Duration // for one run, after which its process group is killed
 	Repeat        bool          // Take runs again and again during a lease
-	// Owed is a file that has the token from the start of Take to the end of Release.
-	Owed string
+	// PendingFile is a file that has the token from the start of Take to the end of Release.
+	PendingFile string
 }
 
 // errHook is wrapped by the error of a hook.
@@ -51,7 +51,7 @@ func (h *hookRunner) take(ctx context.Context, token int64, repeat bool) error {
 	}
 	text := strconv.FormatInt(token, 10)
 	if !repeat {
-		if err := atomicfile.Write(h.Owed, []byte(text), 0o600); err != nil {
+		if err := atomicfile.Write(h.PendingFile, []byte(text), 0o600); err != nil {
 			return err
 		}
 	}
@@ -63,7 +63,7 @@ func (h *hookRunner) take(ctx context.Context, token int64, repeat bool) error {
 func (h *hookRunner) release(ctx context.Context) {
 	h.busy <- struct{}{}
 	defer func() { <-h.busy }()
-	token, err := os.ReadFile(h.Owed)
+	token, err := os.ReadFile(h.PendingFile)
 	if errors.Is(err, fs.ErrNotExist) {
 		return
 	}
@@ -73,7 +73,7 @@ func (h *hookRunner) release(ctx context.Context) {
 	if ctx.Err() != nil {
 		return // it is still owed
 	}
-	if err = errors.Join(err, os.Remove(h.Owed)); err != nil {
+	if err = errors.Join(err, os.Remove(h.PendingFile)); err != nil {
 		h.log.Error("the virtual IP may still be routed to this master", "err", err)
 	}
 }

@@ -53,15 +53,15 @@ type Balancer interface {
 	Abandon(ctx context.Context) error
 }
 
-// Config sets up a Keeper. Only Hooks and Lone are optional.
+// Config sets up a Keeper. Only Hooks and SingleMaster are optional.
 type Config struct {
-	Places    []link.Place // the addresses, which move together
-	Lock      *etcdlock.Lock
-	Candidate etcdlock.Candidate            // this process
-	Alive     func(etcdlock.Candidate) bool // see etcdlock.Lock.Enlist
-	Balancer  Balancer
-	Hooks     Hooks
-	Lone      bool // the configuration has no other master
+	Places       []link.Place // the addresses, which move together
+	Lock         *etcdlock.Lock
+	Candidate    etcdlock.Candidate            // this process
+	Alive        func(etcdlock.Candidate) bool // see etcdlock.Lock.Register
+	Balancer     Balancer
+	Hooks        Hooks
+	SingleMaster bool // the configuration has no other master
 	// Report is told the state in words after each check, several times a second.
 	Report func(state string)
 	Logger *slog.Logger
@@ -69,20 +69,20 @@ type Config struct {
 
 // Keeper is one master's part in moving the addresses.
 type Keeper struct {
-	pace
-	cfg       Config
-	addresses string // as in the lease
-	elector   *lease.Elector
-	hooks     hookRunner
-	unfit     latest.Value[error] // why this master is no candidate
-	failure   latest.Value[error] // why the last campaign ended, until the next one is under way
-	silent    latest.Value[int64] // the token of a lease whose holder no longer answers; 0: none
-	hears     atomic.Bool         // the holder answers, so its silence would be noticed
-	lossy     atomic.Bool         // the last check returned ErrLossy
-	worsens   latest.Change       // lossy has become true
-	changes   latest.Change       // of the interfaces
-	returned  latest.Change       // the balancer can use more API servers, as when a master is back
-	retaken   latest.Value[error] // why the last repeat of the hook take has failed
+	timing
+	cfg            Config
+	addresses      string // as in the lease
+	elector        *lease.Elector
+	hooks          hookRunner
+	ineligible     latest.Value[error] // why this master is no candidate
+	failure        latest.Value[error] // why the last campaign ended, until the next one is under way
+	silent         latest.Value[int64] // the token of a lease whose holder no longer answers; 0: none
+	holderResponds atomic.Bool         // the holder answers, so its silence would be noticed
+	lossy          atomic.Bool         // the last check returned ErrLossy
+	becameLossy    latest.Change       // lossy has become true
+	changes        latest.Change       // of the interfaces
+	returned       latest.Change       // the balancer can use more API servers, as when a master is back
+	retaken        latest.Value[error] // why the last repeat of the hook take has failed
 
 	placements []placement // of cfg.Places; only keep uses them
 }
@@ -96,12 +96,12 @@ func New(cfg Config) (*Keeper, error) {
 	if len(texts) == 0 {
 		return nil, errors.New("vip: no address")
 	}
-	k := &Keeper{pace: usualPace, cfg: cfg, addresses: strings.Join(texts, ","), placements: make([]placement, len(texts))}
-	if cfg.Lone {
-		k.pace = lonePace
+	k := &Keeper{timing: defaultTiming, cfg: cfg, addresses: strings.Join(texts, ","), placements: make([]placement, len(texts))}
+	if cfg.SingleMaster {
+		k.timing = singleMasterTiming
 	}
 	k.hooks = hookRunner{Hooks: cfg.Hooks, addresses: k.addresses, master: cfg.Candidate.Name, log: cfg.Logger, busy: make(chan struct{}, 1)}
-	k.unfit.Set(errors.New("not checked yet"))
+	k.ineligible.Set(errors.New("not checked yet"))
 	var err error
 	k.elector, err = lease.New(lease.Config{
 		Lock: &earlyLock{Lock: cfg.Lock, me: cfg.Candidate.Name, silent: &k.silent, log: cfg.Logger}, Holder: cfg.Candidate.Name, Address: k.addresses,
@@ -161,7 +161,7 @@ func (k *Keeper) routed() bool { return len(k.cfg.Hooks.Take) > 0 }
 // await waits until this master is fit to be a candidate, or unfit. It returns false if ctx ends first.
 func (k *Keeper) await(ctx context.Context, fit bool) bool {
 	for ctx.Err() == nil {
-		why, changed := k.unfit.Get()
+		why, changed := k.ineligible.Get()
 		if (why == nil) == fit {
 			return true
 		}
@@ -177,7 +177,7 @@ func (k *Keeper) campaign(ctx context.Context) error {
 	if err := k.refuseForeign(ctx); err != nil {
 		return err
 	}
-	presence, err := k.cfg.Lock.Enlist(ctx, k.cfg.Candidate, k.cfg.Alive)
+	presence, err := k.cfg.Lock.Register(ctx, k.cfg.Candidate, k.cfg.Alive)
 	if err != nil {
 		return err
 	}
@@ -275,7 +275,7 @@ func (k *Keeper) check(ctx context.Context) {
 		cancel()
 		lossy := errors.Is(err, ErrLossy)
 		if was := k.lossy.Swap(lossy); lossy && !was {
-			k.worsens.Notify()
+			k.becameLossy.Notify()
 		}
 		if lossy {
 			err = nil
@@ -291,8 +291,8 @@ func (k *Keeper) check(ctx context.Context) {
 		if err == nil {
 			passed = time.Now()
 		}
-		if ctx.Err() == nil && (err == nil || time.Since(passed) > max(patience, k.leastGrace)) {
-			k.note(&k.unfit, err)
+		if ctx.Err() == nil && (err == nil || time.Since(passed) > max(patience, k.minGrace)) {
+			k.note(&k.ineligible, err)
 		}
 		k.cfg.Report(k.state())
 	}
@@ -311,7 +311,7 @@ func (k *Keeper) note(obstacle *latest.Value[error], err error) {
 
 func (k *Keeper) state() string {
 	s, _ := k.elector.Status()
-	unfit, _ := k.unfit.Get()
+	unfit, _ := k.ineligible.Get()
 	failure, _ := k.failure.Get()
 	switch {
 	case unfit != nil:
@@ -327,7 +327,7 @@ func (k *Keeper) state() string {
 		return "hands over"
 	case s.Role != lease.Waiting || s.Err != nil:
 		return "waits for etcd"
-	case k.hears.Load():
+	case k.holderResponds.Load():
 		return "stands by, and hears " + s.Record.Holder
 	}
 	return "stands by"

@@ -37,7 +37,7 @@ func RunUnit(ctx context.Context, c *config.Cluster, self config.Master, l layou
 		CA:   filepath.Join(dir, "ca.crt"),
 	}
 	if files.Key == etcdlock.KeyOnStdin { // hooks do not inherit it
-		if err := process.Conceal(); err != nil {
+		if err := process.SetUndumpable(); err != nil {
 			return err
 		}
 		var stop func()
@@ -65,13 +65,13 @@ func RunUnit(ctx context.Context, c *config.Cluster, self config.Master, l layou
 	}
 	hooks := c.FrontDoor.VIPHooks
 	keeper, err := New(Config{
-		Places: link.Places(c.FrontDoor, self), Lock: lock, Lone: len(c.Masters) == 1,
+		Places: link.Places(c.FrontDoor, self), Lock: lock, SingleMaster: len(c.Masters) == 1,
 		Candidate: etcdlock.Candidate{Name: self.Name, Address: self.Address, ID: rand.Text(), Since: time.Now().UTC(), Host: me.Host, PID: me.PID, Start: me.Start},
 		Alive: func(c etcdlock.Candidate) bool {
 			return process.Identity{Host: c.Host, PID: c.PID, Start: c.Start}.Alive()
 		},
 		Balancer: balancer{lb.NewClient(l.LBAdminSocket()), c.VirtualAddresses()},
-		Hooks:    Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, Owed: l.VIPTokenFile()},
+		Hooks:    Hooks{Take: hooks.Take, Release: hooks.Release, Timeout: hooks.Limit(), Repeat: hooks.Repeat, PendingFile: l.VIPTokenFile()},
 		Report:   notifier(sdNotify), Logger: log,
 	})
 	if err != nil {

@@ -94,7 +94,7 @@ func (k *Keeper) witness(ctx context.Context) {
 // listen pings the first address while another master has the lease.
 func (k *Keeper) listen(ctx context.Context, h *observations) error {
 	defer k.silent.Set(0)
-	defer k.hears.Store(false)
+	defer k.holderResponds.Store(false)
 	l, err := k.cfg.Places[0].Find()
 	if err != nil {
 		return err
@@ -115,7 +115,7 @@ func (k *Keeper) listen(ctx context.Context, h *observations) error {
 			return err
 		}
 		*h = h.after(r)
-		k.hears.Store(h.heard && h.missed < silentAfter)
+		k.holderResponds.Store(h.heard && h.missed < silentAfter)
 		if old, _ := k.silent.Get(); old != h.silent() {
 			k.silent.Set(h.silent())
 		}

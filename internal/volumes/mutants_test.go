@@ -12,7 +12,7 @@ var mutants = mutant.Set{
 	"a short disk gives up all":     mutant.New("volumes/node/disk.go", "d.spare+freed[d.device]", "d.spare", "volumes/node", "TestAShortDiskGivesUpTheOldest"),
 	"an add-on overtakes undelete":  mutant.New("ops/undelete/write.go", "if s.guards(step) {", "if false {", "ops/undelete", "TestAKeptVolumeComesBack"),
 	"a mapped page stays dirty":     mutant.New("volumes/mirror/sys_linux.go", "unix.SYNC_FILE_RANGE_WRITE_AND_WAIT", "0", "volumes/mirror", "TestAWriteThroughAMemoryMapIsSeen"),
-	"a pause is trusted":            mutant.New("volumes/mirror/pass.go", "err = c.checkStill(dir, info)", "", "volumes/mirror", "TestAWriterThatIsNotPausedIsNoticed"),
+	"a pause is trusted":            mutant.New("volumes/mirror/pass.go", "err = c.checkUnchanged(dir, info)", "", "volumes/mirror", "TestAWriterThatIsNotPausedIsNoticed"),
 	"an empty copy counts":          mutant.New("volumes/node/job.go", "last.HasFiles()", "last.HasFiles() && false", "volumes/node", "TestAnEmptyOrFailedCopyDisplacesNothing"),
 	"a partial copy counts":         mutant.New("volumes/restic/snapshots.go", "s.complete() && ", "", "volumes/node", "TestAnEmptyOrFailedCopyDisplacesNothing"),
 	"a failed restore is mounted":   mutant.New("volumes/node/job.go", "mirror.SyncDisk(repo.Dir)); err != nil", "nil); false", "volumes/node", "TestADamagedCopyIsFoundAndNeverMounted"),

@@ -84,7 +84,7 @@ func Decide(p Policy, h History, now time.Time) Action {
 	case h.leaks(p, now):
 		wrong = Action{Restart, Leak, fmt.Sprintf("%s for %v", h.Over, p.LeakHold)}
 	default:
-		return mild(p, h, now)
+		return withoutRestart(p, h, now)
 	}
 	if h.Paused {
 		return Action{Hold, Paused, string(wrong.Reason)}
@@ -110,8 +110,8 @@ func crash(h History) Action {
 	return Action{Hold, Crashing, fmt.Sprintf("%d ends within %v", len(h.Ends), span)}
 }
 
-// mild returns the decision if there is no reason for a restart.
-func mild(p Policy, h History, now time.Time) Action {
+// withoutRestart returns the decision if there is no reason for a restart.
+func withoutRestart(p Policy, h History, now time.Time) Action {
 	switch {
 	case h.Asleep:
 		return Action{None, Asleep, ""}

@@ -51,7 +51,7 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 		if u.Action.Reason != Healthy {
 			well = false
 		}
-		if at := u.failedAt(now); beyondHelp(u.Action) && (why == "" || at.After(m.FailedAt)) {
+		if at := u.failedAt(now); isUnrepairable(u.Action) && (why == "" || at.After(m.FailedAt)) {
 			why, m.FailedAt = fmt.Sprintf("%s: %s", u.Unit, u.Action), at
 		}
 	}
@@ -65,8 +65,8 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 	return m
 }
 
-// beyondHelp reports whether the watchdog can do nothing more.
-func beyondHelp(a Action) bool {
+// isUnrepairable reports whether the watchdog can do nothing more.
+func isUnrepairable(a Action) bool {
 	return a.Kind == Hold && (a.Reason == BudgetUsed || a.Reason == Blind || a.Reason == Crashing)
 }
 

@@ -34,7 +34,7 @@ func (w *Watchdog) Pause(unit string, d time.Duration, by string) error {
 	w.mu.Lock()
 	w.pauses[unit] = p
 	w.changed.Notify()
-	w.tell(Decision{At: p.Since, Unit: unit, Action: Action{PauseKind, Ordered, p.String()}})
+	w.notifyDecided(Decision{At: p.Since, Unit: unit, Action: Action{PauseKind, Ordered, p.String()}})
 	w.mu.Unlock()
 	w.log.Info("watchdog paused", "unit", unit, "until", p.Until, "by", by)
 	return w.save()
@@ -73,7 +73,7 @@ func (w *Watchdog) Resume(unit, by string) error {
 		delete(w.pauses, unit)
 	}
 	w.changed.Notify()
-	w.tell(Decision{At: time.Now(), Unit: unit, Action: Action{ResumeKind, Ordered, Pause{By: by}.String()}})
+	w.notifyDecided(Decision{At: time.Now(), Unit: unit, Action: Action{ResumeKind, Ordered, Pause{By: by}.String()}})
 	w.mu.Unlock()
 	w.log.Info("watchdog resumed", "unit", unit, "by", by)
 	return w.save()
@@ -105,7 +105,7 @@ func (w *Watchdog) endPauses(now time.Time) {
 			ended = true
 			delete(w.pauses, unit)
 			w.changed.Notify()
-			w.tell(Decision{At: now, Unit: unit, Action: Action{ResumeKind, TimeOver, p.String()}})
+			w.notifyDecided(Decision{At: now, Unit: unit, Action: Action{ResumeKind, TimeOver, p.String()}})
 		}
 	}
 	w.mu.Unlock()

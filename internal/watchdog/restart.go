@@ -56,7 +56,7 @@ func (w *Watchdog) restart(ctx context.Context, t *target) {
 	if err != nil {
 		d.Error = err.Error()
 	}
-	w.tell(d)
+	w.notifyDecided(d)
 }
 
 // permit asks Config.Permit. If that hangs, the permit is refused. release may be nil.

@@ -106,12 +106,12 @@ func (w *Watchdog) announce(t *target, a Action, now time.Time) {
 	if n := len(w.decisions); n > maxDecisions {
 		w.decisions = slices.Clone(w.decisions[n-maxDecisions:])
 	}
-	w.tell(d)
+	w.notifyDecided(d)
 	w.log.Log(context.Background(), level, "decision", "unit", t.Unit, "action", a.Kind, "reason", a.Reason, "detail", a.Detail, "err", d.Error)
 }
 
-// tell calls Config.Decided. The caller holds mu.
-func (w *Watchdog) tell(d Decision) {
+// notifyDecided calls Config.Decided. The caller holds mu.
+func (w *Watchdog) notifyDecided(d Decision) {
 	if w.cfg.Decided != nil {
 		w.cfg.Decided(d)
 	}

@@ -359,8 +359,8 @@ func (w *Watchdog) dependencies(ctx context.Context, names []string) map[string]
 	return sick
 }
 
-// lookEvery is how often a process that has not answered yet is looked at.
-const lookEvery = 100 * time.Millisecond
+// pollEvery is how often a process that has not answered yet is looked at.
+const pollEvery = 100 * time.Millisecond
 
 // probe probes t, unless its process is still stopped. If it stops during the probe, probe does
 // not wait for an answer. That would not tell more, and would make a round as long as the timeout.
@@ -384,7 +384,7 @@ func (w *Watchdog) probe(ctx context.Context, t *target, timeout time.Duration) 
 		select {
 		case err := <-answer:
 			return err
-		case <-time.After(lookEvery):
+		case <-time.After(pollEvery):
 		}
 		now := w.stopped(pid)
 		if now != "" && now == before {

@@ -112,7 +112,7 @@ func (c *cluster) copyOf(t *testing.T, m string) formerMaster {
 // gossips returns an error unless a master answers a ping that is encrypted with the former master's key.
 func (f formerMaster) gossips(t *testing.T, cluster *config.Cluster, m config.Master) error {
 	key := must.Get(pki.ParseGossipKey(must.Get(os.ReadFile(filepath.Join(f.disk.PKI(), pki.GossipKeyFile)))(t)))(t)
-	conf := must.Get(mesh.Config{Name: "former", Cluster: cluster.Name, Bind: "127.0.0.1:0", Key: key, Logger: logging.Discard(), Trouble: func() {}}.Library())(t)
+	conf := must.Get(mesh.Config{Name: "former", Cluster: cluster.Name, Bind: "127.0.0.1:0", Key: key, Logger: logging.Discard(), OnWarning: func() {}}.MemberlistConfig())(t)
 	conf.ProbeInterval, conf.ProbeTimeout = 10*time.Second, 10*time.Second
 	node := must.Get(memberlist.Create(conf))(t)
 	_, err := node.Ping(m.Name, net.UDPAddrFromAddrPort(netip.MustParseAddrPort(cluster.GossipAddress(m))))

@@ -33,7 +33,7 @@ func properties(c *config.Cluster, l layout.Layout) func(self string, args []str
 // directory may belong to anybody.
 func sandbox(command string, c *config.Cluster, l layout.Layout) (systemd.Sandbox, []string) {
 	own := filepath.Dir(filepath.Join(l.PKI(), pki.RecoveryKeyFile))
-	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", Shares: true, Nice: 19, OOMScoreAdjust: 500}
+	box := systemd.Sandbox{ReadWrite: []string{own}, SystemBus: true, Capabilities: "CAP_DAC_OVERRIDE", NetworkMounts: true, Nice: 19, OOMScoreAdjust: 500}
 	needs := []string{own}
 	hide := append(systemd.Powers(), l.Run(), l.Logs(), filepath.Dir(l.BackendsFile()))
 	if command == "stream" { // it makes full backups, too, but must not fall behind

@@ -41,12 +41,12 @@ type Certificates struct {
 func NewCertificates(host *master.Host, record func(event.Event), log *slog.Logger, registry prometheus.Registerer) *Certificates {
 	c := &Certificates{
 		issue: func() ([]pki.Change, error) {
-			if host.Moves() {
+			if host.AddressChanged() {
 				return nil, nil // bootstrap issues them for the new address
 			}
 			return host.EnsureCertificates(false)
 		},
-		show:   host.ShowNewCA,
+		show:   host.ServeWithNewCA,
 		every:  inject.Timer(certificatesEvery),
 		record: record, log: log,
 		issued: prometheus.NewCounter(prometheus.CounterOpts{

@@ -20,7 +20,7 @@ func (r *Rejoiner) settleAlarm(ctx context.Context) error {
 	if time.Since(r.settled) < compareRetry {
 		return nil
 	}
-	raised, ended, err := r.Admin.SettleCorrupt(ctx)
+	raised, ended, err := r.Admin.ReconcileCorruptAlarm(ctx)
 	r.settled = time.Now()
 	report := func(action, why string, alarms []etcdadmin.Alarm) {
 		for _, a := range alarms {

@@ -33,9 +33,9 @@ func (r Records) Generation(context.Context) (etcddata.ReportedGeneration, error
 }
 
 // DataState returns the state of the member's data directory.
-func (r Records) DataState(context.Context) (etcddata.Holding, error) {
-	return etcddata.ReadHolding(r.Layout.State(), r.Layout.EtcdData()), nil
+func (r Records) DataState(context.Context) (etcddata.DataStatus, error) {
+	return etcddata.ReadDataStatus(r.Layout.State(), r.Layout.EtcdData()), nil
 }
 
 // Discard records the order to discard the member's data. The Rejoiner carries it out.
-func (r Records) Discard(d etcddata.Discard) error { return d.Order(r.Layout.State()) }
+func (r Records) Discard(d etcddata.Discard) error { return d.Request(r.Layout.State()) }

@@ -37,7 +37,7 @@ func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(n
 		return false, err
 	}
 	var writes []write
-	rooms, left := map[string]failover.Room{}, leftPods{}
+	rooms, left := map[string]failover.FreeResources{}, leftPods{}
 	done = true
 	for _, p := range pods {
 		var next write
@@ -68,7 +68,7 @@ func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(n
 }
 
 // reserve takes room for a pod's replacement out of rooms, or returns why it gets none.
-func (in *incident) reserve(ctx context.Context, p *corev1.Pod, rooms map[string]failover.Room, silent func(node string) bool) (failover.Obstacle, error) {
+func (in *incident) reserve(ctx context.Context, p *corev1.Pod, rooms map[string]failover.FreeResources, silent func(node string) bool) (failover.Obstacle, error) {
 	set, err := in.replicaSet(ctx, p)
 	owner := metav1.GetControllerOfNoCopy(set)
 	if err != nil || owner == nil || owner.APIVersion != "apps/v1" || owner.Kind != "Deployment" {
@@ -87,7 +87,7 @@ func (in *incident) reserve(ctx context.Context, p *corev1.Pod, rooms map[string
 			if err != nil {
 				return "", err
 			}
-			rooms[n.Name] = failover.RoomOn(n, others)
+			rooms[n.Name] = failover.FreeResourcesOn(n, others)
 		}
 		if rest, fits := rooms[n.Name].Without(p); fits {
 			rooms[n.Name] = rest

@@ -77,7 +77,7 @@ func New(cfg Config, registry prometheus.Registerer) (*Controller, error) {
 	}
 	c := &Controller{
 		Config: cfg, witnesses: &witness.Client{Trust: trust}, now: time.Now, nodes: map[string]node{},
-		prober:  &probe.Prober{TLS: trust.Expecting, Dial: (&net.Dialer{KeepAlive: -1}).DialContext},
+		prober:  &probe.Prober{TLS: trust.ClientConfigFor, Dial: (&net.Dialer{KeepAlive: -1}).DialContext},
 		connect: func() (*apiclient.Client, error) { return kube.API(cfg.Layout.Kubeconfig("super-admin")) },
 	}
 	c.kept = c.witnesses.Kept

@@ -132,7 +132,7 @@ func (m *Rendezvous) setClosed(err error) {
 	m.mu.Unlock()
 	switch {
 	case !updated || why == "":
-	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrNotGood):
+	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrInvalid):
 		m.Logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
 	default:
 		m.Logger.Warn("the rendezvous is closed: no machine can join", "err", err)
@@ -178,7 +178,7 @@ func (m *Rendezvous) apply(o token.Spec) error {
 			}
 			m.Logger.Info("the token was revoked: emptied its file", "file", m.file())
 		}
-		return fmt.Errorf("%w: revoked on %s", token.ErrNotGood, o.By)
+		return fmt.Errorf("%w: revoked on %s", token.ErrInvalid, o.By)
 	}
 	if strings.TrimSpace(string(have)) == o.Token {
 		return nil
@@ -330,8 +330,8 @@ func (m *Rendezvous) secrets(ctx context.Context, text string) (rendezvous.Secre
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	if err := m.Tokens.Good(ctx, text); err != nil {
-		if errors.Is(err, token.ErrNotGood) {
+	if err := m.Tokens.Verify(ctx, text); err != nil {
+		if errors.Is(err, token.ErrInvalid) {
 			return nil, err
 		}
 		return nil, fmt.Errorf("only etcd knows whether the token is still valid, and it does not answer: %w", err)

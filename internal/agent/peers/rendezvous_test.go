@@ -248,7 +248,7 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 	// Although this master has not noticed yet, etcd knows.
 	fresh := pki.NewToken(time.Now().Add(time.Hour))
 	mc.order(fresh)
-	if s, err := mc.hosts[0].secrets(t.Context(), old); !errors.Is(err, token.ErrNotGood) || s != nil {
+	if s, err := mc.hosts[0].secrets(t.Context(), old); !errors.Is(err, token.ErrInvalid) || s != nil {
 		t.Errorf("the secrets for the old token: %d files, %v", len(s), err)
 	}
 	mc.waitFiles(fresh)

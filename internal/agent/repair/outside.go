@@ -91,7 +91,7 @@ func (o *Outsider) step(ctx context.Context, now time.Time) bool {
 			continue
 		}
 		answer.listed = true
-		if at := etcdlock.Elsewhere(asked, m.PeerURLs, o.local); at != "" {
+		if at := etcdlock.RemotePeer(asked, m.PeerURLs, o.local); at != "" {
 			answer.copied = true
 			why = fmt.Sprintf("member %s answers at %s: this machine has a copy of its disk", in.MemberID, at)
 		}

@@ -139,7 +139,7 @@ func candidate(t *testing.T, etcd *etcdtest.Cluster, singleton, name string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := lock.Enlist(t.Context(), etcdlock.Candidate{Name: name, ID: name + "-1", Host: name}, func(etcdlock.Candidate) bool { return true })
+	p, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name + "-1", Host: name}, func(etcdlock.Candidate) bool { return true })
 	if err != nil {
 		t.Fatal(err)
 	}

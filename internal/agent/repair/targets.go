@@ -45,7 +45,7 @@ func targets(c *config.Cluster, self config.Master, p *probe.Probes) []watchdog.
 		{
 			// Connect as a client: a balancer that accepts connections but forwards nothing is
 			// hung, too.
-			Unit: master.Balancer, Needs: []string{needsAPI, needsCPU}, Probe: watchdog.Costly(p.Handshake(c.BalancerAddress(self))),
+			Unit: master.Balancer, Needs: []string{needsAPI, needsCPU}, Probe: watchdog.Throttled(p.Handshake(c.BalancerAddress(self))),
 			Limits: limitsOf(limits, limits.LoadBalancer), Goroutines: watchdog.Goroutines(health.NewClient(nil), p.MetricsURL(config.BalancerMetricsPort, "/metrics")),
 		},
 	}

@@ -96,7 +96,7 @@ func (s secret) keep(ctx context.Context, api *apiclient.Client, pkiDir string) 
 
 // contents returns have or its successor, and the CA.
 func (s secret) contents(pkiDir string, have pki.Pair) (pair pki.Pair, ca []byte, err error) {
-	if s.ca == issuerCA && pki.Elsewhere(pkiDir, "ca.key") {
+	if s.ca == issuerCA && pki.HasExternalKey(pkiDir, "ca.key") {
 		pair, err = selfSigned(s.subject, have)
 		return pair, pair.Cert, err
 	}

@@ -31,8 +31,8 @@ var supportCommands = []struct{ file, what, command string }{
 }
 
 // Support collects the files of a support bundle. It also lists what is missing, and the masters that
-// sent nothing for longer than patience. hactl returns the output of a hactl command.
-func (c Cluster) Support(ctx context.Context, patience time.Duration, hactl func(command string) []byte) (files []support.File, missing, slow []string) {
+// sent nothing for longer than timeout. hactl returns the output of a hactl command.
+func (c Cluster) Support(ctx context.Context, timeout time.Duration, hactl func(command string) []byte) (files []support.File, missing, slow []string) {
 	cluster, l := c.Config, c.Layout
 	clean := support.NewScrubber(l, cluster)
 	for _, k := range supportCommands {
@@ -42,7 +42,7 @@ func (c Cluster) Support(ctx context.Context, patience time.Duration, hactl func
 	parts, without := make([][]support.File, len(cluster.Masters)), make([][]error, len(cluster.Masters))
 	var wg sync.WaitGroup
 	for i, m := range cluster.Masters {
-		wg.Go(func() { parts[i], without[i] = supportPart(ctx, cluster, l, m, clean, patience) })
+		wg.Go(func() { parts[i], without[i] = supportPart(ctx, cluster, l, m, clean, timeout) })
 	}
 	wg.Wait()
 	for i, m := range cluster.Masters {
@@ -59,15 +59,15 @@ func (c Cluster) Support(ctx context.Context, patience time.Duration, hactl func
 
 // supportPart is what m's agent returns or, if it does not respond and m is this machine, what m's
 // files say.
-func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, patience time.Duration) (files []support.File, missing []error) {
+func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, timeout time.Duration) (files []support.File, missing []error) {
 	open := api.Opener(l, cluster, m)
 	sources := cluster.MetricsSources(m)
 	metrics, errs := make([][]byte, len(sources)), make([]error, len(sources))
 	var wg sync.WaitGroup
 	for i, s := range sources { // one that hangs must not delay the others
-		wg.Go(func() { metrics[i], errs[i] = support.Fetch(ctx, open, config.MetricsPath+s.Program, patience) })
+		wg.Go(func() { metrics[i], errs[i] = support.Fetch(ctx, open, config.MetricsPath+s.Program, timeout) })
 	}
-	files, err := support.FetchPart(ctx, open, patience, clean)
+	files, err := support.FetchPart(ctx, open, timeout, clean)
 	if local, here := collect.Locals(cluster, l)[m.Name]; err != nil && here {
 		files, err = ownPart(ctx, cluster, m.Name, local)
 	}

@@ -272,7 +272,7 @@ func TestReplayIsNoClient(t *testing.T) {
 	got, err := m.Get(t.Context(), "\x00", clientv3.WithFromKey())
 	s.ok(err)
 	s.ok(last.differs(slices.DeleteFunc(got.Kvs, func(kv *mvccpb.KeyValue) bool { return strings.HasPrefix(string(kv.Key), layout.KeyGenerations) })))
-	if restored.Revision != last.revision || got.Header.Revision < last.revision+etcdrestore.RevisionRaise {
+	if restored.Revision != last.revision || got.Header.Revision < last.revision+etcdrestore.RevisionBump {
 		t.Errorf("it restored revision %d, and continues with %d", restored.Revision, got.Header.Revision)
 	}
 }
@@ -307,7 +307,7 @@ func TestAdvance(t *testing.T) {
 		"an unknown key goes":     {Type: mvccpb.Event_DELETE, Kv: &mvccpb.KeyValue{Key: []byte("/registry/x"), ModRevision: next}},
 		"a revision was left out": {Kv: &mvccpb.KeyValue{Key: []byte("/registry/k"), CreateRevision: early.revision, ModRevision: next + 1, Version: 3}},
 	} {
-		if _, err := advance(base.Revision, e); !errors.Is(err, etcdrestore.ErrMisfit) {
+		if _, err := advance(base.Revision, e); !errors.Is(err, etcdrestore.ErrChangesMismatch) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -125,7 +125,7 @@ func (d session) conclude(ctx context.Context, r *drill.Report, clients *drill.C
 	r.Events = told.Events
 	r.Measure()
 	r.Judge()
-	if err := drill.Keep(ledger(d.Cluster.Layout), *r); err != nil {
+	if err := drill.AppendToLedger(ledger(d.Cluster.Layout), *r); err != nil {
 		fmt.Fprintf(d.Progress, "hactl drill report will not show this one: %v\n", err)
 	}
 }

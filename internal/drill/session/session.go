@@ -98,7 +98,7 @@ func (d session) plan(now *status.Report) (plan string, err error) {
 		plan = fmt.Sprintf("For %v one failure after another, on any master of cluster %s: processes, networks, disks and power.", d.Lasts, now.Cluster)
 	} else {
 		var on string
-		if on, err = drill.Aim(now, *d.Fault, d.On, d.here); !d.Begins.IsZero() && d.On == "" {
+		if on, err = drill.ChooseTarget(now, *d.Fault, d.On, d.here); !d.Begins.IsZero() && d.On == "" {
 			on = "a suitable master" // leaders and holders may change until then
 		}
 		plan = fmt.Sprintf("%s, on %s of cluster %s, for %v.", d.Fault.What, on, now.Cluster, d.Lasts)
@@ -139,7 +139,7 @@ func (d session) wait(ctx context.Context) error {
 
 // single causes the one failure.
 func (d session) single(ctx context.Context, before *status.Report) ([]*drill.Report, error) {
-	on, err := drill.Aim(before, *d.Fault, d.On, d.here)
+	on, err := drill.ChooseTarget(before, *d.Fault, d.On, d.here)
 	if err != nil {
 		return nil, d.refuse(err)
 	}
@@ -179,6 +179,6 @@ func (d session) writePage(all []*drill.Report, name string) error {
 }
 
 // Past returns the results of the last drills that were run from the master with this layout.
-func Past(l layout.Layout) ([]*drill.Report, error) { return drill.Kept(ledger(l)) }
+func Past(l layout.Layout) ([]*drill.Report, error) { return drill.ReadLedger(ledger(l)) }
 
 func ledger(l layout.Layout) string { return filepath.Join(l.State(), layout.DrillsName) }

@@ -18,7 +18,7 @@ func TestAReportOnlyDestroysAReport(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"first", "second"} {
-		if err := d.writePage([]*drill.Report{{Drill: name, Clients: []drill.Seen{{}}}}, name); err != nil {
+		if err := d.writePage([]*drill.Report{{Drill: name, Clients: []drill.ClientResult{{}}}}, name); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -163,7 +163,7 @@ func (f *failsOnce) Txn(context.Context, *pb.TxnRequest) (*pb.TxnResponse, error
 }
 
 func repeatsOnlyAfter(t *testing.T) {
-	repeated := map[error]bool{relay.ErrNotSent: true, relay.ErrFateUnknown: false, repeat.ErrFateUnknown: false}
+	repeated := map[error]bool{relay.ErrNotSent: true, relay.ErrOutcomeUnknown: false, repeat.ErrOutcomeUnknown: false}
 	for code := codes.Canceled; code <= codes.Unauthenticated; code++ {
 		repeated[status.Error(code, "any text")] = code == codes.Canceled || code == codes.DeadlineExceeded
 	}

@@ -129,18 +129,18 @@ func (a *Admin) Do(ctx context.Context, s Step) (MemberStatus, error) {
 	for {
 		ms, err := a.Members(ctx)
 		if err == nil {
-			if m, done := taken(ms, s); done {
+			if m, done := isApplied(ms, s); done {
 				return m, nil
 			}
 			err = Guard(ms, s)
 		}
 		if err == nil {
-			err = a.take(ctx, ms, s)
+			err = a.applyStep(ctx, ms, s)
 		}
 		if err == nil {
 			continue // check the result
 		}
-		if !worthWaiting(err, s, settle) {
+		if !isTransient(err, s, settle) {
 			return MemberStatus{}, a.explain(err, s)
 		}
 		a.cfg.Logger.Debug("a change of the membership waits", "step", s.String(), "err", err)
@@ -150,8 +150,8 @@ func (a *Admin) Do(ctx context.Context, s Step) (MemberStatus, error) {
 	}
 }
 
-// taken reports whether s was already taken.
-func taken(ms []MemberStatus, s Step) (MemberStatus, bool) {
+// isApplied reports whether s was already taken.
+func isApplied(ms []MemberStatus, s Step) (MemberStatus, bool) {
 	i := slices.IndexFunc(ms, func(m MemberStatus) bool {
 		if m.Unlisted { // it was removed, but still answers
 			return false
@@ -173,8 +173,8 @@ func taken(ms []MemberStatus, s Step) (MemberStatus, bool) {
 	}
 }
 
-// worthWaiting reports whether err may disappear by itself.
-func worthWaiting(err error, s Step, settle time.Time) bool {
+// isTransient reports whether err may disappear by itself.
+func isTransient(err error, s Step, settle time.Time) bool {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
 		return s.Kind == Promote && (strings.Contains(refused.Why, "still fetching") || strings.Contains(refused.Why, "does not respond"))
 	}
@@ -207,7 +207,7 @@ func (a *Admin) explain(err error, s Step) error {
 	return fmt.Errorf("%s %s: %w", s.Kind, s.who(), plainError(err))
 }
 
-func (a *Admin) take(ctx context.Context, ms []MemberStatus, s Step) error {
+func (a *Admin) applyStep(ctx context.Context, ms []MemberStatus, s Step) error {
 	lead, err := leader(ms)
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())

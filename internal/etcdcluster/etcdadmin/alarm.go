@@ -110,12 +110,12 @@ func withClusterAlarms(ms []MemberStatus, alarms map[uint64][]string) []MemberSt
 	return ms
 }
 
-// SettleCorrupt makes the alarm CORRUPT name exactly the members that differ from a majority, and so
+// ReconcileCorruptAlarm makes the alarm CORRUPT name exactly the members that differ from a majority, and so
 // ends it if none does. etcd raises it for no member if it finds no majority, keeps it for a member
 // that was removed, and its daily check, which older releases use, blames whoever differs from the
-// leader. SettleCorrupt returns the alarms that it raised and ended, or a *RefusedError if no majority
+// leader. ReconcileCorruptAlarm returns the alarms that it raised and ended, or a *RefusedError if no majority
 // has the same data. Without the alarm it does nothing.
-func (a *Admin) SettleCorrupt(ctx context.Context) (raised, ended []Alarm, err error) {
+func (a *Admin) ReconcileCorruptAlarm(ctx context.Context) (raised, ended []Alarm, err error) {
 	ms, err := a.Members(ctx)
 	if err != nil || !HasAlarm(ms, Corrupt) {
 		return nil, nil, err

@@ -3,7 +3,7 @@ package etcdadmin
 import "errors"
 
 var (
-	// ErrRefused is wrapped by the errors of Guard and MakeRoom for a change that would put the
+	// ErrRefused is wrapped by the errors of Guard and RemovalsBeforeAdd for a change that would put the
 	// quorum at risk.
 	ErrRefused = errors.New("refused")
 	// ErrNoMember is returned if no member has the given name or ID.

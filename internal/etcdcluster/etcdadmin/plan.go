@@ -218,15 +218,15 @@ func count(ns []node) (voters, healthy int) {
 	return voters, healthy
 }
 
-// MakeRoom returns the steps that must come before a member is added: first learners that are
-// not in wish leave, then dead voters that are not. Even a machine that takes its own member slot
-// again needs them, whichever masters are still to come. A member is in wish if its name is,
+// RemovalsBeforeAdd returns the steps that must come before a member is added: first learners that are
+// not in wanted leave, then dead voters that are not. Even a machine that takes its own member slot
+// again needs them, whichever masters are still to come. A member is in wanted if its name is,
 // even if its address has changed; a member without a name is recognised by its peer URL. A
-// member in wish is never removed, even if it is down, because it may come back.
+// member in wanted is never removed, even if it is down, because it may come back.
 //
-// Guard allows each of the steps. If that is impossible, MakeRoom returns a *RefusedError and
+// Guard allows each of the steps. If that is impossible, RemovalsBeforeAdd returns a *RefusedError and
 // no steps.
-func MakeRoom(members []MemberStatus, wanted []etcddata.Peer) ([]Step, error) {
+func RemovalsBeforeAdd(members []MemberStatus, wanted []etcddata.Peer) ([]Step, error) {
 	if err := checkWanted(wanted); err != nil {
 		return nil, err
 	}

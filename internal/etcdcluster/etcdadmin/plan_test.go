@@ -191,7 +191,7 @@ func TestMakeRoom(t *testing.T) {
 		{"m1* m2 m3 m4! m5!", "m1 m2 m3", "remove m4, remove m5"},
 		{"m1 m2! m3!", "m1 m4 m5", "refused"},
 	} {
-		steps, err := MakeRoom(members(tt.members), peersNamed(tt.wanted))
+		steps, err := RemovalsBeforeAdd(members(tt.members), peersNamed(tt.wanted))
 		var got []string
 		for _, s := range steps {
 			got = append(got, fmt.Sprintf("%s %s", s.Kind, s.Peer.Name))
@@ -212,7 +212,7 @@ func TestMakeRoom(t *testing.T) {
 func TestMakeRoomKnowsWhoMoved(t *testing.T) {
 	wanted := append(peersNamed("m1 m2"), etcddata.Peer{Name: "m3", URL: "https://10.0.9.3:2380"})
 	for _, ms := range []string{"m1* m2 m3", "m1* m2 m3!"} {
-		if steps, err := MakeRoom(members(ms), wanted); err != nil || len(steps) > 0 {
+		if steps, err := RemovalsBeforeAdd(members(ms), wanted); err != nil || len(steps) > 0 {
 			t.Errorf("%s: %v, %v; want nothing to do", ms, steps, err)
 		}
 	}
@@ -225,7 +225,7 @@ func TestUnidentifiedMembersAreNoStrangers(t *testing.T) {
 		for i := range ms {
 			ms[i].Name, ms[i].PeerURLs = "", nil
 		}
-		if steps, err := MakeRoom(ms, peersNamed("m1 m2 m3")); err != nil || len(steps) > 0 {
+		if steps, err := RemovalsBeforeAdd(ms, peersNamed("m1 m2 m3")); err != nil || len(steps) > 0 {
 			t.Errorf("%s: %v, %v; want nothing to do", cluster, steps, err)
 		}
 		if _, err := Find(ms, "m3"); err == nil || errors.Is(err, ErrNoMember) {
@@ -236,7 +236,7 @@ func TestUnidentifiedMembersAreNoStrangers(t *testing.T) {
 
 func TestMakeRoomForWhom(t *testing.T) {
 	for wanted, want := range map[string]string{"": "no masters given", "m1 m1": "two members at"} {
-		if steps, err := MakeRoom(members("m1* m2"), peersNamed(wanted)); err == nil || !strings.Contains(err.Error(), want) {
+		if steps, err := RemovalsBeforeAdd(members("m1* m2"), peersNamed(wanted)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, %v; want %q", wanted, steps, err, want)
 		}
 	}

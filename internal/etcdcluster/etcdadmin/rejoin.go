@@ -47,7 +47,7 @@ func (a *Admin) Rejoin(ctx context.Context, cfg etcdconf.Config) (Replacement, e
 	if err != nil {
 		return Replacement{}, err
 	}
-	if err := cmp.Or(notElsewhere(ms, cfg), checkSpaceForNewData(ms, cfg)); err != nil { // before the old member is removed
+	if err := cmp.Or(checkSameAddress(ms, cfg), checkSpaceForNewData(ms, cfg)); err != nil { // before the old member is removed
 		return Replacement{}, err
 	}
 	damaged := slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return !slices.Contains(m.Alarms, Corrupt) })
@@ -80,9 +80,9 @@ func RebuiltSince(cfg etcdconf.Config, t time.Time) bool {
 	return false
 }
 
-// notElsewhere returns a refusal if the cluster has the member with cfg's name at another
+// checkSameAddress returns a refusal if the cluster has the member with cfg's name at another
 // address. That machine may only be off, and this one may have a copy of its disk.
-func notElsewhere(ms []MemberStatus, cfg etcdconf.Config) error {
+func checkSameAddress(ms []MemberStatus, cfg etcdconf.Config) error {
 	for _, m := range ms {
 		if m.Name == cfg.Name && !m.Unlisted && len(m.PeerURLs) > 0 && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
 			return &RefusedError{

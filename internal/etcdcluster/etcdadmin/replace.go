@@ -116,7 +116,7 @@ func (a *Admin) Replace(ctx context.Context, cfg etcdconf.Config) (Replacement, 
 	}
 	for _, s := range r.Steps {
 		if s.Kind == AddLearner { // the old member's alarm outlasts it
-			if _, _, err := a.SettleCorrupt(ctx); err != nil {
+			if _, _, err := a.ReconcileCorruptAlarm(ctx); err != nil {
 				return r, fmt.Errorf("replace: %w", err)
 			}
 		}
@@ -128,7 +128,7 @@ func (a *Admin) Replace(ctx context.Context, cfg etcdconf.Config) (Replacement, 
 	if err != nil {
 		return r, err
 	}
-	if err := a.become(ctx, cfg, in); err != nil {
+	if err := a.recordIntent(ctx, cfg, in); err != nil {
 		return r, fmt.Errorf("replace %s: record the intent: %w", cfg.Name, err)
 	}
 	return r, nil
@@ -174,9 +174,9 @@ func joinIntent(ms []MemberStatus, cfg etcdconf.Config) (etcddata.Intent, error)
 	return in, in.Validate()
 }
 
-// become makes in, the intent to join a cluster, this machine's. The cluster's generation is recorded
+// recordIntent makes in, the intent to join a cluster, this machine's. The cluster's generation is recorded
 // with it, because the machine's certificate and its balancer depend on that before the member runs.
-func (a *Admin) become(ctx context.Context, cfg etcdconf.Config, in etcddata.Intent) error {
+func (a *Admin) recordIntent(ctx context.Context, cfg etcdconf.Config, in etcddata.Intent) error {
 	g, err := a.generation(ctx)
 	if err != nil {
 		return err

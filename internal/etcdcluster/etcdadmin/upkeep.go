@@ -228,13 +228,13 @@ func (a *Admin) Disarm(ctx context.Context) error {
 	return a.setAlarms(ctx, ms, etcdserverpb.AlarmRequest_DEACTIVATE, Alarms(ms))
 }
 
-// settled returns the members after SettleCorrupt.
+// settled returns the members after ReconcileCorruptAlarm.
 func (a *Admin) settled(ctx context.Context) ([]MemberStatus, error) {
 	ms, err := a.Members(ctx)
 	if err != nil || !HasAlarm(ms, Corrupt) {
 		return ms, err
 	}
-	if _, _, err := a.SettleCorrupt(ctx); err != nil {
+	if _, _, err := a.ReconcileCorruptAlarm(ctx); err != nil {
 		return nil, err
 	}
 	return a.Members(ctx)

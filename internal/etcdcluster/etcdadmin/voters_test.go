@@ -63,7 +63,7 @@ func TestGuardSaysWhatEtcdSays(t *testing.T) {
 		t.Fatal(err)
 	}
 	// Ask etcd directly, without Guard.
-	if err := admin.take(t.Context(), ms, add); !sameError(err, rpctypes.ErrGRPCUnhealthy) {
+	if err := admin.applyStep(t.Context(), ms, add); !sameError(err, rpctypes.ErrGRPCUnhealthy) {
 		t.Fatalf("etcd says %v to a new member, want that the cluster is unhealthy", err)
 	}
 	if err := Guard(ms, add); err == nil {

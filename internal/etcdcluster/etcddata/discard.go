@@ -13,9 +13,9 @@ type Discard struct {
 	Keep     []string `json:"keep"`     // the masters whose cluster it joins
 }
 
-// Order records d for the machine's agent. It returns ErrOtherMember if the machine is no longer
+// Request records d for the machine's agent. It returns ErrOtherMember if the machine is no longer
 // that member.
-func (d Discard) Order(stateDir string) error {
+func (d Discard) Request(stateDir string) error {
 	in, err := ReadIntent(stateDir)
 	if err != nil {
 		return err

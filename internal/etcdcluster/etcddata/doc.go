@@ -9,13 +9,13 @@
 //	notes.go       why it does not start, for its agent
 //	exchanged.go   when its data was last replaced
 //	rewind.go      whether its clients have seen revisions that its data lacks
-//	discard.go     an operator's order to give up its data
+//	discard.go     an operator's request to discard its data
 //	lock.go        whether it runs, votes and serves
 //
 // The data directory is etcd's own:
 //
 //	data.go        whose data it is
-//	holding.go     how recent it is, for a recovery
+//	datastatus.go  how recent it is, for a recovery
 //	history.go     how its log ends, to compare with other members'
 //	database.go    the bolt file, read without panics
 //	aside.go       old data is moved aside, never deleted

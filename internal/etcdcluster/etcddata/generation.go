@@ -168,7 +168,7 @@ func readGenerationFile(stateDir, file string) (*Generation, error) {
 
 // LeftBy reports whether a machine's member was in g, and now has other data, because somebody
 // undid the restore there (PutBack). That also counts if the machine was in another restored
-// generation, but g had begun by then: it must not be made to join g without a word.
+// generation, but g had begun by then: it must not be made to join g automatically.
 func (g Generation) LeftBy(stateDir string) bool {
 	in, err := ReadIntent(stateDir)
 	if err != nil || in.ClusterID == g.ClusterID {

@@ -48,15 +48,15 @@ type History struct {
 	Diverged bool `json:"diverged,omitempty"`
 }
 
-// Settles reports whether h is all that the member with the history own needs to hear.
-func (h History) Settles(own History) bool {
+// SufficesFor reports whether h is all that the member with the history own needs to hear.
+func (h History) SufficesFor(own History) bool {
 	return h.Led && h.ClusterID == own.ClusterID && (h.Asked.Index != 0 || h.Acknowledged.Index < own.Acknowledged.Index)
 }
 
 // ReadHistory returns the History of the member with these directories, except for Led. It reads
 // only those files of the log that it needs.
 func ReadHistory(stateDir, dataDir string, asked uint64) (History, error) {
-	if state, _ := InspectData(stateDir, dataDir); state != DataWhole {
+	if state, _ := InspectData(stateDir, dataDir); state != DataIntact {
 		return History{}, nil
 	}
 	files, err := logFiles(datadir.ToWALDir(dataDir))

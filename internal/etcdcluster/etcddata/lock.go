@@ -57,9 +57,9 @@ const (
 	RunningPart                      // it takes part in elections
 )
 
-// Mark locks a part of LockFile. unmark releases the lock, and so does the end of the process, before
+// LockPart locks a part of LockFile. unmark releases the lock, and so does the end of the process, before
 // its clients can notice that.
-func Mark(stateDir string, part int64) (unmark func(), err error) {
+func LockPart(stateDir string, part int64) (unmark func(), err error) {
 	f, err := os.OpenFile(filepath.Join(stateDir, LockFile), os.O_RDWR|unix.O_CLOEXEC, 0o600)
 	if err != nil {
 		return nil, err

@@ -29,8 +29,8 @@ type Changes struct {
 	Read func(last []*mvccpb.Event, apply func(events []*mvccpb.Event, ttls map[int64]int64) error) error
 }
 
-// ErrMisfit is returned, wrapped, if changes were not made to the data that they are applied to.
-var ErrMisfit = errors.New("the changes do not continue this backup")
+// ErrChangesMismatch is returned, wrapped, if changes were not made to the data that they are applied to.
+var ErrChangesMismatch = errors.New("the changes do not continue this backup")
 
 const (
 	// batchBytes limits a transaction, which bolt keeps in memory. Each row may cost a page more.
@@ -194,7 +194,7 @@ func (a *advancer) pass(c Changes, last []*mvccpb.Event, do func(e *mvccpb.Event
 		case revision <= a.base:
 			return nil
 		case revision != at+1:
-			return fmt.Errorf("%w: revision %d follows %d", ErrMisfit, revision, at)
+			return fmt.Errorf("%w: revision %d follows %d", ErrChangesMismatch, revision, at)
 		}
 		at++
 		for i, e := range events {
@@ -217,7 +217,7 @@ func (a *advancer) check(e *mvccpb.Event, row mvcc.Revision, ttl int64) error {
 		fits = e.Kv.Version == was.number+1 && e.Kv.CreateRevision == cmp.Or(was.created, row.Main)
 	}
 	if !fits {
-		return fmt.Errorf("%w: at revision %d, %.200q has another history", ErrMisfit, row.Main, e.Kv.Key)
+		return fmt.Errorf("%w: at revision %d, %.200q has another history", ErrChangesMismatch, row.Main, e.Kv.Key)
 	}
 	return nil
 }

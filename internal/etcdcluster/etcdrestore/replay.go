@@ -50,8 +50,8 @@ type Replay struct {
 	dir    string
 	etcd   *embed.Etcd
 	client *clientv3.Client
-	// Accused is set if the alarm CORRUPT named the member when its log ended.
-	Accused bool
+	// CorruptAlarm is set if the alarm CORRUPT named the member when its log ended.
+	CorruptAlarm bool
 }
 
 // StartReplay copies the data of cfg's member, which must not run, to a new directory dir, and
@@ -95,7 +95,7 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 		r.Close()
 		return fail(fmt.Errorf("it did not elect itself within %v", replayWait))
 	}
-	r.Accused = slices.ContainsFunc(e.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
+	r.CorruptAlarm = slices.ContainsFunc(e.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
 		return a.GetAlarm() == etcdserverpb.AlarmType_CORRUPT && a.GetMemberID() == uint64(e.Server.MemberID())
 	})
 	// With an alarm the member accepts no writes, but a backup of it writes a record.
@@ -159,7 +159,7 @@ func copyMember(lg *zap.Logger, cfg etcdconf.Config, dir string) error {
 		RaftAttributes: membership.RaftAttributes{PeerURLs: []string{cfg.PeerURL}},
 		Attributes:     membership.Attributes{Name: cfg.Name},
 	}
-	index, term := alone(lg, file, types.ID(from.identity.GetClusterID()), self)
+	index, term := makeSoleMember(lg, file, types.ID(from.identity.GetClusterID()), self)
 	if index == 0 {
 		return errors.New("it has no data yet")
 	}
@@ -190,9 +190,9 @@ func copyDatabase(dataDir string, snapshot uint64, to string) error {
 	return errors.Join(err, out.Close())
 }
 
-// alone makes self the only member in the database, and returns the last entry of the log that
+// makeSoleMember makes self the only member in the database, and returns the last entry of the log that
 // the database contains.
-func alone(lg *zap.Logger, file string, cluster types.ID, self *membership.Member) (index, term uint64) {
+func makeSoleMember(lg *zap.Logger, file string, cluster types.ID, self *membership.Member) (index, term uint64) {
 	be := backend.NewDefaultBackend(lg, file)
 	defer be.Close()
 	members := schema.NewMembershipBackend(lg, be)

@@ -67,14 +67,14 @@ func TestReplayKeepsWhatWasNeverHeardToBeCommitted(t *testing.T) {
 	membertest.MustPut(t, ms[0], "heard", "1")
 	membertest.StopEach(ms...)
 	m := ms[0]
-	before := etcddata.ReadHolding(m.Cfg.StateDir, m.Cfg.DataDir)
+	before := etcddata.ReadDataStatus(m.Cfg.StateDir, m.Cfg.DataDir)
 	// Such a log also has entries in which another member describes itself.
 	moved := &etcdserverpb.InternalRaftRequest{Header: &etcdserverpb.RequestHeader{ID: 1 << 41}, ClusterMemberAttrSet: &membershippb.ClusterMemberAttrSetRequest{
 		Member_ID: 42, MemberAttributes: &membershippb.Attributes{Name: "m9"},
 	}}
 	appendUnheard(t, m, writes(1<<40, "unheard", "1"), moved, writes(1<<40+1, "unheard", "2"))
-	after := etcddata.ReadHolding(m.Cfg.StateDir, m.Cfg.DataDir)
-	if after.State != etcddata.DataWhole || after.Index != before.Index+3 || after.Committed != before.Committed || !after.Newer(before) || len(after.Voters) != 3 {
+	after := etcddata.ReadDataStatus(m.Cfg.StateDir, m.Cfg.DataDir)
+	if after.State != etcddata.DataIntact || after.Index != before.Index+3 || after.Committed != before.Committed || !after.Newer(before) || len(after.Voters) != 3 {
 		t.Errorf("it holds %+v, and before %+v; want three more entries, not committed, of three voters", after, before)
 	}
 	log, err := readLog(zap.NewNop(), datadir.ToWALDir(m.Cfg.DataDir))
@@ -119,7 +119,7 @@ func TestReplayKeepsWhatWasNeverHeardToBeCommitted(t *testing.T) {
 	if _, err := os.Stat(m.Cfg.DataDir); err != nil {
 		t.Error(err)
 	}
-	if now := etcddata.ReadHolding(m.Cfg.StateDir, m.Cfg.DataDir); now.Index != after.Index {
+	if now := etcddata.ReadDataStatus(m.Cfg.StateDir, m.Cfg.DataDir); now.Index != after.Index {
 		t.Errorf("the member's own data changed: %+v", now)
 	}
 }

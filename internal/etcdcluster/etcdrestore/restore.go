@@ -18,8 +18,8 @@ import (
 	"github.com/hactl/hactl/internal/kube/eviction"
 )
 
-// RevisionRaise is the least that a restore adds to the latest revision.
-const RevisionRaise = 1_000_000_000
+// RevisionBump is the least that a restore adds to the latest revision.
+const RevisionBump = 1_000_000_000
 
 // raised returns the revision with which a restored cluster continues: the present time in
 // microseconds, because no cluster writes faster than that. So everybody who remembers a
@@ -27,7 +27,7 @@ const RevisionRaise = 1_000_000_000
 // only grow, even if an older backup is restored after a newer one. The revision stays below
 // 2^53, up to which numbers in JSON are exact.
 func raised(revision int64, now time.Time) int64 {
-	return max(revision+RevisionRaise, now.UnixMicro())
+	return max(revision+RevisionBump, now.UnixMicro())
 }
 
 // Restored is the result of a restore.

@@ -69,7 +69,7 @@ func TestRevisionsOnlyGrow(t *testing.T) {
 	if second := raised(100_000, at.Add(time.Second)); second <= first+900_000 {
 		t.Errorf("%d after %d", second, first)
 	}
-	if got := raised(first, time.Unix(0, 0)); got != first+RevisionRaise {
+	if got := raised(first, time.Unix(0, 0)); got != first+RevisionBump {
 		t.Errorf("with a clock that is off: %d after %d", got, first)
 	}
 	if first >= 1<<53 {
@@ -99,7 +99,7 @@ func TestRestore(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.Revision != revision || r.Raised < revision+RevisionRaise || r.Aside == "" || r.MemberID == "" || r.ClusterID == "" {
+	if r.Revision != revision || r.Raised < revision+RevisionBump || r.Aside == "" || r.MemberID == "" || r.ClusterID == "" {
 		t.Errorf("got %+v, want revision %d", r, revision)
 	}
 	m.Start()

@@ -1,6 +1,6 @@
 // Package upkeep decides which maintenance etcd needs. It does none itself.
 //
-//	the members' status  ──▶ Next     ──▶ compact, defragment this member, end the alarm
+//	the members' status  ──▶ Next     ──▶ compact, defragment this member, disarm the alarm
 //	sizes over time      ──▶ Forecast ──▶ when the database will be full
 //	how slow disks are   ──▶ Lead     ──▶ which member should lead instead
 //	lost packets         ──▶ Loss     ──▶ when the leader should hand over

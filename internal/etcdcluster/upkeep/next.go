@@ -92,7 +92,7 @@ func Next(v View) Action {
 	if IsOutOfSpace(v.Members) {
 		return v.repair(self)
 	}
-	a := v.tidy(self)
+	a := v.defragIfFragmented(self)
 	if well, all := etcdadmin.Voters(v.Members); a.Kind != Nothing || well < all {
 		return a
 	}
@@ -130,7 +130,7 @@ func (v View) repair(self etcdadmin.MemberStatus) Action {
 	case isFull(self) && self.Role == etcdadmin.Leader && other >= 0 && !v.Late:
 		return nothing("followers come first")
 	case isFull(self):
-		return v.withRoom(self, "etcd is out of space")
+		return v.defragIfSpace(self, "etcd is out of space")
 	case !acts:
 		return nothing("it has space again")
 	case other >= 0 && v.Late:
@@ -144,8 +144,8 @@ func (v View) repair(self etcdadmin.MemberStatus) Action {
 	return Action{Kind: Disarm, Why: "every member has space again"}
 }
 
-// tidy returns a defragmentation if there is enough unused space.
-func (v View) tidy(self etcdadmin.MemberStatus) Action {
+// defragIfFragmented returns a defragmentation if there is enough unused space.
+func (v View) defragIfFragmented(self etcdadmin.MemberStatus) Action {
 	if v.Share <= 0 {
 		return nothing("it is switched off")
 	}
@@ -153,7 +153,7 @@ func (v View) tidy(self etcdadmin.MemberStatus) Action {
 	if well < all {
 		return nothing("only %d of %d voters are healthy", well, all)
 	}
-	if !v.wasteful(self) {
+	if !v.isFragmented(self) {
 		return nothing("it is not worth it")
 	}
 	if all == 1 || !v.Quiet {
@@ -163,20 +163,20 @@ func (v View) tidy(self etcdadmin.MemberStatus) Action {
 		}
 	}
 	if self.Role == etcdadmin.Leader && slices.ContainsFunc(v.Members, func(m etcdadmin.MemberStatus) bool {
-		return m.Endpoint != v.Self && v.wasteful(m)
+		return m.Endpoint != v.Self && v.isFragmented(m)
 	}) {
 		return nothing("followers come first")
 	}
-	return v.withRoom(self, fmt.Sprintf("%d %% of its file are free", 100*(self.DBSize-self.DBInUse)/self.DBSize))
+	return v.defragIfSpace(self, fmt.Sprintf("%d %% of its file are free", 100*(self.DBSize-self.DBInUse)/self.DBSize))
 }
 
-func (v View) wasteful(m etcdadmin.MemberStatus) bool {
+func (v View) isFragmented(m etcdadmin.MemberStatus) bool {
 	free := m.DBSize - m.DBInUse
 	return free >= MinGain && free*100 >= m.DBSize*int64(v.Share)
 }
 
-// withRoom returns a defragmentation if the disk has room for the copy that it makes.
-func (v View) withRoom(self etcdadmin.MemberStatus, why string) Action {
+// defragIfSpace returns a defragmentation if the disk has room for the copy that it makes.
+func (v View) defragIfSpace(self etcdadmin.MemberStatus, why string) Action {
 	if need := self.DBInUse + self.DBInUse/10 + 64<<20; v.Free < need {
 		return nothing("its disk has %d MiB left, the copy needs %d", v.Free>>20, need>>20)
 	}

@@ -1,7 +1,7 @@
 // Package fencer is the unit hactl-fence, which keeps a node's failover.Promise.
 //
 //	each tick (fencer.go): heartbeats that are due ─▶ lease lapsed? ─▶ close the gate, kill (sweep.go) ─▶ feed the watchdog
-//	now and then (tend.go): write the promise to the Node, or withdraw it; learn which pods may go on
+//	periodically (reconcile.go): write the promise to the Node, or withdraw it; learn which pods may keep running
 //
 // A tick waits for neither the network nor a disk, and needs neither the kubelet nor the container runtime. The gate is
 // a file without which the kubelet does not start (unit.go), so a fenced node starts no pod, even after a reboot.

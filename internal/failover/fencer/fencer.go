@@ -59,7 +59,7 @@ type fencer struct {
 	now       func() time.Duration
 	connect   func() (*apiclient.Client, error)
 
-	// These belong to the goroutine that tends.
+	// These belong to reconcileLoop.
 	api     *apiclient.Client
 	settled bool     // the pods have been classified, and none may change its kind
 	sharing []string // the UIDs of those that can only move after a reset
@@ -103,10 +103,10 @@ func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) er
 	all.Go(func() { serve(running, trust, log) })
 	all.Go(func() {
 		defer stop()
-		f.attend(ctx, retire)
+		f.reconcileLoop(ctx, retire)
 		last, cancel := context.WithTimeout(running, withdrawWithin)
 		defer cancel()
-		for f.tend(last, failover.Stopped) != nil && f.bound() && sleep.For(last, tickEvery) {
+		for f.reconcile(last, failover.Stopped) != nil && f.bound() && sleep.For(last, tickEvery) {
 		}
 	})
 	for ok := true; ok; ok = sleep.For(running, tickEvery) {

@@ -189,7 +189,7 @@ func promised(t *testing.T) *machine {
 			t.Error("it writes a promise before it is bound by it")
 		}
 	}
-	m.ok(m.tend(t.Context(), ""))
+	m.ok(m.reconcile(t.Context(), ""))
 	m.with(func() { m.beforeSave = nil })
 	if p, ok := failover.ParsePromise(m.annotation(failover.PromiseAnnotation)); !ok || p.Seconds != 11 {
 		t.Fatalf("it promises %v", p)
@@ -216,7 +216,7 @@ func TestANodeThatIsAloneStopsItsExclusivePods(t *testing.T) {
 
 	m.with(func() { m.afterRead = m.giveUp })
 	for range 2 { // the second time it reads that
-		if m.tend(t.Context(), "") == nil || m.tend(t.Context(), "it is stopped") == nil {
+		if m.reconcile(t.Context(), "") == nil || m.reconcile(t.Context(), "it is stopped") == nil {
 			t.Error("it writes a Node that is given up")
 		}
 		m.with(func() { m.afterRead = nil })
@@ -224,7 +224,7 @@ func TestANodeThatIsAloneStopsItsExclusivePods(t *testing.T) {
 		m.want("given up", false, 10, 21, 24)
 	}
 	m.with(func() { m.object.Spec.Taints = nil })
-	m.ok(m.tend(t.Context(), ""))
+	m.ok(m.reconcile(t.Context(), ""))
 	m.pass(time.Second)
 	m.want("taken back", true, 10, 21, 24)
 }
@@ -251,7 +251,7 @@ func TestANetworkVolumeResetsTheMachine(t *testing.T) {
 	m := promised(t)
 	resets := func(spec string) bool {
 		m.with(func() { m.dbSpec = spec })
-		m.ok(m.tend(t.Context(), ""))
+		m.ok(m.reconcile(t.Context(), ""))
 		p, _ := failover.ParsePromise(m.annotation(failover.PromiseAnnotation))
 		return p.Reset
 	}
@@ -297,7 +297,7 @@ func TestANodeThatCannotFenceItselfSaysWhy(t *testing.T) {
 		m := promised(t)
 		m.pass(time.Second)
 		cause(m)
-		m.ok(m.tend(t.Context(), ""))
+		m.ok(m.reconcile(t.Context(), ""))
 		if got := m.annotation(failover.ProblemAnnotation); !strings.Contains(got, problem) || m.annotation(failover.PromiseAnnotation) != "" {
 			t.Errorf("it says %q, want %q and no promise", got, problem)
 		}
@@ -318,7 +318,7 @@ func TestAFencerRetiresOnlyAfterItHasWithdrawn(t *testing.T) {
 			}
 		}
 	})
-	if m.attend(t.Context(), retire); m.bound() || m.annotation(failover.ProblemAnnotation) != failover.Stopped {
+	if m.reconcileLoop(t.Context(), retire); m.bound() || m.annotation(failover.ProblemAnnotation) != failover.Stopped {
 		t.Error("it ends while its promise stands")
 	}
 }

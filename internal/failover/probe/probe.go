@@ -1,7 +1,7 @@
 // Package probe tells a master which nodes it does not hear. It needs no program on them but the kubelet.
 //
 // It keeps a TLS connection to each kubelet, and sends a ping in every round. While there is no answer, it also
-// knocks: it opens a TCP connection, which the node's kernel accepts or refuses even if the kubelet is starved or
+// opens a TCP connection, which the node's kernel accepts or refuses even if the kubelet is starved or
 // restarting. A node is silent after three rounds without either answer.
 //
 // Only a node that has shown its certificate is ever silent. Rounds are counted, and not time, so a master that was
@@ -44,7 +44,7 @@ type Node struct {
 
 // Prober probes nodes. Its methods may be called concurrently.
 type Prober struct {
-	// TLS returns a new configuration for a connection to a node. It fails with witness.ErrStranger for other machines.
+	// TLS returns a new configuration for a connection to a node. It fails with witness.ErrUnexpectedCert for other machines.
 	TLS func(node string) *tls.Config
 	// Dial opens TCP connections.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
@@ -56,14 +56,14 @@ type Prober struct {
 
 type target struct {
 	Node
-	name      string
-	known     bool      // it has shown its certificate, or is marked
-	heard     bool      // it has answered this process
-	rounds    int       // begun since its last answer
-	conn      *tls.Conn // nil: there is none
-	pings     int       // sent since the last answer on conn
-	greeting  bool      // a handshake is under way
-	pause, in int       // rounds between two attempts, and until the next, while it is unknown
+	name        string
+	known       bool      // it has shown its certificate, or is marked
+	heard       bool      // it has answered this process
+	rounds      int       // begun since its last answer
+	conn        *tls.Conn // nil: there is none
+	pings       int       // sent since the last answer on conn
+	handshaking bool      // a handshake is under way
+	pause, in   int       // rounds between two attempts, and until the next, while it is unknown
 }
 
 // Set adds or changes a node, or removes one without an address. If the node was never heard, the next round tries it.
@@ -117,14 +117,14 @@ func (p *Prober) Round(ctx context.Context) {
 			if t.in < 0 {
 				t.pause = min(t.pause+t.pause/4+1, maxPause)
 				t.in = t.pause
-				p.tasks.Go(func() { p.knock(ctx, t) })
+				p.tasks.Go(func() { p.connect(ctx, t) })
 			}
 			continue
 		}
 		t.ping()
 		t.rounds++
 		if t.rounds > 1 || t.conn == nil {
-			p.tasks.Go(func() { p.knock(ctx, t) })
+			p.tasks.Go(func() { p.connect(ctx, t) })
 		}
 	}
 }
@@ -132,8 +132,8 @@ func (p *Prober) Round(ctx context.Context) {
 // Wait returns when the work of all rounds has ended.
 func (p *Prober) Wait() { p.tasks.Wait() }
 
-// knock opens a TCP connection, and keeps it if the node has none.
-func (p *Prober) knock(ctx context.Context, t *target) {
+// connect opens a TCP connection, and keeps it if the node has none.
+func (p *Prober) connect(ctx context.Context, t *target) {
 	short, cancel := context.WithTimeout(ctx, silentAfter*Every)
 	raw, err := p.Dial(short, "tcp", t.Address)
 	cancel()
@@ -141,8 +141,8 @@ func (p *Prober) knock(ctx context.Context, t *target) {
 	if t.known && (err == nil || errors.Is(err, syscall.ECONNREFUSED)) {
 		t.answered()
 	}
-	keep := err == nil && t.conn == nil && !t.greeting
-	t.greeting = t.greeting || keep
+	keep := err == nil && t.conn == nil && !t.handshaking
+	t.handshaking = t.handshaking || keep
 	p.mu.Unlock()
 	if err != nil {
 		return
@@ -163,19 +163,20 @@ func (p *Prober) listen(t *target, raw net.Conn) {
 		err = raw.SetDeadline(time.Time{})
 	}
 	p.mu.Lock()
-	t.greeting = false
+	t.handshaking = false
 	ok := err == nil && p.targets[t.name] == t
 	if ok {
 		t.conn, t.pings, t.known, t.pause, t.in = conn, 0, true, 0, 0
 		t.answered()
-	} else if errors.Is(err, witness.ErrStranger) && !t.Marked {
+	} else if errors.Is(err, witness.ErrUnexpectedCert) && !t.Marked {
 		t.known = false
 	}
 	p.mu.Unlock()
 	for buffer := make([]byte, 256); ok; {
 		_, err := conn.Read(buffer)
 		p.mu.Lock()
-		if ok = err == nil; ok {
+		ok = err == nil
+		if ok {
 			t.pings = 0
 			t.answered()
 		} else if t.conn == conn {

@@ -54,7 +54,7 @@ func newMachine(tb testing.TB) *machine {
 			m.handshakes.Add(1)
 			return &tls.Config{InsecureSkipVerify: true, VerifyConnection: func(tls.ConnectionState) error { //nolint:gosec // package witness tests that
 				if m.stranger.Load() {
-					return witness.ErrStranger
+					return witness.ErrUnexpectedCert
 				}
 				return nil
 			}}

@@ -93,7 +93,7 @@ func (c *Client) ask(ctx context.Context, w failover.Witness, method, path strin
 func (c *Client) transport(w failover.Witness) *http.Transport {
 	t, ok := c.transports.Load(w)
 	if !ok {
-		conf := c.Trust.Expecting(w.Node)
+		conf := c.Trust.ClientConfigFor(w.Node)
 		conf.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return c.Trust.pair() }
 		t, _ = c.transports.LoadOrStore(w, &http.Transport{
 			TLSClientConfig: conf, DialContext: (&net.Dialer{Timeout: timeout, KeepAlive: -1}).DialContext, TLSHandshakeTimeout: timeout,

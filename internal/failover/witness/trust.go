@@ -13,8 +13,8 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// ErrStranger is returned, wrapped, if the other side's certificate is not the expected one.
-var ErrStranger = errors.New("unexpected certificate")
+// ErrUnexpectedCert is returned, wrapped, if the other side's certificate is not the expected one.
+var ErrUnexpectedCert = errors.New("unexpected certificate")
 
 // Trust is a machine's certificate, and the cluster's CA. It follows their files.
 type Trust struct {
@@ -61,24 +61,24 @@ func (t *Trust) verify(s tls.ConnectionState) error {
 	if nodeOf(leaf) == "" {
 		usage = x509.ExtKeyUsageServerAuth
 		if leaf.Subject.CommonName != "kube-apiserver" {
-			return fmt.Errorf("%w: %s is neither a node nor a master", ErrStranger, leaf.Subject)
+			return fmt.Errorf("%w: %s is neither a node nor a master", ErrUnexpectedCert, leaf.Subject)
 		}
 	}
 	if _, err := leaf.Verify(x509.VerifyOptions{Roots: roots, KeyUsages: []x509.ExtKeyUsage{usage}}); err != nil {
-		return fmt.Errorf("%w: %w", ErrStranger, err)
+		return fmt.Errorf("%w: %w", ErrUnexpectedCert, err)
 	}
 	return nil
 }
 
-// Expecting returns the configuration for a connection to a node, or to a master if the name is empty. It shows no
+// ClientConfigFor returns the configuration for a connection to a node, or to a master if the name is empty. It shows no
 // certificate.
-func (t *Trust) Expecting(node string) *tls.Config {
+func (t *Trust) ClientConfigFor(node string) *tls.Config {
 	return &tls.Config{
 		MinVersion:         tls.VersionTLS13,
 		InsecureSkipVerify: true, //nolint:gosec // VerifyConnection checks the chain, and the subject instead of a host name
 		VerifyConnection: func(s tls.ConnectionState) error {
 			if leaf := s.PeerCertificates[0]; nodeOf(leaf) != node {
-				return fmt.Errorf("%w: it is that of %s", ErrStranger, leaf.Subject)
+				return fmt.Errorf("%w: it is that of %s", ErrUnexpectedCert, leaf.Subject)
 			}
 			return t.verify(s)
 		},

@@ -106,7 +106,7 @@ func (l *loop) admit(fd int32, addr netip.Addr) {
 		l.refuse(fd)
 		return
 	}
-	to := l.lightest()
+	to := l.leastLoaded()
 	to.active.Add(1)
 	if to == l {
 		l.begin(fd, addr)
@@ -120,8 +120,8 @@ func (l *loop) admit(fd int32, addr netip.Addr) {
 	}
 }
 
-// lightest returns this loop unless another has clearly fewer connections.
-func (l *loop) lightest() *loop {
+// leastLoaded returns this loop unless another has clearly fewer connections.
+func (l *loop) leastLoaded() *loop {
 	best, least := l, l.active.Load()*4/5-4
 	for _, o := range l.eng.loops {
 		if n := o.active.Load(); n < least {

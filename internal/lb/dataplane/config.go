@@ -17,9 +17,9 @@ type Router interface {
 	// Pick returns the target for a connection of client, never one of tried, or nil if none is
 	// left. client is the zero Addr if the client uses a unix socket.
 	Pick(client netip.Addr, tried []*Target) *Target
-	// Competitor returns a target that is worth trying instead of the last of tried, which has
+	// Alternative returns a target that is worth trying instead of the last of tried, which has
 	// not answered in time. It returns nil if that one should get more time.
-	Competitor(client netip.Addr, tried []*Target) *Target
+	Alternative(client netip.Addr, tried []*Target) *Target
 	// Trouble is called when an attempt at t has failed, as a hint to check its health.
 	Trouble(t *Target, kind Trouble)
 }
@@ -57,7 +57,7 @@ type Config struct {
 	// Hello, and a protocol in which the client speaks first and its first message may arrive
 	// twice.
 	ReplayPlain bool
-	// Greeting is what a follower sends instead of a ClientHello; see Tell. Empty: there are none.
+	// Greeting is what a follower sends instead of a ClientHello; see NotifyFollowers. Empty: there are none.
 	Greeting string
 
 	// HelloTimeout is how long a client may take to send its ClientHello; default 5s.

@@ -15,7 +15,7 @@ const (
 	stDialing         // waiting for the backend to accept
 	stAnswering       // hello sent, waiting for the backend's first byte
 	stStreaming       // forwarding in both directions; nothing can be repeated any more
-	stFollowing       // has no backend, and waits for Tell
+	stFollowing       // has no backend, and waits for NotifyFollowers
 )
 
 // end is one socket of a connection.

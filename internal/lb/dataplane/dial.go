@@ -56,7 +56,7 @@ func (l *loop) helloReceived(c *conn, p []byte, r result) {
 			l.close(c, true)
 		}
 		return
-	case helloNot:
+	case helloNotTLS:
 		if string(c.hello) == l.eng.cfg.Greeting {
 			l.park(c)
 			return
@@ -79,7 +79,7 @@ func replayable(v helloVerdict, whole, got int, plain bool) (n int, replay bool)
 	switch v {
 	case helloWhole:
 		return whole, true
-	case helloNot:
+	case helloNotTLS:
 		return got, plain && got <= MaxHello
 	default:
 		return got, false
@@ -189,7 +189,7 @@ func (l *loop) silent(c *conn) {
 		c.target.slowUntil(time.Now().Add(slowTries * l.eng.cfg.ReplayAfter))
 	}
 	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
-	if !l.canMove(c) || router.Competitor(c.address, l.scratch) == nil {
+	if !l.canMove(c) || router.Alternative(c.address, l.scratch) == nil {
 		wait(&l.lastQ)
 		return
 	}
@@ -198,7 +198,7 @@ func (l *loop) silent(c *conn) {
 	var next *Target
 	if accepted {
 		switch {
-		case l.firstQuick(c, router.Competitor) != nil:
+		case l.firstQuick(c, router.Alternative) != nil:
 		case c.waits > slowTries: // the others were not just slow for a moment
 			wait(&l.lastQ)
 			return
@@ -239,13 +239,13 @@ func (l *loop) refillBudget(seconds float64) {
 	l.tokens = min(replayBurst, l.tokens+replayPerSecond*seconds)
 }
 
-// talk continues with a backend that has not sent its first byte yet.
-func (l *loop) talk(c *conn) {
+// exchangeHello continues with a backend that has not sent its first byte yet.
+func (l *loop) exchangeHello(c *conn) {
 	if c.state == stDialing {
 		l.connected(c)
 	}
 	if c.state == stAnswering && c.back.writable && c.sent < c.whole {
-		l.helloSent(c, rawSend(c.back.fd, c.unsaid()))
+		l.helloSent(c, rawSend(c.back.fd, c.unsentHello()))
 	}
 	if c.state == stAnswering && c.back.readable {
 		n := l.firstReceived(c, l.buf, rawRecv(c.back.fd, l.buf))
@@ -273,8 +273,8 @@ func (l *loop) connected(c *conn) {
 	}
 }
 
-// unsaid returns the part of the hello that the backend has not been sent yet.
-func (c *conn) unsaid() []byte { return c.hello[c.sent:c.whole] }
+// unsentHello returns the part of the hello that the backend has not been sent yet.
+func (c *conn) unsentHello() []byte { return c.hello[c.sent:c.whole] }
 
 // helloSent handles the result of sending unsaid bytes.
 func (l *loop) helloSent(c *conn, r result) {

@@ -1,7 +1,7 @@
 package dataplane
 
 // A follower is a client that sends Config.Greeting instead of a ClientHello. It gets no backend, and waits
-// for Tell. It counts towards the limits like any client, but is the first to make room for another one.
+// for NotifyFollowers. It counts towards the limits like any client, but is the first to make room for another one.
 
 // park makes c a follower.
 func (l *loop) park(c *conn) {
@@ -13,11 +13,11 @@ func (l *loop) park(c *conn) {
 	c.hello, c.state = nil, stFollowing
 	c.leave()
 	l.followers.push(c, l.now)
-	l.mindFollower(c)
+	l.checkFollower(c)
 }
 
-// mindFollower closes c if it has sent more, or has gone.
-func (l *loop) mindFollower(c *conn) {
+// checkFollower closes c if it has sent more, or has gone.
+func (l *loop) checkFollower(c *conn) {
 	if c.client.readable && rawRecv(c.client.fd, l.buf[:1]) != tryAgain {
 		l.close(c, true)
 	}
@@ -32,8 +32,8 @@ func (l *loop) dropFollower() bool {
 	return c != nil
 }
 
-// Tell sends a few bytes to all followers, and closes their connections. It does not wait.
-func (e *Engine) Tell(news string) {
+// NotifyFollowers sends a few bytes to all followers, and closes their connections. It does not wait.
+func (e *Engine) NotifyFollowers(news string) {
 	p := []byte(news)
 	e.post(func(l *loop) {
 		for c := l.followers.head; c != nil; c = l.followers.head {

@@ -48,7 +48,7 @@ func TestOnlyFollowersAreTold(t *testing.T) {
 		}
 		others = append(others, c)
 	}
-	p.Tell("news")
+	p.NotifyFollowers("news")
 	if got, err := io.ReadAll(follower); string(got) != "news" || err != nil {
 		t.Errorf("the follower got %q, %v", got, err)
 	}

@@ -14,7 +14,7 @@ const (
 	helloMore   helloVerdict = iota // the beginning of a ClientHello
 	helloWhole                      // a whole ClientHello
 	helloTooBig                     // a ClientHello that does not fit into MaxHello
-	helloNot                        // not TLS
+	helloNotTLS                     // not TLS
 )
 
 const (
@@ -38,14 +38,14 @@ func readHello(p []byte) (v helloVerdict, n int) {
 	for {
 		rest := p[pos:]
 		if len(rest) >= 1 && rest[0] != recordHandshake || len(rest) >= 2 && rest[1] != 3 {
-			return helloNot, 0
+			return helloNotTLS, 0
 		}
 		if len(rest) < recordHeaderLen {
 			return more(pos + recordHeaderLen)
 		}
 		length := int(rest[3])<<8 | int(rest[4])
 		if length == 0 || length > maxRecordPayload {
-			return helloNot, 0
+			return helloNotTLS, 0
 		}
 		if pos+recordHeaderLen+length > MaxHello { // whatever the record contains, it is too big
 			return helloTooBig, 0
@@ -54,7 +54,7 @@ func readHello(p []byte) (v helloVerdict, n int) {
 		if got < helloHeaderLen {
 			copied := copy(head[got:], body)
 			if got == 0 && copied > 0 && head[0] != typeClientHello {
-				return helloNot, 0
+				return helloNotTLS, 0
 			}
 			if got+copied == helloHeaderLen {
 				want = helloHeaderLen + (int(head[1])<<16 | int(head[2])<<8 | int(head[3]))

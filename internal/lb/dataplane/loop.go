@@ -206,14 +206,14 @@ func (l *loop) advance(c *conn) {
 	case stHello:
 		l.readClient(c)
 	case stFollowing:
-		l.mindFollower(c)
+		l.checkFollower(c)
 	case stDialing, stAnswering:
 		if c.client.failed {
 			l.close(c, true) // the client has reset it
 			return
 		}
 		// A unix client that has sent everything and closed only hangs up, which is no failure.
-		l.talk(c)
+		l.exchangeHello(c)
 	}
 	if c.state == stStreaming {
 		l.stream(c)

@@ -113,7 +113,7 @@ func (l *loop) account(c *conn, f *flow, n int) {
 	p := &c.target.per[l.id]
 	if f == &c.up {
 		if !c.asked {
-			c.speaks(now)
+			c.noteRequest(now)
 		}
 		c.asked = true
 		p.bytesUp.Add(int64(n))
@@ -216,7 +216,7 @@ func (l *loop) spliceIn(c *conn, f *flow, from, to *end) (ok, broken bool) {
 	switch {
 	case errno == unix.EAGAIN: // the pipe is empty here, so the socket has no more data
 		from.readable = false
-		l.restPipe(f)
+		l.releasePipe(f)
 	case errno == unix.EINTR:
 	case errno != 0:
 		return false, true
@@ -247,13 +247,13 @@ func (l *loop) spliceOut(f *flow, to *end) bool {
 		}
 	}
 	if f.pipe.bytes == 0 && f.run < bulkAfter {
-		l.restPipe(f)
+		l.releasePipe(f)
 	}
 	return true
 }
 
-// restPipe returns an empty pipe to the cache.
-func (l *loop) restPipe(f *flow) {
+// releasePipe returns an empty pipe to the cache.
+func (l *loop) releasePipe(f *flow) {
 	if f.pipe != nil && f.pipe.bytes == 0 {
 		l.pipes.put(f.pipe)
 		f.pipe = nil

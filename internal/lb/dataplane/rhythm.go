@@ -10,9 +10,9 @@ const (
 	stoppedTicks = 600 // a client that has been silent for a minute is not about to send a request
 )
 
-// speaks is called when the client sends something for the first time after the backend's last
+// noteRequest is called when the client sends something for the first time after the backend's last
 // bytes.
-func (c *conn) speaks(now int32) {
+func (c *conn) noteRequest(now int32) {
 	c.turns = min(c.turns+1, openingTurns)
 	if now-c.lastBytes() >= rhythmTicks {
 		// Measure from request to request, so that a slow answer does not matter.

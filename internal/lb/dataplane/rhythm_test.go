@@ -26,7 +26,7 @@ func TestSpareIsFarFromTheNextRequest(t *testing.T) {
 			}
 			next = (i+1)*period + rnd.IntN(100)
 			answered := asks + 1 + rnd.IntN(400)
-			c.speaks(ticks(asks))
+			c.noteRequest(ticks(asks))
 			c.up.last, c.down.last = ticks(asks), ticks(answered)
 			found := false
 			for now := asks - asks%1000 + phase; now < next; now += 300 {

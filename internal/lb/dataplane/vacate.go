@@ -127,13 +127,13 @@ func (l *loop) mayClose(c *conn, passed time.Duration) bool {
 	if rawTCPInfo(c.client.fd, l.tcpInfo) {
 		quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
 	}
-	return passed >= MaxVacateTime || between(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
+	return passed >= MaxVacateTime || betweenRequests(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
 }
 
-// between reports whether a connection that has been quiet for so long is probably between an answer and
+// betweenRequests reports whether a connection that has been quiet for so long is probably between an answer and
 // the next request. A long pause is the better sign that no other request is open, but busy connections
 // have none, so shorter ones count as time passes. Only their beginning does: at the end comes a request.
-func between(answered bool, quiet, passed time.Duration) bool {
+func betweenRequests(answered bool, quiet, passed time.Duration) bool {
 	pause := 5 * time.Millisecond
 	switch {
 	case !answered:

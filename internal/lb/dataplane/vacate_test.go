@@ -20,7 +20,7 @@ func TestBetweenRequests(t *testing.T) {
 		{false, time.Second, time.Second, false},
 		{false, time.Minute, 0, true}, // a watch, or the client has only acknowledged something
 	} {
-		if got := between(c.answered, c.quiet, c.passed); got != c.want {
+		if got := betweenRequests(c.answered, c.quiet, c.passed); got != c.want {
 			t.Errorf("%+v: got %v", c, got)
 		}
 	}

@@ -23,7 +23,7 @@ type streak int
 func (s streak) busy() bool { return s >= busyEvents }
 
 // after returns the streak after a wake-up with n events, which came gap milliseconds after the one
-// before. A busy loop may have needed that time itself: its streak ends only when a wait is in vain.
+// before. A busy loop may have needed that time itself: its streak ends only when a wait returns no event.
 func (s streak) after(n int, gap int64) streak {
 	switch {
 	case s.busy():

@@ -1,7 +1,7 @@
 // Package handover passes a balancer's listening sockets to its successor, so that an upgrade refuses
 // no connection.
 //
-//	predecessor ──Succeed──▶ intermediate process ──Detached──▶ successor ──Inherited, ready──▶ predecessor
+//	predecessor ──StartSuccessor──▶ intermediate process ──Detached──▶ successor ──Inherited, ready──▶ predecessor
 //
 // The environment variables and the pipe are a format: the two processes may be of different releases.
 package handover
@@ -73,7 +73,7 @@ func Inherited() (files []*os.File, ready func(), err error) {
 	}, nil
 }
 
-// Detached starts the successor if this process was started by Succeed for that purpose only.
+// Detached starts the successor if this process was started by StartSuccessor for that purpose only.
 // It then returns true, and the process should exit. A program that can be a successor must
 // call it first.
 //
@@ -144,10 +144,10 @@ func CheckProgram(path string) error {
 	return nil
 }
 
-// Succeed starts cmd, another load balancer, with the listening sockets, and returns its PID
+// StartSuccessor starts cmd, another load balancer, with the listening sockets, and returns its PID
 // once it also serves from them. It is not a child of this process; see Detached. If it exits
 // or does not serve within timeout, it is killed, and nothing has changed.
-func Succeed(ctx context.Context, cmd *exec.Cmd, sockets []*os.File, timeout time.Duration) (pid int, err error) {
+func StartSuccessor(ctx context.Context, cmd *exec.Cmd, sockets []*os.File, timeout time.Duration) (pid int, err error) {
 	r, w, err := os.Pipe()
 	if err != nil {
 		return 0, fmt.Errorf("start a successor: %w", err)

@@ -18,7 +18,7 @@ func TestSuccessorHearsOfNoOthersWatchdog(t *testing.T) {
 	var out strings.Builder
 	cmd := exec.Command("sh", "-c", `echo "pid is ${WATCHDOG_PID-not there}"`)
 	cmd.Stdout = &out
-	if _, err := Succeed(t.Context(), cmd, nil, patience); err == nil || out.String() != "pid is not there\n" {
+	if _, err := StartSuccessor(t.Context(), cmd, nil, patience); err == nil || out.String() != "pid is not there\n" {
 		t.Errorf("%v, %q", err, out.String())
 	}
 }
@@ -41,7 +41,7 @@ func TestSuccessorThatDoesNotServe(t *testing.T) {
 			cmd.Stdin = r
 			defer w.Close()
 			defer r.Close()
-			if _, err := Succeed(t.Context(), cmd, nil, tc.timeout); err == nil || !strings.Contains(err.Error(), tc.want) {
+			if _, err := StartSuccessor(t.Context(), cmd, nil, tc.timeout); err == nil || !strings.Contains(err.Error(), tc.want) {
 				t.Errorf("got %v, want %q", err, tc.want)
 			}
 		})

@@ -184,7 +184,8 @@ func parseListen(addr string) (listenAddress, error) {
 		v6   = endpoint{address: dual.address, v6only: true}
 		four = listenAddress{network: "tcp4", address: v4.address, bound: []endpoint{v4, dual}}
 	)
-	switch ip = ip.Unmap(); {
+	ip = ip.Unmap()
+	switch {
 	case ip == netip.IPv4Unspecified():
 		return four, nil
 	case ip == netip.IPv6Unspecified():

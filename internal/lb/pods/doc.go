@@ -1,4 +1,4 @@
-// Package pods leads a node's connections to the kubernetes Service through the node's balancer. It is
+// Package pods routes a node's connections to the kubernetes Service through the node's balancer. It is
 // the unit hactl-pods (design/decisions/0032).
 //
 //	pod ─▶ 10.96.0.1:443 ─▶ mark, DNAT to an API server ─▶ NetworkPolicies ─▶ veth ─▶ relay ─▶ balancer
@@ -11,10 +11,10 @@
 //
 //   - A network plugin sees what it sees without this package: the pod's address, an API server's address
 //     and port, and a packet that is forwarded.
-//   - If it drops that packet, it is shown port 6443 next, and then other servers (fallback.go).
+//   - If the plugin drops that packet, port 6443 is tried next, and then other servers (fallback.go).
 //   - Nothing listens on the node's addresses. Only the node itself and the pods' range are diverted.
 //   - nft flush ruleset leaves the rules alone, and the kernel removes them when the process ends. The
 //     service proxy then decides again.
 //   - While the balancer is down, connections go directly to an API server.
-//   - Connections outlive a restart by systemd (parcel.go). If the process stops or dies, they are reset.
+//   - Connections outlive a restart by systemd (fdstore.go). If the process stops or dies, they are reset.
 package pods

@@ -36,7 +36,7 @@ type link struct {
 }
 
 // newLink creates the namespace and the pair, unless it inherits them.
-func newLink(service netip.Addr, inherited parcel) (_ *link, err error) {
+func newLink(service netip.Addr, inherited fdStore) (_ *link, err error) {
 	l := &link{inside: netns.None(), rule: netlink.NewRule(), servers: map[netip.AddrPort]bool{}}
 	everywhere := netip.IPv4Unspecified()
 	l.rule.Family, l.rule.Priority, l.rule.Table = unix.AF_INET, rulePriority, routeTable

@@ -25,9 +25,9 @@ import (
 const (
 	// checkEvery is the longest pause between two checks of the balancer and the routes.
 	checkEvery = time.Second
-	// patience is how long the balancer may be silent before it is bypassed. While it restarts, its
+	// bypassAfter is how long the balancer may be silent before it is bypassed. While it restarts, its
 	// socket unit holds new connections.
-	patience = 3 * time.Second
+	bypassAfter = 3 * time.Second
 	// retryAfter is the pause after the kernel has refused something.
 	retryAfter = 2 * time.Second
 )
@@ -56,7 +56,7 @@ func Run(ctx context.Context, cfg Config) {
 			notify("READY=1\nSTATUS=" + strings.ReplaceAll(state, "\n", "; "))
 		}
 	}
-	for inherited := collect(); ; {
+	for inherited := loadFDStore(); ; {
 		d, err := open(cfg, inherited)
 		if err == nil {
 			if err = d.follow(running, report); err == nil && ctx.Err() == nil {
@@ -85,7 +85,7 @@ type diversion struct {
 }
 
 // open sets the kernel up, and continues the predecessor's connections. It empties inherited.
-func open(cfg Config, inherited parcel) (d *diversion, err error) {
+func open(cfg Config, inherited fdStore) (d *diversion, err error) {
 	defer inherited.close()
 	d = &diversion{Config: cfg}
 	if d.rules, err = newRules(name, cfg, time.Time{}); err != nil { // first: only one process can own them
@@ -110,10 +110,10 @@ func (d *diversion) follow(ctx context.Context, report func(slog.Level, string))
 		if silent == nil {
 			answered = time.Now()
 		}
-		down := time.Since(answered) > patience
+		down := time.Since(answered) > bypassAfter
 		d.relay.bypass.Store(down)
 		usable := remoteServers(s.Backends, d.Service.Addr())
-		err := d.link.serve(d.relay.standFor(usable), d.relay.serve)
+		err := d.link.serve(d.relay.addressesFor(usable), d.relay.serve)
 		if err == nil && (silent == nil || down) {
 			err = d.rules.point(choose(d.rules.targets, usable))
 		}
@@ -144,7 +144,7 @@ func (d *diversion) close() error {
 
 // handOver leaves the connections to the successor. Until that has its own table, a second one diverts them.
 func (d *diversion) handOver() (err error) {
-	p := parcel{}
+	p := fdStore{}
 	defer func() {
 		p.close()
 		if err != nil {
@@ -160,7 +160,7 @@ func (d *diversion) handOver() (err error) {
 		return err
 	}
 	d.relay.suspend(p, d.RestartWithin/10)
-	if err := p.deposit(); err != nil {
+	if err := p.save(); err != nil {
 		return err
 	}
 	return d.rules.close()

@@ -24,8 +24,8 @@ const (
 	// balancedMax is how many of the balancer's connections pods may take; the kubelet needs it, too.
 	// Further ones go directly to an API server.
 	balancedMax = 4096
-	// lastWords is how long an answer may take to arrive after its client's side has failed.
-	lastWords = time.Second
+	// halfCloseTimeout is how long an answer may take to arrive after its client's side has failed.
+	halfCloseTimeout = time.Second
 )
 
 // relay passes connections on to the balancer.
@@ -40,7 +40,7 @@ type relay struct {
 	running       sync.WaitGroup
 
 	mu        sync.Mutex
-	suspended parcel // nil before suspend
+	suspended fdStore // nil before suspend
 }
 
 func newRelay(balancer netip.AddrPort) *relay {
@@ -58,7 +58,7 @@ func (r *relay) close() {
 
 // suspend stops reading, and moves the sockets to p. A connection on which something that was read cannot be
 // written within the limit is reset.
-func (r *relay) suspend(p parcel, limit time.Duration) {
+func (r *relay) suspend(p fdStore, limit time.Duration) {
 	r.mu.Lock()
 	r.suspended = p
 	r.mu.Unlock()
@@ -67,14 +67,14 @@ func (r *relay) suspend(p parcel, limit time.Duration) {
 	r.running.Wait()
 }
 
-// keep adds all the sockets to the parcel of suspend, or none.
+// keep adds all the sockets to the fdStore of suspend, or none.
 func (r *relay) keep(kind string, sockets ...interface{ File() (*os.File, error) }) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.suspended == nil {
 		return
 	}
-	some := parcel{}
+	some := fdStore{}
 	for _, s := range sockets {
 		f, err := s.File()
 		if err != nil {
@@ -87,7 +87,7 @@ func (r *relay) keep(kind string, sockets ...interface{ File() (*os.File, error)
 }
 
 // resume serves the sockets that a predecessor has suspended, and returns where it listens.
-func (r *relay) resume(p parcel) (servers []netip.AddrPort) {
+func (r *relay) resume(p fdStore) (servers []netip.AddrPort) {
 	for _, f := range p[kindListeners] {
 		if ln, err := net.FileListener(f); err == nil {
 			servers = append(servers, netip.MustParseAddrPort(ln.Addr().String()))
@@ -147,8 +147,8 @@ func (r *relay) serve(ln *net.TCPListener) {
 	})
 }
 
-// standFor returns the addresses at which pods may ask for the servers.
-func (r *relay) standFor(servers []netip.AddrPort) (all []netip.AddrPort) {
+// addressesFor returns the addresses at which pods may ask for the servers.
+func (r *relay) addressesFor(servers []netip.AddrPort) (all []netip.AddrPort) {
 	for _, at := range servers {
 		r.servers.Store(atUsualPort(at).String(), at.String())
 		all = append(all, at, atUsualPort(at))
@@ -194,7 +194,7 @@ func (r *relay) pass(client *net.TCPConn, to net.Conn) {
 	go func() {
 		err := forward(server, client)
 		if broken(err) {
-			_ = server.SetReadDeadline(time.Now().Add(lastWords))
+			_ = server.SetReadDeadline(time.Now().Add(halfCloseTimeout))
 		}
 		sent <- err
 	}()

@@ -129,8 +129,8 @@ func (r *rules) point(targets []netip.AddrPort) error {
 	return nil
 }
 
-// addTo makes the table last as long as the parcel.
-func (r *rules) addTo(p parcel) error {
+// addTo makes the table last as long as the fdStore.
+func (r *rules) addTo(p fdStore) error {
 	raw, err := r.socket.SyscallConn()
 	if err != nil {
 		return err

@@ -39,9 +39,9 @@ type Answer int
 const (
 	// OK: the backend is ready.
 	OK Answer = iota
-	// Red: the backend answers, but must get no new connections, because it says so, or its
+	// NotReady: the backend answers, but must get no new connections, because it says so, or its
 	// certificate is invalid. Its old connections work.
-	Red
+	NotReady
 	// Gone: nothing listens. If the process has died, the kernel has ended its connections. If
 	// they still exist, the backend is shutting down gracefully and finishing them. In both
 	// cases there is nothing to cut.
@@ -97,7 +97,7 @@ func (h *Health) Observe(r Rules, a Answer, why string, now time.Time) (Change, 
 	}
 	to, cut := Ejected, h.silent == fall
 	switch {
-	case a == Red:
+	case a == NotReady:
 		to = Draining
 	case a == Silent && from == Draining && !cut:
 		to = Draining // it is finishing its old connections; only enough silent answers in a row end that

@@ -42,7 +42,7 @@ func play(t *testing.T, rules Rules, answers string, mistake func(*Rules, *Answe
 	)
 	for _, c := range strings.ReplaceAll(answers, " ", "") {
 		now = now.Add(time.Second)
-		a := map[rune]Answer{'o': OK, 'r': Red, 'g': Gone, 's': Silent}[c]
+		a := map[rune]Answer{'o': OK, 'r': NotReady, 'g': Gone, 's': Silent}[c]
 		mistake(&rules, &a)
 		ch, changed := h.Observe(rules, a, a.String(), now)
 		word := "."
@@ -72,7 +72,7 @@ func TestHealth(t *testing.T) {
 	// Connections that work must not be reset. Each of these mistakes resets some.
 	for what, mistake := range map[string]func(*Rules, *Answer){
 		"a backend that is draining counts as hung": func(_ *Rules, a *Answer) {
-			if *a == Red {
+			if *a == NotReady {
 				*a = Silent
 			}
 		},

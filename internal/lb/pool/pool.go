@@ -123,7 +123,7 @@ func (p *Pool[T]) Pick(tried []T, random uint64) (t T, ok bool) {
 	s := p.now.Load()
 	switch p.algorithm {
 	case RoundRobin:
-		t, ok = p.inTurn(s, tried)
+		t, ok = p.pickRoundRobin(s, tried)
 	case Random2:
 		t, ok = betterOfTwo(s.ready, tried, random)
 	case LocalFirst:
@@ -143,10 +143,10 @@ func (p *Pool[T]) Pick(tried []T, random uint64) (t T, ok bool) {
 	return t, ok
 }
 
-// Competitor is like Pick, for a connection whose backend is slow. It returns only a ready
+// Alternative is like Pick, for a connection whose backend is slow. It returns only a ready
 // backend, because others are not worth giving the slow one up, unless none is ready at all.
 // Even then it returns a new one only if there are no others.
-func (p *Pool[T]) Competitor(tried []T, random uint64) (t T, ok bool) {
+func (p *Pool[T]) Alternative(tried []T, random uint64) (t T, ok bool) {
 	s := p.now.Load()
 	for _, es := range [][]Entry[T]{s.ready, s.rest, s.fresh} {
 		if len(es) > 0 {
@@ -180,7 +180,7 @@ func least[T Handle](es []Entry[T], tried []T, random uint64) (best T, ok bool) 
 		}
 	}
 	if uneven {
-		if t, found := inSmoothTurn(es, tried, start, cost); found {
+		if t, found := pickSmoothWeighted(es, tried, start, cost); found {
 			return t, true
 		}
 	}
@@ -189,10 +189,10 @@ func least[T Handle](es []Entry[T], tried []T, random uint64) (best T, ok bool) 
 
 func (e *Entry[T]) cost() float64 { return float64(e.Handle.Active()) / e.Weight }
 
-// inSmoothTurn makes a step of smooth weighted round robin between the entries that cost at
+// pickSmoothWeighted makes a step of smooth weighted round robin between the entries that cost at
 // most cost, like nginx's least_conn. If several threads do so at the same time, they may
 // choose the same entry, but the sums stay right, because everything added is subtracted again.
-func inSmoothTurn[T Handle](es []Entry[T], tried []T, start int, cost float64) (t T, ok bool) {
+func pickSmoothWeighted[T Handle](es []Entry[T], tried []T, start int, cost float64) (t T, ok bool) {
 	var (
 		best       *turn
 		top, total int64
@@ -225,7 +225,7 @@ func betterOfTwo[T Handle](es []Entry[T], tried []T, random uint64) (best T, ok 
 	return least([]Entry[T]{es[i], es[j]}, tried, 0)
 }
 
-func (p *Pool[T]) inTurn(s *snapshot[T], tried []T) (t T, ok bool) {
+func (p *Pool[T]) pickRoundRobin(s *snapshot[T], tried []T) (t T, ok bool) {
 	n := uint64(len(s.turns))
 	if n == 0 {
 		return t, false

@@ -171,7 +171,7 @@ func TestCompetitor(t *testing.T) {
 		es := entries(tc.spec)
 		p.Set(es)
 		got := ""
-		if f, ok := p.Competitor([]*fake{es[0].Handle}, 0); ok {
+		if f, ok := p.Alternative([]*fake{es[0].Handle}, 0); ok {
 			got = f.name
 		}
 		if got != tc.want {

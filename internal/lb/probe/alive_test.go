@@ -21,7 +21,7 @@ func TestASlowAnswerIsNotAHang(t *testing.T) {
 			}
 		}
 	}
-	ok, red, gone := Result{Answer: pool.OK}, Result{Answer: pool.Red, Why: "says 401"}, Result{Answer: pool.Gone}
+	ok, red, gone := Result{Answer: pool.OK}, Result{Answer: pool.NotReady, Why: "says 401"}, Result{Answer: pool.Gone}
 	never := after(time.Hour, ok)
 	cases := []struct {
 		name         string
@@ -31,11 +31,11 @@ func TestASlowAnswerIsNotAHang(t *testing.T) {
 	}{
 		{"quick", after(10*time.Millisecond, ok), never, pool.OK, false},
 		{"slow, but in time", after(900*time.Millisecond, ok), after(0, ok), pool.OK, true},
-		{"too slow, alive", never, after(100*time.Millisecond, ok), pool.Red, true},
-		{"too slow, alive enough to refuse", never, after(100*time.Millisecond, red), pool.Red, true},
+		{"too slow, alive", never, after(100*time.Millisecond, ok), pool.NotReady, true},
+		{"too slow, alive enough to refuse", never, after(100*time.Millisecond, red), pool.NotReady, true},
 		{"frozen", never, never, pool.Silent, true},
 		{"died meanwhile", never, after(0, gone), pool.Silent, true},
-		{"says red slowly", after(700*time.Millisecond, red), after(0, ok), pool.Red, true},
+		{"says red slowly", after(700*time.Millisecond, red), after(0, ok), pool.NotReady, true},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -44,7 +44,7 @@ func TestASlowAnswerIsNotAHang(t *testing.T) {
 				defer cancel()
 				began := time.Now()
 				asked := false
-				got := twice(ctx, c.ready, func(ctx context.Context) Result { asked = true; return c.alive(ctx) })
+				got := readyOrAlive(ctx, c.ready, func(ctx context.Context) Result { asked = true; return c.alive(ctx) })
 				if got.Answer != c.want {
 					t.Errorf("answer %v (%s), want %v", got.Answer, got.Why, c.want)
 				}

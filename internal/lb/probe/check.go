@@ -40,7 +40,7 @@ type HTTPSConfig struct {
 // A server that is slow to answer Path does not necessarily hang: kube-apiserver's /readyz
 // waits for etcd, and on an overloaded machine everything is slow. So if there is no answer
 // within half of the time, the check also requests Alive, which depends on nothing. If that is
-// answered, even with a refusal, the result is Red instead of Silent: no new connections, but
+// answered, even with a refusal, the result is NotReady instead of Silent: no new connections, but
 // the old ones are kept.
 func HTTPS(cfg HTTPSConfig) (Check, func()) {
 	cfg = cfg.withDefaults()
@@ -49,7 +49,7 @@ func HTTPS(cfg HTTPSConfig) (Check, func()) {
 		if fresh {
 			t.CloseIdleConnections()
 		}
-		return twice(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path) }, cfg.alive)
+		return readyOrAlive(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path) }, cfg.alive)
 	}, t.CloseIdleConnections
 }
 
@@ -77,9 +77,9 @@ func (cfg HTTPSConfig) withDefaults() HTTPSConfig {
 
 var errOnlyAlive = errors.New("is alive, but its readiness check timed out")
 
-// twice returns the result of ready. If that takes more than half of the time, it also calls
-// alive. If only alive answers, it ends ready shortly before the time is over, and returns Red.
-func twice(ctx context.Context, ready, alive func(context.Context) Result) Result {
+// readyOrAlive returns the result of ready. If that takes more than half of the time, it also calls
+// alive. If only alive answers, it ends ready shortly before the time is over, and returns NotReady.
+func readyOrAlive(ctx context.Context, ready, alive func(context.Context) Result) Result {
 	deadline, ok := ctx.Deadline()
 	if !ok {
 		return ready(ctx)
@@ -88,13 +88,13 @@ func twice(ctx context.Context, ready, alive func(context.Context) Result) Resul
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer time.AfterFunc(whole/2, func() {
-		if r := alive(ctx); r.Answer == pool.OK || r.Answer == pool.Red {
+		if r := alive(ctx); r.Answer == pool.OK || r.Answer == pool.NotReady {
 			time.AfterFunc(time.Until(deadline)-whole/20, func() { cancel(errOnlyAlive) })
 		}
 	}).Stop()
 	r := ready(ctx)
-	if r.Answer != pool.OK && r.Answer != pool.Red && errors.Is(context.Cause(ctx), errOnlyAlive) {
-		return Result{Answer: pool.Red, Why: errOnlyAlive.Error()}
+	if r.Answer != pool.OK && r.Answer != pool.NotReady && errors.Is(context.Cause(ctx), errOnlyAlive) {
+		return Result{Answer: pool.NotReady, Why: errOnlyAlive.Error()}
 	}
 	return r
 }
@@ -141,7 +141,7 @@ func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) 
 	ctx, lost := watchLoss(ctx)
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+cfg.Name+path, nil)
 	if err != nil {
-		return Result{Answer: pool.Red, Why: err.Error()}
+		return Result{Answer: pool.NotReady, Why: err.Error()}
 	}
 	req.Header.Set("User-Agent", "hactl-lb")
 	if cfg.Token != nil {
@@ -160,7 +160,7 @@ func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) 
 	}
 	r := Result{Answer: pool.OK, Why: "says 200", Lost: lost(), Verified: true, Generation: clusterid.Among(resp.TLS.PeerCertificates[0].DNSNames)}
 	if resp.StatusCode != http.StatusOK {
-		r.Answer, r.Why = pool.Red, fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body)))
+		r.Answer, r.Why = pool.NotReady, fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body)))
 		r.Stuck = strings.Contains(string(body), "[-]etcd")
 	}
 	return r
@@ -236,7 +236,7 @@ func failure(err error) Result {
 	)
 	switch {
 	case errors.As(err, &untrusted), errors.As(err, &record), errors.As(err, &op) && op.Op == "remote error": // a TLS alert
-		return Result{Answer: pool.Red, Why: err.Error()}
+		return Result{Answer: pool.NotReady, Why: err.Error()}
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT):
 		return Result{Answer: pool.Gone, Why: "connection refused"}
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():
@@ -244,7 +244,7 @@ func failure(err error) Result {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return Result{Answer: pool.Silent, Why: "unreachable: " + err.Error()}
 	case errors.Is(err, syscall.EADDRNOTAVAIL): // existing connections work
-		return Result{Answer: pool.Red, Why: "this machine has no source port left for it: end connections, or widen net.ipv4.ip_local_port_range"}
+		return Result{Answer: pool.NotReady, Why: "this machine has no source port left for it: end connections, or widen net.ipv4.ip_local_port_range"}
 	default:
 		return Result{Answer: pool.Gone, Why: err.Error()}
 	}

@@ -63,17 +63,17 @@ func TestHTTPS(t *testing.T) {
 		why     string
 	}{
 		"ready":      {ok, nil, pool.OK, "says 200"},
-		"red":        {red, nil, pool.Red, "says 500: etcd, shutdown"},
-		"other path": {ok, func(c *HTTPSConfig) { c.Path = "/healthz" }, pool.Red, "says 404"},
+		"red":        {red, nil, pool.NotReady, "says 500: etcd, shutdown"},
+		"other path": {ok, func(c *HTTPSConfig) { c.Path = "/healthz" }, pool.NotReady, "says 404"},
 		"hangs":      {func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }, nil, pool.Silent, "no answer in time"},
 		"busy": {func(_ http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/readyz" {
 				<-r.Context().Done()
 			}
-		}, nil, pool.Red, "is alive, but"},
-		"wrong name":  {ok, func(c *HTTPSConfig) { c.Name = "kubernetes" }, pool.Red, "certificate"},
-		"wrong CA":    {ok, func(c *HTTPSConfig) { c.Roots = func() *x509.CertPool { return other } }, pool.Red, "certificate"},
-		"redirects":   {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/x", http.StatusFound) }, nil, pool.Red, "says 302"},
+		}, nil, pool.NotReady, "is alive, but"},
+		"wrong name":  {ok, func(c *HTTPSConfig) { c.Name = "kubernetes" }, pool.NotReady, "certificate"},
+		"wrong CA":    {ok, func(c *HTTPSConfig) { c.Roots = func() *x509.CertPool { return other } }, pool.NotReady, "certificate"},
+		"redirects":   {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/x", http.StatusFound) }, nil, pool.NotReady, "says 302"},
 		"panics":      {func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, nil, pool.Gone, ""},
 		"long answer": {func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) }, nil, pool.OK, "says 200"},
 	} {
@@ -133,7 +133,7 @@ func TestNotTLSAndMute(t *testing.T) {
 	}
 	defer mute.Close()
 	roots := func() *x509.CertPool { return x509.NewCertPool() }
-	for addr, want := range map[string]pool.Answer{plain.Listener.Addr().String(): pool.Red, mute.Addr().String(): pool.Silent} {
+	for addr, want := range map[string]pool.Answer{plain.Listener.Addr().String(): pool.NotReady, mute.Addr().String(): pool.Silent} {
 		check, end := HTTPS(HTTPSConfig{Network: "tcp", Address: addr, Roots: roots})
 		patience := 20 * time.Second
 		if want == pool.Silent {
@@ -154,7 +154,7 @@ func TestAServerThatRefusesTheHandshakeIsNotGone(t *testing.T) {
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Certificate())
 	check, end := HTTPS(HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: func() *x509.CertPool { return roots }})
-	if r := ask(t, check, end); r.Answer != pool.Red || !strings.Contains(r.Why, "tls: ") {
+	if r := ask(t, check, end); r.Answer != pool.NotReady || !strings.Contains(r.Why, "tls: ") {
 		t.Errorf("got %+v", r)
 	}
 }
@@ -171,8 +171,8 @@ func TestFailure(t *testing.T) {
 		{syscall.ENETUNREACH, pool.Silent},
 		{syscall.ETIMEDOUT, pool.Silent},
 		{context.DeadlineExceeded, pool.Silent},
-		{syscall.EADDRNOTAVAIL, pool.Red}, // no source port left: existing connections work
-		{&untrustedError{errors.New("expired")}, pool.Red},
+		{syscall.EADDRNOTAVAIL, pool.NotReady}, // no source port left: existing connections work
+		{&untrustedError{errors.New("expired")}, pool.NotReady},
 	} {
 		if got := failure(&net.OpError{Op: "dial", Err: tc.err}); got.Answer != tc.want {
 			t.Errorf("%v: %v, want %v", tc.err, got.Answer, tc.want)

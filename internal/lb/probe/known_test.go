@@ -38,12 +38,12 @@ func TestServersThatWantToKnowWhoAsks(t *testing.T) {
 		answer      pool.Answer
 		why         string
 	}{
-		"nothing shown":   {nil, nil, pool.Red, "says 401: it requires authentication: --check-cert-file"},
+		"nothing shown":   {nil, nil, pool.NotReady, "says 401: it requires authentication: --check-cert-file"},
 		"certificate":     {func() *tls.Certificate { return &s.TLS.Certificates[0] }, nil, pool.OK, "says 200"},
 		"token":           {nil, token("good"), pool.OK, "says 200"},
-		"unknown token":   {nil, token("old"), pool.Red, "says 401: it rejected the health check's credentials"},
-		"token may not":   {nil, token("known"), pool.Red, "may not request /readyz"},
-		"no certificates": {func() *tls.Certificate { return &tls.Certificate{} }, nil, pool.Red, "says 401"},
+		"unknown token":   {nil, token("old"), pool.NotReady, "says 401: it rejected the health check's credentials"},
+		"token may not":   {nil, token("known"), pool.NotReady, "may not request /readyz"},
+		"no certificates": {func() *tls.Certificate { return &tls.Certificate{} }, nil, pool.NotReady, "says 401"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			check, closeCheck := HTTPS(HTTPSConfig{

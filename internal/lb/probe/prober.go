@@ -88,7 +88,7 @@ type Prober struct {
 	answers int
 	good    int // how many of the last answers were OK, without a break
 
-	doubting atomic.Bool // see doubt
+	followingUp atomic.Bool // see followUp
 }
 
 // New returns a prober. It starts nothing.
@@ -123,10 +123,10 @@ func (p *Prober) Slow(factor int) { p.factor.Store(int64(max(1, factor))) }
 
 // attempt is a probe that is under way.
 type attempt struct {
-	start    time.Time
-	timeout  time.Duration
-	patience time.Duration // see doubt; 0: none
-	cancel   context.CancelFunc
+	start        time.Time
+	timeout      time.Duration
+	silenceLimit time.Duration // see followUp; 0: none
+	cancel       context.CancelFunc
 }
 
 // outcome is the result of an attempt.
@@ -157,7 +157,7 @@ func (p *Prober) Run(ctx context.Context) error {
 	begin := func(fresh bool) {
 		timeout := p.timeout()
 		limited, cancel := context.WithTimeout(ctx, timeout)
-		a := &attempt{start: time.Now(), timeout: timeout, patience: p.patience(), cancel: cancel}
+		a := &attempt{start: time.Now(), timeout: timeout, silenceLimit: p.silenceLimit(), cancel: cancel}
 		underWay[a] = true
 		go p.probe(limited, ctx, a, fresh, outcomes)
 	}
@@ -244,7 +244,7 @@ func (p *Prober) probe(ctx, run context.Context, a *attempt, fresh bool, outcome
 	start := time.Now()
 	end := func(r Result) {
 		r.Took = time.Since(start)
-		a.cancel() // ends doubt
+		a.cancel() // ends followUp
 		select {
 		case outcomes <- outcome{a, r}:
 		case <-run.Done():
@@ -252,8 +252,8 @@ func (p *Prober) probe(ctx, run context.Context, a *attempt, fresh bool, outcome
 	}
 	// Not in a further goroutine: each one may wake a thread.
 	inTime := context.AfterFunc(ctx, func() { end(Result{Answer: pool.Silent, Why: "no answer within " + a.timeout.String()}) })
-	if a.patience > 0 {
-		defer time.AfterFunc(a.patience/2, func() { p.doubt(ctx, a) }).Stop()
+	if a.silenceLimit > 0 {
+		defer time.AfterFunc(a.silenceLimit/2, func() { p.followUp(ctx, a) }).Stop()
 	}
 	// ctx ends a moment before it calls that function, so a check can return in between.
 	if r := p.cfg.Check(ctx, fresh); ctx.Err() == nil && inTime() {

@@ -160,8 +160,8 @@ func (p *process) handOver(ctx context.Context, b *lb.Balancer) error {
 	}
 	cmd := exec.Command(p.program, p.args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
-	b.HandDrains(cmd)
-	pid, err := handover.Succeed(ctx, cmd, p.sockets, successorTimeout)
+	b.HandOverDrains(cmd)
+	pid, err := handover.StartSuccessor(ctx, cmd, p.sockets, successorTimeout)
 	if err != nil {
 		b.KeepDrains()
 		return err

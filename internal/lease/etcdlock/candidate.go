@@ -70,16 +70,16 @@ func (p *Presence) entry() Candidate {
 // withdrawTimeout limits how long a candidate may take to delete its entry when it ends.
 const withdrawTimeout = time.Second
 
-// Enlist adds c to the list of candidates. If the name is listed already, it depends on who uses
-// it: on this host Enlist calls alive, and replaces the entry of a dead process; for a process on
+// Register adds c to the list of candidates. If the name is listed already, it depends on who uses
+// it: on this host Register calls alive, and replaces the entry of a dead process; for a process on
 // another host it waits until the entry has expired. If the other process is alive, it returns a
 // *NameTakenError.
-func (l *Lock) Enlist(ctx context.Context, c Candidate, alive func(Candidate) bool) (*Presence, error) {
+func (l *Lock) Register(ctx context.Context, c Candidate, alive func(Candidate) bool) (*Presence, error) {
 	p := &Presence{l: l, c: c, alive: alive}
 	deadline := time.Now().Add(presenceTTL + presenceTTL/2)
 	logged := false
 	for {
-		other, err := p.enlist(ctx)
+		other, err := p.register(ctx)
 		switch {
 		case err != nil: // the entry may have been written all the same
 			_ = p.Withdraw(context.WithoutCancel(ctx)) // if this fails, it expires
@@ -101,8 +101,8 @@ func (l *Lock) Enlist(ctx context.Context, c Candidate, alive func(Candidate) bo
 	}
 }
 
-// enlist tries once. It returns the other candidate that uses the name, if there is one.
-func (p *Presence) enlist(ctx context.Context) (*Candidate, error) {
+// register tries once. It returns the other candidate that uses the name, if there is one.
+func (p *Presence) register(ctx context.Context) (*Candidate, error) {
 	if err := p.grant(ctx); err != nil {
 		return nil, err
 	}
@@ -216,7 +216,7 @@ func (p *Presence) refresh(ctx context.Context) error {
 	} else {
 		p.lease = 0 // it expired, or somebody revoked it
 	}
-	other, err := p.enlist(ctx)
+	other, err := p.register(ctx)
 	if err == nil && other != nil {
 		return &NameTakenError{Singleton: p.l.name, By: *other}
 	}

@@ -198,17 +198,17 @@ func TestCandidates(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := Candidate{Name: "m1", Address: "10.0.0.1", ID: "one", Priority: 2, Host: "h", PID: 1, Since: time.Now()}
-	p, err := l.Enlist(t.Context(), first, nil)
+	p, err := l.Register(t.Context(), first, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	second := first
 	second.ID, second.Address = "two", "10.0.0.2"
 	var taken *NameTakenError
-	if _, err := l.Enlist(t.Context(), second, func(Candidate) bool { return true }); !errors.As(err, &taken) || taken.By.Address != "10.0.0.1" {
+	if _, err := l.Register(t.Context(), second, func(Candidate) bool { return true }); !errors.As(err, &taken) || taken.By.Address != "10.0.0.1" {
 		t.Errorf("a twin: %v", err)
 	}
-	if _, err := l.Enlist(t.Context(), second, func(Candidate) bool { return false }); err != nil {
+	if _, err := l.Register(t.Context(), second, func(Candidate) bool { return false }); err != nil {
 		t.Errorf("the successor of a dead process: %v", err)
 	}
 	waiting := func() []Candidate {
@@ -226,7 +226,7 @@ func TestCandidates(t *testing.T) {
 	}
 	// An entry that was deleted is written again.
 	third := Candidate{Name: "m3", ID: "three", Host: "h3"}
-	q, err := l.Enlist(t.Context(), third, nil)
+	q, err := l.Register(t.Context(), third, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -259,7 +259,7 @@ func TestHeldIsWrittenOnce(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p, err := l.Enlist(t.Context(), Candidate{Name: "m1", ID: "one"}, nil)
+	p, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "one"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -297,13 +297,13 @@ func TestEnlistOutlivesItsLease(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	dead, err := l.Enlist(t.Context(), Candidate{Name: "m1", ID: "one", Host: "the boot before"}, nil)
+	dead, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "one", Host: "the boot before"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	enlisted := make(chan error, 1)
 	go func() {
-		p, err := l.Enlist(t.Context(), Candidate{Name: "m1", ID: "two", Host: "this boot"}, nil)
+		p, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "two", Host: "this boot"}, nil)
 		if err == nil && p.lease == 0 {
 			err = errors.New("without a lease")
 		}
@@ -348,7 +348,7 @@ func TestTwinOnAnotherHost(t *testing.T) {
 		t.Fatal(err)
 	}
 	first := Candidate{Name: "m1", Address: "10.0.0.1", ID: "one", Host: "h1", PID: 1, Since: time.Now()}
-	p, err := l.Enlist(t.Context(), first, nil)
+	p, err := l.Register(t.Context(), first, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -357,7 +357,7 @@ func TestTwinOnAnotherHost(t *testing.T) {
 	go func() { ended <- p.Run(ctx) }()
 	second := Candidate{Name: "m1", Address: "10.0.0.2", ID: "two", Host: "h2", PID: 1, Since: time.Now()}
 	var taken *NameTakenError
-	if _, err := l.Enlist(t.Context(), second, func(Candidate) bool { return false }); !errors.As(err, &taken) || taken.By.Address != "10.0.0.1" {
+	if _, err := l.Register(t.Context(), second, func(Candidate) bool { return false }); !errors.As(err, &taken) || taken.By.Address != "10.0.0.1" {
 		t.Errorf("the second one: %v", err)
 	}
 	leases, err := cluster.Client().Leases(t.Context())
@@ -379,7 +379,7 @@ func TestListAndParse(t *testing.T) {
 	for _, name := range []string{"b", "a"} {
 		l, _ := take(t, c, name, "m-"+name)
 		for _, cand := range []Candidate{{Name: "m-" + name, ID: "1"}, {Name: "x", ID: "2"}, {Name: "y", ID: "3", Priority: 1}} {
-			if _, err := l.Enlist(t.Context(), cand, nil); err != nil {
+			if _, err := l.Register(t.Context(), cand, nil); err != nil {
 				t.Fatal(err)
 			}
 		}

@@ -75,7 +75,7 @@ func (b *busy) LeaseRevoke(ctx context.Context, in *etcdserverpb.LeaseRevokeRequ
 func TestReleaseOutlastsABusyEtcd(t *testing.T) {
 	c := dial(t, etcdtest.Shared(t))
 	l, held := take(t, c, "busy", "a")
-	p, err := l.Enlist(t.Context(), Candidate{Name: "a", ID: "a"}, nil)
+	p, err := l.Register(t.Context(), Candidate{Name: "a", ID: "a"}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -41,11 +41,11 @@ func IsLocal(a netip.Addr) bool {
 	return err != nil || slices.Contains(own, a.Unmap()) // if unknown, assume that it is local
 }
 
-// Elsewhere returns the first of a member's peer addresses that accepts a connection, or "" if one
+// RemotePeer returns the first of a member's peer addresses that accepts a connection, or "" if one
 // of them is local. If it returns an address, the member runs on another machine. So if this
 // machine's record names that member, its disk is a copy. A member whose machine was given a new
 // address does not answer at the old one.
-func Elsewhere(ctx context.Context, peerURLs []string, local func(netip.Addr) bool) string {
+func RemotePeer(ctx context.Context, peerURLs []string, local func(netip.Addr) bool) string {
 	var at []string
 	for _, text := range peerURLs {
 		u, err := url.Parse(text)

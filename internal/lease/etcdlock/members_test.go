@@ -16,14 +16,14 @@ func TestElsewhere(t *testing.T) {
 	}
 	at := ln.Addr().String()
 	here, there := func(netip.Addr) bool { return true }, func(netip.Addr) bool { return false }
-	if got := Elsewhere(t.Context(), []string{"https://" + at}, there); got != at {
+	if got := RemotePeer(t.Context(), []string{"https://" + at}, there); got != at {
 		t.Errorf("a member that answers elsewhere is said to be at %q, want %s", got, at)
 	}
-	if got := Elsewhere(t.Context(), []string{"https://" + at}, here); got != "" {
+	if got := RemotePeer(t.Context(), []string{"https://" + at}, here); got != "" {
 		t.Errorf("the member itself is said to be at %s", got)
 	}
 	_ = ln.Close()
-	if got := Elsewhere(t.Context(), []string{"https://" + at}, there); got != "" {
+	if got := RemotePeer(t.Context(), []string{"https://" + at}, there); got != "" {
 		t.Errorf("nobody answers, and the member is said to be at %s", got)
 	}
 }

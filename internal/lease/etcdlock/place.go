@@ -38,9 +38,9 @@ func Usable(name string) error {
 	return nil
 }
 
-// CheckPlace returns ErrNotOurs if the singleton's keys would lie below the prefix of an API server,
+// CheckPrefix returns ErrNotOurs if the singleton's keys would lie below the prefix of an API server,
 // whatever its --etcd-prefix is. It recognises such a prefix by the namespace kube-system.
-func (l *Lock) CheckPlace(ctx context.Context) error {
+func (l *Lock) CheckPrefix(ctx context.Context) error {
 	if strings.HasPrefix(l.prefix, Root) {
 		return nil
 	}

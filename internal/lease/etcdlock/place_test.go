@@ -39,7 +39,7 @@ func TestCheckPlace(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := l.CheckPlace(t.Context()); ok && err != nil || !ok && !errors.Is(err, ErrNotOurs) {
+		if err := l.CheckPrefix(t.Context()); ok && err != nil || !ok && !errors.Is(err, ErrNotOurs) {
 			t.Errorf("%q: %v, want free %v", name, err, ok)
 		}
 	}

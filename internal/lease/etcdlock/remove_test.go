@@ -40,7 +40,7 @@ func TestRemoveOnlyWhatWasSeen(t *testing.T) {
 		"end":     func(_ *Lock, h lease.Held) error { return h.Release(t.Context(), lease.Release{}) },
 		"order":   func(l *Lock, _ lease.Held) error { return l.Pause(t.Context(), "test") },
 		"candidate": func(l *Lock, _ lease.Held) error {
-			_, err := l.Enlist(t.Context(), Candidate{Name: "m2", ID: "2"}, nil)
+			_, err := l.Register(t.Context(), Candidate{Name: "m2", ID: "2"}, nil)
 			return err
 		},
 	} {

@@ -51,10 +51,10 @@ type ChildConfig struct {
 	OneShot bool
 	// CrashBudget is how often the command is restarted within CrashWindow. When it ends once
 	// more, the lock is handed over. Defaults 5 and 1m.
-	CrashBudget int
-	CrashWindow time.Duration
-	Health      *Health // nil: the command counts as healthy while it runs
-	Strain      *Strain // may be nil
+	CrashBudget     int
+	CrashWindow     time.Duration
+	Health          *Health          // nil: the command counts as healthy while it runs
+	OverloadHistory *OverloadHistory // may be nil
 
 	// Supervisor is a command line that calls SupervisorMain. Default: this binary with the argument
 	// SupervisorArg.
@@ -154,7 +154,7 @@ func (c *Child) margin() time.Duration {
 
 // runOnce runs the command until it ends. It returns when the command and all its descendants are
 // dead, or lease.ErrUnconfirmed if that is not certain.
-func (c *Child) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
+func (c *Child) runOnce(ctx context.Context, term *lease.Term) (runResult, error) {
 	deadline, _ := term.Deadline()
 	command := c.command()
 	command.Env = append(command.Env, "PODMASTER_TOKEN="+strconv.FormatInt(term.Token(), 10))
@@ -187,15 +187,15 @@ func (c *Child) orphan(term *lease.Term) json.RawMessage {
 }
 
 // notStarted is runOnce's result for an error of the start.
-func notStarted(err error) (ending, error) {
+func notStarted(err error) (runResult, error) {
 	if errors.Is(err, lease.ErrUnconfirmed) {
-		return ending{}, err
+		return runResult{}, err
 	}
-	return ending{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+	return runResult{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
 }
 
 // supervise passes the lease's deadlines on to a command that has started, and probes it, until it has ended.
-func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, health *Health) (ending, error) {
+func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, health *Health) (runResult, error) {
 	c.setRunning(g)
 	defer c.setRunning(nil)
 	c.cfg.Logger.Info("the command runs", "pid", g.pid, "token", term.Token())
@@ -212,9 +212,9 @@ func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, 
 	if health != nil {
 		go health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
 	}
-	c.cfg.Strain.started()
+	c.cfg.OverloadHistory.started()
 	end, err := c.await(ctx, term, g, sick)
-	c.cfg.Strain.ended(end.why != "" && !strings.HasPrefix(end.why, "stopped"))
+	c.cfg.OverloadHistory.ended(end.why != "" && !strings.HasPrefix(end.why, "stopped"))
 	call(c.cfg.Events.Ended, end.String())
 	return end, err
 }
@@ -264,7 +264,7 @@ func (c *Child) command() supervisedCommand {
 }
 
 // await waits until the command has ended, and stops it if it is unhealthy or ctx ends.
-func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick <-chan error) (ending, error) {
+func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick <-chan error) (runResult, error) {
 	why, grace, lost := "", c.cfg.StopGrace, term.Lost()
 	select {
 	case r, ok := <-g.ended:
@@ -288,20 +288,20 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick
 	case <-time.After(grace):
 	case <-lost:
 	}
-	end := ending{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed"}
+	end := runResult{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed"}
 	return end, g.kill()
 }
 
 // ended cleans up after the supervisor has reported the command's end. If ok is false, the supervisor was
 // killed and reported nothing.
-func (c *Child) ended(g *supervised, r supervisorReport, ok bool) (ending, error) {
+func (c *Child) ended(g *supervised, r supervisorReport, ok bool) (runResult, error) {
 	if !ok { // the command died with the supervisor, and its descendants are ours now
-		return ending{Exit: process.Exit{Code: -1}, why: "the supervisor was killed"}, g.kill()
+		return runResult{Exit: process.Exit{Code: -1}, why: "the supervisor was killed"}, g.kill()
 	}
 	if err := g.finish(c.cfg.StopTime); err != nil {
-		return ending{}, err
+		return runResult{}, err
 	}
-	end := ending{Exit: process.Exit{Code: r.Code, Signal: r.Signal}}
+	end := runResult{Exit: process.Exit{Code: r.Code, Signal: r.Signal}}
 	if r.Expired {
 		end.why = "killed at the lease's deadline"
 	}

@@ -30,7 +30,7 @@
 //
 // Gate, the fencing proxy, forwards TCP connections during the lease, in a process of its own. The kernel kills this
 // process, and a command's supervisor, shortly before the lease's deadline, even if they are stopped
-// or starved (process.Fuse, design/decisions/0014).
+// or starved (process.KillTimer, design/decisions/0014).
 //
 // One case is not covered: a process that daemonized and was frozen together with podmaster and
 // the supervisor is not killed in time. It does no harm if it works through the gate, or if the

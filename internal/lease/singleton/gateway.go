@@ -35,7 +35,7 @@ func GateMain() error {
 	if err := orders.Decode(&first); err != nil {
 		return fmt.Errorf("gate: first order: %w", err)
 	}
-	killTimer, err := process.NewFuse()
+	killTimer, err := process.NewKillTimer()
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
@@ -57,17 +57,17 @@ func GateMain() error {
 // gateway is the state of GateMain.
 type gateway struct {
 	target    string
-	killTimer *process.Fuse
+	killTimer *process.KillTimer
 	deadline  atomic.Int64 // CLOCK_BOOTTIME, ns
 
-	mu         sync.Mutex
-	complained time.Time // when complain last wrote something
+	mu       sync.Mutex
+	warnedAt time.Time // when complain last wrote something
 }
 
 // setDeadline moves the kill timer before the deadline itself, so that nothing is forwarded without a
 // kill timer.
 func (w *gateway) setDeadline(deadline time.Duration) error {
-	if err := w.killTimer.Light(deadline); err != nil {
+	if err := w.killTimer.Set(deadline); err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
 	w.deadline.Store(int64(deadline))
@@ -101,7 +101,7 @@ func (w *gateway) serve(ln net.Listener) error {
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("gate: %w", err)
 		default:
-			w.complain(err.Error())
+			w.warn(err.Error())
 			time.Sleep(50 * time.Millisecond) // probably out of file descriptors
 		}
 	}
@@ -114,7 +114,7 @@ func (w *gateway) forward(in *net.TCPConn) {
 	dialer := net.Dialer{Timeout: 5 * time.Second}
 	conn, err := dialer.Dial("tcp", w.target)
 	if err != nil {
-		w.complain("the target does not answer: " + err.Error())
+		w.warn("the target does not answer: " + err.Error())
 		_ = in.Close()
 		return
 	}
@@ -151,16 +151,16 @@ func awaitAcknowledged(c *net.TCPConn) {
 	}
 }
 
-// complainEvery is the least time between two lines of complain.
-const complainEvery = 10 * time.Second
+// warnEvery is the least time between two lines of complain.
+const warnEvery = 10 * time.Second
 
-// complain tells podmaster what is wrong with a connection, through stderr. It limits how often
+// warn tells podmaster what is wrong with a connection, through stderr. It limits how often
 // it does so.
-func (w *gateway) complain(what string) {
+func (w *gateway) warn(what string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if now := time.Now(); w.complained.IsZero() || now.Sub(w.complained) >= complainEvery {
-		w.complained = now
+	if now := time.Now(); w.warnedAt.IsZero() || now.Sub(w.warnedAt) >= warnEvery {
+		w.warnedAt = now
 		fmt.Fprintln(os.Stderr, what)
 	}
 }

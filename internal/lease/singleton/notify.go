@@ -19,12 +19,12 @@ import (
 // campaign's loop makes progress, even if the store does not answer, because killing podmaster
 // would not help then. While the work is suspended, it is pinged, too.
 type Notifier struct {
-	Send     func(state string) error // sd_notify; nil: no supervisor
-	Watchdog time.Duration            // WATCHDOG_USEC; 0: no watchdog
-	Elector  *lease.Elector
-	Margin   time.Duration // time between the supervisor's kill and the deadline; default 3/5 of StopTime, so after podmaster's own stop
-	PID      func() int    // of the work, for the status line; may be nil
-	Strain   *Strain       // for the status line; may be nil
+	Send            func(state string) error // sd_notify; nil: no supervisor
+	Watchdog        time.Duration            // WATCHDOG_USEC; 0: no watchdog
+	Elector         *lease.Elector
+	Margin          time.Duration    // time between the supervisor's kill and the deadline; default 3/5 of StopTime, so after podmaster's own stop
+	PID             func() int       // of the work, for the status line; may be nil
+	OverloadHistory *OverloadHistory // for the status line; may be nil
 
 	mu        sync.Mutex // of the fields below; held while something is sent
 	suspended bool       // the work is
@@ -52,7 +52,7 @@ func (n *Notifier) Failed(int) {
 	n.mu.Lock()
 	n.failed(n.Elector.Config().Clock.Now())
 	n.mu.Unlock()
-	n.tell()
+	n.sendState()
 }
 
 func (n *Notifier) failed(now time.Duration) {
@@ -69,7 +69,7 @@ func (n *Notifier) Run(ctx context.Context) {
 		return
 	}
 	for {
-		changed := n.tell()
+		changed := n.sendState()
 		var tick <-chan time.Time
 		if n.Watchdog > 0 {
 			tick = time.After(n.Watchdog / 3)
@@ -95,12 +95,12 @@ func (n *Notifier) Suspended(yes bool) {
 	n.mu.Lock()
 	n.suspended = yes
 	n.mu.Unlock()
-	n.tell()
+	n.sendState()
 }
 
-// tell sends what there is to send now. The channel that it returns is closed when there may be
+// sendState sends what there is to send now. The channel that it returns is closed when there may be
 // more.
-func (n *Notifier) tell() (changed <-chan struct{}) {
+func (n *Notifier) sendState() (changed <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s, changed := n.Elector.Status()
@@ -118,7 +118,7 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 		out = append(out, "READY=1")
 	}
 	text := n.text(s)
-	if n.Strain.within(strainShown) {
+	if n.OverloadHistory.within(overloadShown) {
 		text += ", too slow" // status.TooSlow
 	}
 	if n.failures >= failingAfter && now-n.failedAt < failingFor {

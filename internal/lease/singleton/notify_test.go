@@ -160,9 +160,9 @@ func TestNotifierRuns(t *testing.T) {
 
 func TestStatusLineOnASlowMachine(t *testing.T) {
 	n := notifier(t)
-	n.Strain = NewStrain("", &setClock{}, func() bool { return true })
-	for range strainKills {
-		n.Strain.ended(true)
+	n.OverloadHistory = NewOverloadHistory("", &setClock{}, func() bool { return true })
+	for range overloadKills {
+		n.OverloadHistory.ended(true)
 	}
 	if n.lines(lease.Status{Role: lease.Holding, Token: 7}, 0); n.status != "holding, token 7"+status.TooSlow {
 		t.Errorf("%q", n.status)

@@ -28,13 +28,13 @@ type policy struct {
 	handOver *budget
 }
 
-// ending is how one run of the work ended.
-type ending struct {
+// runResult is how one run of the work ended.
+type runResult struct {
 	process.Exit
 	why string // set if podmaster ended it, or it could not start
 }
 
-func (e ending) String() string {
+func (e runResult) String() string {
 	if e.why != "" {
 		return e.why
 	}
@@ -42,11 +42,11 @@ func (e ending) String() string {
 }
 
 // OK reports whether the work ended by itself and successfully.
-func (e ending) OK() bool { return e.why == "" && e.Exit.OK() }
+func (e runResult) OK() bool { return e.why == "" && e.Exit.OK() }
 
 // lead calls runOnce again and again during one lease. If one-shot work ends because podmaster was
 // stopped, lead returns how it ended, because the caller must know whether the work was finished.
-func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce func(context.Context, *lease.Term) (ending, error)) error {
+func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce func(context.Context, *lease.Term) (runResult, error)) error {
 	crashes := cmp.Or(p.handOver, &budget{limit: p.budget, window: p.window})
 	pause := backoff.Backoff{Base: DefaultRestartPause, Max: 10 * time.Second}
 	log := p.log.With("token", term.Token())

@@ -34,7 +34,7 @@ type cleaner interface {
 // waiter is Work that also runs, without effect, while the candidate waits.
 type waiter interface {
 	StandBy()
-	Dismiss()
+	StopStandby()
 }
 
 // Config has the parts of one singleton.
@@ -91,9 +91,9 @@ func (r *Runtime) Run(ctx context.Context) error {
 	if err := r.check(start); err != nil {
 		return err
 	}
-	enlist, cancelEnlist := context.WithTimeout(ctx, r.cfg.StartTimeout+20*time.Second)
-	presence, err := r.cfg.Lock.Enlist(enlist, r.cfg.Candidate, r.cfg.Alive)
-	cancelEnlist()
+	register, cancelRegister := context.WithTimeout(ctx, r.cfg.StartTimeout+20*time.Second)
+	presence, err := r.cfg.Lock.Register(register, r.cfg.Candidate, r.cfg.Alive)
+	cancelRegister()
 	if err != nil {
 		var taken *etcdlock.NameTakenError
 		switch {
@@ -110,7 +110,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 	}
 	if w, ok := r.cfg.Work.(waiter); ok {
 		w.StandBy()
-		defer w.Dismiss()
+		defer w.StopStandby()
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := make(chan struct{})
@@ -160,7 +160,7 @@ func (r *Runtime) check(ctx context.Context) error {
 		call, cancel := context.WithTimeout(ctx, limit)
 		err := r.cfg.Client.Check(call)
 		if err == nil {
-			err = r.cfg.Lock.CheckPlace(call)
+			err = r.cfg.Lock.CheckPrefix(call)
 		}
 		cancel()
 		if err == nil || errors.Is(err, etcdlock.ErrNotOurs) {

@@ -53,7 +53,7 @@ func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others
 		}
 		c.locks[k] = lock
 		for _, name := range append(others, holder) {
-			p, err := lock.Enlist(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
+			p, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -164,7 +164,7 @@ func (g *supervisor) run(orders *json.Decoder) error {
 					return g.end(true)
 				}
 			}
-			if g.command != nil && !g.command.obey(o) {
+			if g.command != nil && !g.command.sendSignals(o) {
 				return g.end(false)
 			}
 		case <-fired:

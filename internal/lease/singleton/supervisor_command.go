@@ -35,8 +35,8 @@ type supervisedCommand struct {
 type runningCommand struct {
 	*process.Process
 	slack     time.Duration
-	killTimer *process.Fuse // nil: none
-	beginW    *os.File      // the other end of a standby's BeginFD
+	killTimer *process.KillTimer // nil: none
+	beginW    *os.File           // the other end of a standby's BeginFD
 
 	suspends bool   // at the deadline it is suspended, not killed
 	resume   func() // continues it; nil: it is not suspended
@@ -47,7 +47,7 @@ type runningCommand struct {
 func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*runningCommand, error) {
 	r := &runningCommand{slack: c.Slack, suspends: c.Suspend > 0}
 	if c.Slack > 0 {
-		killTimer, err := process.NewFuse()
+		killTimer, err := process.NewKillTimer()
 		if err != nil {
 			return nil, fmt.Errorf("guard: %w", err)
 		}
@@ -124,10 +124,10 @@ func killWithParent(group int) error {
 	return nil
 }
 
-// obey sends the command the signals of an order. If the command is suspended, it stays so,
-// whatever signals it gets. obey returns false if the command must be killed instead, because it is
+// sendSignals sends the command the signals of an order. If the command is suspended, it stays so,
+// whatever signals it gets. sendSignals returns false if the command must be killed instead, because it is
 // to stop while it is suspended and may not execute anything.
-func (r *runningCommand) obey(o supervisorOrder) bool {
+func (r *runningCommand) sendSignals(o supervisorOrder) bool {
 	if o.Signal != 0 {
 		_ = r.SignalGroup(o.Signal) // fails only if the command has ended, and then Done is closed
 	}
@@ -185,7 +185,7 @@ func (r *runningCommand) stopAll() bool {
 // existing kill timer cannot fail.
 func (r *runningCommand) moveKillTimer(deadline time.Duration) {
 	if r.killTimer != nil {
-		_ = r.killTimer.Light(deadline + r.slack)
+		_ = r.killTimer.Set(deadline + r.slack)
 	}
 }
 
@@ -193,7 +193,7 @@ func (r *runningCommand) moveKillTimer(deadline time.Duration) {
 func (r *runningCommand) kill() error {
 	_ = r.Kill()
 	if r.killTimer != nil {
-		_ = r.killTimer.Light(0) // disarm it: the supervisor is acting, which may take longer
+		_ = r.killTimer.Set(0) // disarm it: the supervisor is acting, which may take longer
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()

@@ -49,12 +49,12 @@ func turn(infos []etcdlock.Info, key, me string) int {
 func queue(i etcdlock.Info, held map[string]int) []etcdlock.Candidate {
 	waiting, lots := slices.Clone(i.Waiting), map[string]string{}
 	for _, c := range waiting {
-		lots[c.Name] = lot(i.Name, c.Name)
+		lots[c.Name] = tieBreaker(i.Name, c.Name)
 	}
 	slices.SortFunc(waiting, func(a, b etcdlock.Candidate) int {
 		return cmp.Or(
-			lastIf(a.Name != i.MoveTo, b.Name != i.MoveTo),
-			lastIf(a.Name == i.Last, b.Name == i.Last),
+			compareBool(a.Name != i.MoveTo, b.Name != i.MoveTo),
+			compareBool(a.Name == i.Last, b.Name == i.Last),
 			cmp.Compare(b.Priority, a.Priority),
 			cmp.Compare(held[a.Name], held[b.Name]),
 			cmp.Compare(lots[a.Name], lots[b.Name]),
@@ -63,8 +63,8 @@ func queue(i etcdlock.Info, held map[string]int) []etcdlock.Candidate {
 	return waiting
 }
 
-// lastIf sorts false before true.
-func lastIf(a, b bool) int {
+// compareBool sorts false before true.
+func compareBool(a, b bool) int {
 	switch {
 	case a == b:
 		return 0
@@ -74,8 +74,8 @@ func lastIf(a, b bool) int {
 	return -1
 }
 
-// lot returns the hash of a singleton and a candidate.
-func lot(singleton, candidate string) string {
+// tieBreaker returns the hash of a singleton and a candidate.
+func tieBreaker(singleton, candidate string) string {
 	sum := sha256.Sum256([]byte(singleton + "\x00" + candidate))
 	return string(sum[:])
 }

@@ -21,7 +21,7 @@ func cands(names ...string) []etcdlock.Candidate {
 // byLot returns the names in the order of their hashes for a singleton.
 func byLot(singleton string, names ...string) []string {
 	slices.SortFunc(names, func(a, b string) int {
-		if lot(singleton, a) < lot(singleton, b) {
+		if tieBreaker(singleton, a) < tieBreaker(singleton, b) {
 			return -1
 		}
 		return 1

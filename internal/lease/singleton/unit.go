@@ -116,7 +116,7 @@ func (u *Unit) Lead(ctx context.Context, term *lease.Term) error {
 
 // runOnce runs the unit under a supervisor until it ends. It returns when all its processes are dead, or
 // lease.ErrUnconfirmed if that is not certain.
-func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
+func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (runResult, error) {
 	deadline, _ := term.Deadline()
 	margin := u.cfg.StopTime / 2
 	job := supervisorJob{Deadline: deadline - margin, Unit: &supervisedUnit{Target: u.bound.Target(), Env: []string{
@@ -133,9 +133,9 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	})
 	if err != nil {
 		if errors.Is(err, lease.ErrUnconfirmed) {
-			return ending{}, err
+			return runResult{}, err
 		}
-		return ending{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+		return runResult{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -149,15 +149,15 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
 	}
 	if err := u.stop(ctx, grace, term.Lost()); err != nil {
 		g.close() // the supervisor keeps trying, and does not release the lock either
-		return ending{}, fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
+		return runResult{}, fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 	}
 	_ = g.send(supervisorOrder{Disarm: true})
 	return end, g.finish(u.cfg.StopTime)
 }
 
 // run starts the unit and waits until it has ended, or must end. background lasts longer than ctx.
-func (u *Unit) run(ctx, background context.Context, g *supervised) ending {
-	failed := func(why string) ending { return ending{Exit: process.Exit{Code: -1}, why: why} }
+func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
+	failed := func(why string) runResult { return runResult{Exit: process.Exit{Code: -1}, why: why} }
 	starting, cancel := context.WithCancel(background)
 	defer cancel()
 	started := make(chan error, 1)
@@ -188,7 +188,7 @@ func (u *Unit) run(ctx, background context.Context, g *supervised) ending {
 const unitEvery = 2 * time.Second
 
 // await returns when the unit has ended on its own, or must end.
-func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-chan struct{}) ending {
+func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-chan struct{}) runResult {
 	sick := make(chan error, 1)
 	if u.cfg.Health != nil {
 		go u.cfg.Health.watch(background, sick, u.cfg.Events.Health, nil)
@@ -201,9 +201,9 @@ func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-c
 		case err != nil: // systemd is busy, or its bus does not answer: the unit may still be running
 			u.cfg.Logger.Warn("systemd does not report the unit's state", "err", err)
 		case s.Ended && s.OK:
-			return ending{}
+			return runResult{}
 		case s.Ended:
-			e := ending{Exit: process.Exit{Code: s.Code, Signal: s.Signal}}
+			e := runResult{Exit: process.Exit{Code: s.Code, Signal: s.Signal}}
 			if e.Exit.OK() {
 				e.why = "failed: " + s.LastExit
 			}
@@ -220,11 +220,11 @@ func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-c
 		case <-changed:
 		case <-tick.C:
 		case err := <-sick:
-			return ending{Exit: process.Exit{Code: -1}, why: "unhealthy: " + err.Error()}
+			return runResult{Exit: process.Exit{Code: -1}, why: "unhealthy: " + err.Error()}
 		case <-g.ended:
-			return ending{Exit: process.Exit{Code: -1}, why: "the supervisor ended, and the unit with it"}
+			return runResult{Exit: process.Exit{Code: -1}, why: "the supervisor ended, and the unit with it"}
 		case <-ctx.Done():
-			return ending{Exit: process.Exit{Code: -1}, why: "stopped"}
+			return runResult{Exit: process.Exit{Code: -1}, why: "stopped"}
 		}
 	}
 }

@@ -44,7 +44,7 @@ func NewWarm(c *Child) *Warm {
 	return &Warm{child: c, crashes: budget{limit: c.cfg.CrashBudget, window: c.cfg.CrashWindow}, rest: successorFirst}
 }
 
-// StandBy keeps the command running until the next lease begins, or Dismiss is called.
+// StandBy keeps the command running until the next lease begins, or StopStandby is called.
 func (w *Warm) StandBy() { w.standByAfter(0) }
 
 func (w *Warm) standByAfter(wait time.Duration) {
@@ -54,8 +54,8 @@ func (w *Warm) standByAfter(wait time.Duration) {
 	go func() { left <- w.keep(ctx, wait) }()
 }
 
-// Dismiss kills the command that waits, if there is one.
-func (w *Warm) Dismiss() {
+// StopStandby kills the command that waits, if there is one.
+func (w *Warm) StopStandby() {
 	if s := w.take(); s.supervised != nil {
 		_ = s.kill() // what is left of it has no effect
 	}
@@ -83,7 +83,7 @@ func (w *Warm) Lead(ctx context.Context, term *lease.Term) error {
 	return err
 }
 
-func (w *Warm) runOnce(ctx context.Context, term *lease.Term) (ending, error) {
+func (w *Warm) runOnce(ctx context.Context, term *lease.Term) (runResult, error) {
 	c, s := w.child, w.take()
 	if s.supervised == nil {
 		var err error

@@ -51,7 +51,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 			return w.Lead(ctx, term)
 		})
 	}()
-	defer func() { cancel(); <-s.res; w.Dismiss() }()
+	defer func() { cancel(); <-s.res; w.StopStandby() }()
 	line := func(n int) int { return atoi(t, s.lines(n)[n-1]) }
 	kill := func(pid int) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {

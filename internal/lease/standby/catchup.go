@@ -84,10 +84,10 @@ func (c *cache) serve(w http.ResponseWriter, r *http.Request, next http.Handler)
 	case query.Get("watch") != "true":
 	case query.Get("sendInitialEvents") == "true":
 		r.Header.Del("Accept-Encoding")
-		w = &spotter{ResponseWriter: w, want: []byte(initialEventsEnd), found: func() { time.AfterFunc(afterInitialEvents, ripen) }}
+		w = &matchWriter{ResponseWriter: w, want: []byte(initialEventsEnd), found: func() { time.AfterFunc(afterInitialEvents, ripen) }}
 	default:
 		now.from = revision(query.Get("resourceVersion"))
-		w = &spotter{ResponseWriter: w, found: func() { time.AfterFunc(afterEvent, ripen) }}
+		w = &matchWriter{ResponseWriter: w, found: func() { time.AfterFunc(afterEvent, ripen) }}
 		if now.from < c.target.Load() {
 			query.Set("timeoutSeconds", bookmarkTimeout)
 			r.URL.RawQuery = query.Encode()
@@ -153,14 +153,14 @@ func revision(version string) uint64 {
 	return n
 }
 
-// spotter calls found once, when want has been written. If want is empty, that is after the first write.
-type spotter struct {
+// matchWriter calls found once, when want has been written. If want is empty, that is after the first write.
+type matchWriter struct {
 	http.ResponseWriter
 	want, tail []byte
 	found      func()
 }
 
-func (s *spotter) Write(p []byte) (int, error) {
+func (s *matchWriter) Write(p []byte) (int, error) {
 	n, err := s.ResponseWriter.Write(p)
 	if s.found == nil {
 		return n, err
@@ -175,4 +175,4 @@ func (s *spotter) Write(p []byte) (int, error) {
 }
 
 // Unwrap lets the proxy flush.
-func (s *spotter) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+func (s *matchWriter) Unwrap() http.ResponseWriter { return s.ResponseWriter }

@@ -107,9 +107,9 @@ func field(mapping *yaml.Node, key string) *yaml.Node {
 	return nil
 }
 
-// through returns the command line that makes the scheduler use kubeconfig and wait for the election, and
+// commandFor returns the command line that makes the scheduler use kubeconfig and wait for the election, and
 // the contents of the files that it expects as its descriptors 3 and up. The last of two flags counts.
-func (s *scheduler) through(kubeconfig []byte) (command []string, files [][]byte, err error) {
+func (s *scheduler) commandFor(kubeconfig []byte) (command []string, files [][]byte, err error) {
 	const first, second = "/proc/self/fd/3", "/proc/self/fd/4"
 	command = slices.Concat(s.command, election, []string{"--kubeconfig=" + first})
 	if s.config == nil {

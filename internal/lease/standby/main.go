@@ -34,7 +34,7 @@ func Main(command []string, begin io.Reader) error {
 	if err != nil {
 		return err
 	}
-	fuse, err := process.NewFuse()
+	killTimer, err := process.NewKillTimer()
 	if err != nil {
 		return err
 	}
@@ -63,13 +63,13 @@ func Main(command []string, begin io.Reader) error {
 	go func() { ended <- server.Serve(l) }()
 	go func() { ended <- cmd.Wait() }()
 	for tick := time.Tick(time.Second); ; {
-		if err := fuse.Light(lease.Boottime{}.Now() + hangLimit); err != nil {
+		if err := killTimer.Set(lease.Boottime{}.Now() + hangLimit); err != nil {
 			return err
 		}
 		select {
 		case <-tick:
 		case err := <-ended:
-			return passOn(err)
+			return propagateExit(err)
 		}
 	}
 }
@@ -88,7 +88,7 @@ func await(begin io.Reader) <-chan struct{} {
 
 // start starts the scheduler in our process group, with kubeconfig in place of its own.
 func (s *scheduler) start(kubeconfig []byte) (*exec.Cmd, error) {
-	command, files, err := s.through(kubeconfig)
+	command, files, err := s.commandFor(kubeconfig)
 	if err != nil {
 		return nil, err
 	}
@@ -110,8 +110,8 @@ func (s *scheduler) start(kubeconfig []byte) (*exec.Cmd, error) {
 	return cmd, cmd.Start()
 }
 
-// passOn makes this process end as the scheduler has: with its exit status, or by a signal.
-func passOn(err error) error {
+// propagateExit makes this process end as the scheduler has: with its exit status, or by a signal.
+func propagateExit(err error) error {
 	var exit *exec.ExitError
 	if !errors.As(err, &exit) {
 		return err

@@ -230,7 +230,7 @@ func TestCommand(t *testing.T) {
 		`{"clientConnection": {"kubeconfig": "/b", "qps": 9}}`:         "---\n" + `{"clientConnection": {"kubeconfig": "/proc/self/fd/3", "qps": 9}}` + "\n",
 	} {
 		s := must(parse(append(slices.Clone(base), config(text))))
-		command, files, err := s.through([]byte("ours"))
+		command, files, err := s.commandFor([]byte("ours"))
 		if err != nil || s.kubeconfig != "/b" || command[len(command)-1] != "--config=/proc/self/fd/4" || string(files[0]) != "ours" || string(files[1]) != want {
 			t.Errorf("%s: %q, %q, %v", text, command, files, err)
 		}

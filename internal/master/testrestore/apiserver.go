@@ -45,22 +45,22 @@ egressSelections:
 - {name: controlplane, connection: {proxyProtocol: HTTPConnect, transport: {uds: {udsName: /dev/null/test-restore}}}}
 `
 
-// ofTheMachine matches the flags that tie an API server to a master and its clients. The test has its own.
-var ofTheMachine = regexp.MustCompile(`^(advertise-address|bind-address|secure-port|endpoint-reconciler-type|external-hostname|peer-.*|` +
+// hostFlags matches the flags that tie an API server to a master and its clients. The test has its own.
+var hostFlags = regexp.MustCompile(`^(advertise-address|bind-address|secure-port|endpoint-reconciler-type|external-hostname|peer-.*|` +
 	`etcd-(servers.*|cafile|certfile|keyfile)|tls-(cert-file|private-key-file)|client-ca-file|cert-dir|debug-socket-path|log-.*|audit-webhook-.*|` +
 	`watch-cache-sizes|goaway-chance)$`)
 
-// inTheData are the admission plugins that objects in the data configure. They would reject the API
+// dynamicAdmission are the admission plugins that objects in the data configure. They would reject the API
 // server's own writes, as their webhooks cannot be reached.
-var inTheData = []string{"MutatingAdmissionWebhook", "ValidatingAdmissionWebhook", "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy"}
+var dynamicAdmission = []string{"MutatingAdmissionWebhook", "ValidatingAdmissionWebhook", "MutatingAdmissionPolicy", "ValidatingAdmissionPolicy"}
 
 // commandLine returns the flags of the cluster's API servers, adapted to the test.
 func commandLine(l layout.Layout, cluster *config.Cluster, port int) ([]string, error) {
 	c := *cluster
 	args := maps.Clone(c.APIServer.ExtraArgs)
-	maps.DeleteFunc(args, func(flag, _ string) bool { return ofTheMachine.MatchString(flag) })
+	maps.DeleteFunc(args, func(flag, _ string) bool { return hostFlags.MatchString(flag) })
 	without := func(flag string) []string {
-		return slices.DeleteFunc(strings.Split(args[flag], ","), func(name string) bool { return name == "" || slices.Contains(inTheData, name) })
+		return slices.DeleteFunc(strings.Split(args[flag], ","), func(name string) bool { return name == "" || slices.Contains(dynamicAdmission, name) })
 	}
 	if _, theirs := args["enable-admission-plugins"]; theirs {
 		args["enable-admission-plugins"] = strings.Join(without("enable-admission-plugins"), ",")
@@ -70,7 +70,7 @@ func commandLine(l layout.Layout, cluster *config.Cluster, port int) ([]string, 
 		"etcd-servers": "unix://" + etcdSocket, "etcd-cafile": "", "etcd-certfile": "", "etcd-keyfile": "",
 		"etcd-healthcheck-timeout": "10s", "etcd-readycheck-timeout": "10s", // the member may be throttled
 		"egress-selector-config-file": egressFile,
-		"disable-admission-plugins":   strings.Join(append(without("disable-admission-plugins"), inTheData...), ","),
+		"disable-admission-plugins":   strings.Join(append(without("disable-admission-plugins"), dynamicAdmission...), ","),
 		"audit-log-path":              "",
 		"watch-cache":                 "false", // so that every list is read from the data, and with less memory
 	})
@@ -121,7 +121,7 @@ func (t *Test) serve(ctx context.Context, member *etcdrestore.TestMember, l layo
 		log, _ := os.ReadFile(filepath.Join(dir, logFile))
 		err = fmt.Errorf("it exits (%w): %.1000s", end, kube.LastWords(string(log)))
 	}
-	return exitcode.Errorf(exitcode.Refused, "kube-apiserver does not serve the restored data: %s", outside(l, err.Error())).
+	return exitcode.Errorf(exitcode.Refused, "kube-apiserver does not serve the restored data: %s", stripRoot(l, err.Error())).
 		WithHint("correct what it names, in cluster.yaml or in the file, or use another backup")
 }
 
@@ -170,5 +170,7 @@ func (t *Test) run(ctx context.Context, dir string, args []string) error {
 	return cmp.Or(cmd.Run(), errExited)
 }
 
-// outside returns a message with the paths below l as they would be on a master.
-func outside(l layout.Layout, message string) string { return strings.ReplaceAll(message, l.Root, "") }
+// stripRoot returns a message with the paths below l as they would be on a master.
+func stripRoot(l layout.Layout, message string) string {
+	return strings.ReplaceAll(message, l.Root, "")
+}

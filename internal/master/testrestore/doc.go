@@ -1,5 +1,5 @@
 // Package testrestore decides whether etcd's data, a configuration and a set of keys make a cluster
-// that serves. It judges by trying, for the scheduled test restore and before every real one:
+// that serves. It starts an API server on them, for the scheduled test restore and before every real one:
 //
 //	every key ──▶ decrypt it ──▶ compare it with the configuration
 //	files ──▶ a private root directory ──▶ kube-apiserver ──▶ list each resource, read a Secret

@@ -25,11 +25,11 @@ import (
 )
 
 const (
-	// patience is how long the API server may take to start, to become ready, or to answer a request.
+	// apiServerTimeout is how long the API server may take to start, to become ready, or to answer a request.
 	// It reads all pods and nodes first, and may run at the lowest priority.
-	patience = 5 * time.Minute
-	askEvery = 250 * time.Millisecond
-	pageSize = "500"
+	apiServerTimeout = 5 * time.Minute
+	askEvery         = 250 * time.Millisecond
+	pageSize         = "500"
 )
 
 // client calls the API server under test, as a member of system:masters, whom no authorizer can refuse.
@@ -143,7 +143,7 @@ var errNotServed = errors.New("not served")
 
 // call repeats a request for as long as the API server is starting.
 func (c *client) call(ctx context.Context, method, path, body string, out any) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, apiServerTimeout)
 	defer cancel()
 	resource, _, _ := strings.Cut(path, "?")
 	for {

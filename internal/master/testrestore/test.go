@@ -147,7 +147,7 @@ func (t *Test) writeFiles(l layout.Layout) (*config.Cluster, error) {
 	if err := master.WriteSecrets(l, t.cfg.Cluster, t.cfg.Secrets); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(pki.SharedFiles(), func(file string) bool { return pki.Elsewhere(l.PKI(), file) }) {
+	if slices.ContainsFunc(pki.SharedFiles(), func(file string) bool { return pki.HasExternalKey(l.PKI(), file) }) {
 		// Nobody is here to sign requests, so temporary CAs issue the certificates.
 		if err := mounts.Remove(l.PKI()); err != nil {
 			return nil, err
@@ -173,7 +173,7 @@ func (t *Test) writeFiles(l layout.Layout) (*config.Cluster, error) {
 		}
 	}
 	if written != nil {
-		return nil, fmt.Errorf("a master cannot be set up with these keys and files: %s", outside(l, written.Error()))
+		return nil, fmt.Errorf("a master cannot be set up with these keys and files: %s", stripRoot(l, written.Error()))
 	}
 	return c, nil
 }

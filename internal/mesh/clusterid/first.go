@@ -6,9 +6,9 @@ import (
 )
 
 // First returns a Pin for a client that is not told its cluster: it stays with the one that answers
-// first. If only others have answered for as long as patience, it takes that for a restore or a
+// first. If only others have answered for as long as timeout, it takes that for a restore or a
 // recovery, and begins again.
-func First(patience time.Duration) Pin {
+func First(timeout time.Duration) Pin {
 	var (
 		mu      sync.Mutex
 		id      string
@@ -33,7 +33,7 @@ func First(patience time.Duration) Pin {
 			switch {
 			case refused.IsZero():
 				refused = time.Now()
-			case time.Since(refused) >= patience:
+			case time.Since(refused) >= timeout:
 				id, refused = "", time.Time{}
 			}
 		},

@@ -92,16 +92,16 @@ func (c Config) mesh(n *Node) mesh.Config {
 		m.Peers = append(m.Peers, p.Address)
 	}
 	if n != nil {
-		m.Trouble = n.metrics.troubles.Inc
+		m.OnWarning = n.metrics.troubles.Inc
 	}
 	return m
 }
 
-// library returns the configuration for memberlist.
-func (c Config) library(n *Node) (*memberlist.Config, error) {
+// memberlistConfig returns the configuration for memberlist.
+func (c Config) memberlistConfig(n *Node) (*memberlist.Config, error) {
 	d, base := delegate{n}, c.mesh(n)
 	base.Events = d
-	m, err := base.Library()
+	m, err := base.MemberlistConfig()
 	if err != nil {
 		return nil, err
 	}

@@ -89,7 +89,7 @@ func (n *Node) SetMeta(m Meta) error {
 // Run takes part until ctx ends, then tells the others that it leaves, and returns nil. It
 // fails if it cannot listen on its address.
 func (n *Node) Run(ctx context.Context) error {
-	lib, err := n.cfg.library(n)
+	lib, err := n.cfg.memberlistConfig(n)
 	var ml *memberlist.Memberlist
 	if err == nil {
 		ml, err = memberlist.Create(lib)
@@ -101,15 +101,15 @@ func (n *Node) Run(ctx context.Context) error {
 	var joins sync.WaitGroup
 	n.loop(ctx, ml, &joins)
 	joins.Wait() // each is bounded by mesh.StreamTimeout
-	n.goodbye(ml)
+	n.announceLeave(ml)
 	if err := ml.Shutdown(); err != nil {
 		return fmt.Errorf("gossip on %s: stop: %w", n.cfg.Bind, err)
 	}
 	return nil
 }
 
-// goodbye tells the others that this node leaves on purpose.
-func (n *Node) goodbye(ml *memberlist.Memberlist) {
+// announceLeave tells the others that this node leaves on purpose.
+func (n *Node) announceLeave(ml *memberlist.Memberlist) {
 	n.mu.Lock()
 	m := n.view.get(n.cfg.Name, time.Now()).Meta
 	m.Leaving = true

@@ -61,12 +61,12 @@ func (n *Node) answerSecrets(a, q message, from string) message {
 	asker, _ := parseNodeName(q.From) // decode has checked it
 	text, err := n.cfg.Config()
 	if err == nil {
-		err = mayHave(text, asker.name, host(from), q.Config)
+		err = authorize(text, asker.name, host(from), q.Config)
 	}
 	if err == nil {
 		n.mu.Lock()
 		var node string
-		if node, err = n.picture.find(asker.name); err == nil && node != q.From {
+		if node, err = n.peerTable.find(asker.name); err == nil && node != q.From {
 			err = fmt.Errorf("another process of %s also takes part", asker.name)
 		}
 		n.mu.Unlock()
@@ -96,10 +96,10 @@ func (n *Node) answerSecrets(a, q message, from string) message {
 	return a
 }
 
-// mayHave returns the reason why a machine must not get the secrets, or nil. The machine calls
+// authorize returns the reason why a machine must not get the secrets, or nil. The machine calls
 // itself name, asks from the IP address, and has a configuration with the hash theirs. ours is
 // our own configuration.
-func mayHave(ours []byte, name, address, theirs string) error {
+func authorize(ours []byte, name, address, theirs string) error {
 	c, err := config.Parse("the configuration", ours)
 	if err != nil {
 		return err

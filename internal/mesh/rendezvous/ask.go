@@ -73,7 +73,7 @@ func (n *Node) ask(ctx context.Context, name string, q message) (message, error)
 	}
 	n.mu.Lock()
 	lib := n.lib
-	node, err := n.picture.find(name)
+	node, err := n.peerTable.find(name)
 	answers := make(chan message, 1)
 	if err == nil {
 		n.pending[q.ID] = pending{node, answers}
@@ -145,7 +145,7 @@ func clean(s string) string {
 func (n *Node) peer(node string) *memberlist.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	e := n.picture.others[node]
+	e := n.peerTable.others[node]
 	if e == nil || !e.alive {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (n *Node) peers() []*memberlist.Node {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var out []*memberlist.Node
-	for _, e := range n.picture.others {
+	for _, e := range n.peerTable.others {
 		if m := e.library(); e.alive && m != nil {
 			out = append(out, m)
 		}

@@ -72,10 +72,10 @@ func (c Config) validate() error {
 func (c Config) mesh(node string, trouble func()) mesh.Config {
 	m := mesh.Config{
 		Name: node, Cluster: c.Cluster, Bind: c.Bind, Key: c.Key, Peers: c.Seeds, PushPullEvery: pushPullEvery,
-		Logger: c.Logger.With("master", c.Name, "mesh", "rendezvous"), Trouble: trouble, Quiet: !c.Settled, Wrap: c.wrap,
+		Logger: c.Logger.With("master", c.Name, "mesh", "rendezvous"), OnWarning: trouble, Quiet: !c.Settled, Wrap: c.wrap,
 	}
 	if c.Settled {
-		m.PushPullEvery, m.Slower = settledFactor*pushPullEvery, settledFactor
+		m.PushPullEvery, m.IntervalFactor = settledFactor*pushPullEvery, settledFactor
 	}
 	return m
 }

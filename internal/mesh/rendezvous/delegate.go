@@ -46,7 +46,7 @@ func (n delegate) NotifyLeave(node *memberlist.Node) { n.setAlive(node, false) }
 func (n *Node) setAlive(node *memberlist.Node, alive bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.picture.setAlive(node.Name, mesh.Address(node), alive, time.Now()) {
+	if !n.peerTable.setAlive(node.Name, mesh.Address(node), alive, time.Now()) {
 		return
 	}
 	n.cfg.Logger.Debug("rendezvous: a node joined or left", "master", n.cfg.Name, "peer", node.Name, "address", mesh.Address(node), "alive", alive)
@@ -71,7 +71,7 @@ func (n *Node) receive(text []byte) {
 	switch m.Kind {
 	case sayCard:
 		n.mu.Lock()
-		if n.picture.setCard(m.From, *m.Card, m.Seq, time.Now()) {
+		if n.peerTable.setCard(m.From, *m.Card, m.Seq, time.Now()) {
 			n.publish()
 		}
 		n.mu.Unlock()

@@ -5,7 +5,7 @@
 //	                   ──ask: config, secrets─▶ ◀─sealed answer──
 //	      encrypted UDP and TCP, port 7947, with a key derived from the token
 //
-// Each machine tells all others what it is (its Card), and answers two requests: for its
+// Each machine sends all others a description of itself (its Card), and answers two requests: for its
 // configuration, and for the cluster's secrets. The callers decide what follows from that.
 //
 // Guarantees:

@@ -44,13 +44,13 @@ type Node struct {
 	questions chan message
 	seq       atomic.Uint64 // of our last card
 
-	mu      sync.Mutex
-	lib     *memberlist.Memberlist // while Run runs
-	picture picture
-	current latest.Value[[]Seen]
-	pending map[string]pending // our questions, by ID
-	unmet   map[string]*unmet  // seeds, by address
-	refused map[string]string  // the last reason for refusing the secrets, by the name of the master that asked
+	mu        sync.Mutex
+	lib       *memberlist.Memberlist // while Run runs
+	peerTable peerTable
+	current   latest.Value[[]Seen]
+	pending   map[string]pending // our questions, by ID
+	unmet     map[string]*unmet  // seeds, by address
+	refused   map[string]string  // the last reason for refusing the secrets, by the name of the master that asked
 }
 
 // New returns a node, which takes part once Run is called. It returns an error that lists every
@@ -75,7 +75,7 @@ func New(cfg Config) (*Node, error) {
 	if _, ok := parseNodeName(n.self.String()); !ok {
 		return nil, fmt.Errorf("rendezvous: Name %q or the card's machine %q cannot be used", cfg.Name, card.Machine)
 	}
-	n.picture = picture{
+	n.peerTable = peerTable{
 		self:   entry{node: n.self, from: cfg.Bind, alive: true},
 		others: map[string]*entry{}, conflict: map[Conflict]time.Time{},
 	}
@@ -121,7 +121,7 @@ func (n *Node) Run(ctx context.Context) error {
 	}
 	for _, s := range n.cfg.Seeds {
 		if s != n.cfg.Bind {
-			parts.Go(func() { n.seek(ctx, lib, s) })
+			parts.Go(func() { n.retrySeed(ctx, lib, s) })
 		}
 	}
 	parts.Wait() // mesh.StreamTimeout limits each of them
@@ -141,7 +141,7 @@ func (n *Node) Run(ctx context.Context) error {
 func (n *Node) join() (*memberlist.Memberlist, error) {
 	base := n.cfg.mesh(n.self.String(), n.metrics.troubles.Inc)
 	base.Events = delegate{n}
-	c, err := base.Library()
+	c, err := base.MemberlistConfig()
 	if err != nil {
 		return nil, err
 	}
@@ -204,9 +204,9 @@ func (n *Node) watchConflicts(ctx context.Context) {
 
 // review updates the conflicts and logs new ones. The caller holds the lock.
 func (n *Node) review() (changed bool) {
-	fresh, changed := n.picture.review(time.Now())
+	fresh, changed := n.peerTable.review(time.Now())
 	for _, c := range fresh {
-		if c.MayPass {
+		if c.Transient {
 			n.cfg.Logger.Warn("two machines have the same address, unless one has just replaced the other", "master", n.cfg.Name, "err", c)
 			continue
 		}
@@ -215,11 +215,11 @@ func (n *Node) review() (changed bool) {
 	return changed
 }
 
-// publish makes the picture available to Cards. The caller holds the lock.
+// publish makes the peer table available to Cards. The caller holds the lock.
 func (n *Node) publish() {
-	n.current.Set(n.picture.list())
+	n.current.Set(n.peerTable.list())
 	alive := 0
-	for _, e := range n.picture.others {
+	for _, e := range n.peerTable.others {
 		if e.alive {
 			alive++
 		}
@@ -241,7 +241,7 @@ func (n *Node) Conflicts() error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var errs []error
-	for _, c := range n.picture.conflicts() {
+	for _, c := range n.peerTable.conflicts() {
 		errs = append(errs, c)
 	}
 	return errors.Join(errs...)
@@ -260,14 +260,14 @@ type Unmet struct {
 }
 
 type unmet struct {
-	err            error
-	blocked        bool
-	strangeResults int // attempts in a row that ended as if the other side had another token
+	err        error
+	blocked    bool
+	mismatches int // attempts in a row that ended as if the other side had another token
 }
 
-// strangeTries is how many attempts in a row must end as if the other side had another token. A
+// mismatchTries is how many attempts in a row must end as if the other side had another token. A
 // single one also ends like that if the other side is stopping.
-const strangeTries = 2
+const mismatchTries = 2
 
 // Unmet lists the seeds that were tried but not reached.
 func (n *Node) Unmet() []Unmet {
@@ -276,14 +276,14 @@ func (n *Node) Unmet() []Unmet {
 	var out []Unmet
 	for _, s := range n.cfg.Seeds {
 		if u := n.unmet[s]; u != nil {
-			out = append(out, Unmet{Address: s, Stranger: u.strangeResults >= strangeTries, Blocked: u.blocked, Err: u.err})
+			out = append(out, Unmet{Address: s, Stranger: u.mismatches >= mismatchTries, Blocked: u.blocked, Err: u.err})
 		}
 	}
 	return out
 }
 
-// seek keeps trying to reach a seed while no node takes part from there.
-func (n *Node) seek(ctx context.Context, lib *memberlist.Memberlist, seed string) {
+// retrySeed keeps trying to reach a seed while no node takes part from there.
+func (n *Node) retrySeed(ctx context.Context, lib *memberlist.Memberlist, seed string) {
 	for {
 		pause := mesh.Jitter(joinEvery)
 		if n.met(seed) {
@@ -302,7 +302,7 @@ func (n *Node) seek(ctx context.Context, lib *memberlist.Memberlist, seed string
 func (n *Node) met(seed string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for _, e := range n.picture.others {
+	for _, e := range n.peerTable.others {
 		if e.alive && e.from == seed {
 			return true
 		}
@@ -328,19 +328,19 @@ func (n *Node) note(seed string, err error) {
 		n.unmet[seed] = u
 	}
 	u.blocked = blocked(err)
-	if u.err = explain(seed, err); !strange(err) {
-		u.strangeResults = 0
+	if u.err = explain(seed, err); !isKeyMismatch(err) {
+		u.mismatches = 0
 		return
 	}
-	u.strangeResults++
-	if u.strangeResults == strangeTries {
+	u.mismatches++
+	if u.mismatches == mismatchTries {
 		n.cfg.Logger.Warn("a machine responds with another token or cluster name", "master", n.cfg.Name, "address", seed)
 	}
 }
 
-// strange reports whether an attempt to join ended as if the other side had another key or label:
+// isKeyMismatch reports whether an attempt to join ended as if the other side had another key or label:
 // connected, but then cut off or not understood. memberlist only keeps the texts of the causes.
-func strange(err error) bool {
+func isKeyMismatch(err error) bool {
 	text := err.Error()
 	return !strings.Contains(text, "dial ") && !strings.Contains(text, "timeout") && !strings.Contains(text, "failed to resolve")
 }
@@ -352,7 +352,7 @@ func blocked(err error) bool {
 }
 
 func explain(seed string, err error) error {
-	if strange(err) {
+	if isKeyMismatch(err) {
 		return fmt.Errorf("the machine at %s responds with another token or cluster name", seed)
 	}
 	text := strings.TrimSpace(err.Error())

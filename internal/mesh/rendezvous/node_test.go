@@ -488,7 +488,7 @@ func TestManyJoinsAndLeavesLeakNothing(t *testing.T) {
 		stops.Wait()
 	}
 	ms[0].node.mu.Lock()
-	entries := len(ms[0].node.picture.others)
+	entries := len(ms[0].node.peerTable.others)
 	ms[0].node.mu.Unlock()
 	if entries > maxEntries {
 		t.Errorf("%d entries are remembered", entries)

@@ -90,7 +90,7 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if err := Refusal(p); err != nil {
 		return "", err
 	}
-	if fields := plan.Departures(p.Cluster, given); len(fields) > 0 {
+	if fields := plan.Deviations(p.Cluster, given); len(fields) > 0 {
 		return "", exitcode.Errorf(exitcode.Refused, "%s is not the cluster that runs here: it differs in %s", s.cfg.File, strings.Join(fields, ", ")).
 			WithHint("hactl adopt plan shows these settings; change them after hactl adopt commit")
 	}
@@ -213,7 +213,7 @@ const requestsTime = 5 * time.Second
 func (s *session) takePort(ctx context.Context) (string, error) {
 	pod, address := s.before.Pods[plan.APIServer], s.cluster.BalancerAddress(s.self)
 	free := func(ctx context.Context) error {
-		if !closely.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
+		if !fastPoll.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
 			return errors.New("the kubelet has yet to stop kube-apiserver")
 		}
 		return nil
@@ -306,7 +306,7 @@ func (s *session) awaitOthers(ctx context.Context) (string, error) {
 	if err := s.reach(ctx, adopted); err != nil {
 		return "", err
 	}
-	if err := s.leadPodsTo(ctx, s.cluster.APIServer.Port); err != nil {
+	if err := s.routePodsTo(ctx, s.cluster.APIServer.Port); err != nil {
 		return "", err
 	}
 	_, err := s.awaitClients(ctx) // until the last turn, a balancer in front could hide behind kubeadm's masters

@@ -137,9 +137,9 @@ func (b *before) checkRoom() error {
 	return os.Remove(probe)
 }
 
-// outgrown lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of an
+// undoBlockers lists what kubeadm's pods could no longer use: shared keys that have changed, and the data of an
 // etcd that is two releases ahead.
-func (b *before) outgrown(l layout.Layout) []string {
+func (b *before) undoBlockers(l layout.Layout) []string {
 	want := map[string][]byte{kube.EncryptionFile(l): []byte(noEncryption)}
 	for _, name := range pki.SharedFiles() {
 		if f, existed := b.Files[filepath.Join(l.PKI(), name)]; existed {

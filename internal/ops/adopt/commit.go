@@ -19,7 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Commit gives up the way back, for all masters, lets podmaster alone elect on this one, and returns when
+// Commit makes the adoption final for all masters, lets podmaster alone elect on this one, and returns when
 // the Secrets are encrypted.
 func Commit(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {

@@ -180,7 +180,7 @@ func TestAnyFileOfHAProxyIsRead(t *testing.T) {
 	const file = "/etc/haproxy/haproxy.cfg"
 	put(t, l.Under(file), "listen http\nbind :80\nserver w1 192.0.2.21:30080\nlisten https\nbind :443\nserver w1 192.0.2.21:30443\n")
 	var f plan.Facts
-	if err := readDoors(l, &f); err != nil || len(f.Doors[file].Servers) != 2 {
+	if err := readEndpointConfigs(l, &f); err != nil || len(f.Doors[file].Servers) != 2 {
 		t.Errorf("%+v, %v", f.Doors[file], err)
 	}
 }

@@ -37,7 +37,7 @@ func withPort(a netip.Addr, port int) netip.AddrPort {
 // diversions lead from the API's addresses to the bridge. They spare clients the start of kubeadm's API server,
 // which first lets them wait, and then answers 403 until it has read the roles.
 func (s *session) diversions(local []netip.Addr) map[netip.AddrPort]netip.AddrPort {
-	if s.alone() || !plan.ListensEverywhere(s.before.Pods[plan.APIServer].Argv) {
+	if s.isOnlyMaster() || !plan.ListensEverywhere(s.before.Pods[plan.APIServer].Argv) {
 		return nil
 	}
 	c, routes := s.cluster, map[netip.AddrPort]netip.AddrPort{}
@@ -62,7 +62,7 @@ func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.Ad
 	port := s.cluster.FrontDoor.Port
 	direct := withPort(undiverted, port).String()
 	err := s.until(ctx, func(ctx context.Context) error {
-		if !closely.For(ctx, func(ctx context.Context) bool { return accepts(ctx, direct) }) {
+		if !fastPoll.For(ctx, func(ctx context.Context) bool { return accepts(ctx, direct) }) {
 			return errors.New("the kubelet has yet to start kube-apiserver")
 		}
 		return nil

@@ -6,7 +6,7 @@
 //	   └──────────Undo──────────┘
 //
 // Plan (survey.go, package plan) only reads. record.go says whose turn it is; before.go is what a master
-// needs for its way back. clients.go and nodes.go test the addresses that clients use.
+// saves for an undo. clients.go and nodes.go test the addresses that clients use.
 //
 // Guarantees:
 //

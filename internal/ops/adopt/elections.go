@@ -41,7 +41,7 @@ func checkElections(l layout.Layout, c *config.Cluster) error {
 	if err != nil {
 		return err
 	}
-	if fields := plan.Departures(c, installed); len(fields) > 0 {
+	if fields := plan.Deviations(c, installed); len(fields) > 0 {
 		return exitcode.Errorf(exitcode.Refused, "a file in %s overrides %s", l.ConfigDropIns(), strings.Join(fields, ", ")).
 			WithHint("give it a name that sorts before %s", filepath.Base(l.AdoptionDropIn()))
 	}

@@ -86,8 +86,8 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	put(t, ca, "old")
 	put(t, kube.EncryptionFile(l), noEncryption)
 	b := before{Etcd: plan.EtcdRelease}
-	if err := b.capture(l, nil); err != nil || b.outgrown(l) != nil {
-		t.Fatal(err, b.outgrown(l))
+	if err := b.capture(l, nil); err != nil || b.undoBlockers(l) != nil {
+		t.Fatal(err, b.undoBlockers(l))
 	}
 	_, used, _, err := kube.ChangeEncryption([]byte(noEncryption), "")
 	if err != nil {
@@ -95,7 +95,7 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	}
 	put(t, ca, "new")
 	put(t, kube.EncryptionFile(l), string(used))
-	if got := b.outgrown(l); !slices.Equal(got, []string{kube.EncryptionFile(l), ca}) {
+	if got := b.undoBlockers(l); !slices.Equal(got, []string{kube.EncryptionFile(l), ca}) {
 		t.Error(got)
 	}
 }
@@ -203,7 +203,7 @@ func TestTheElectionsAreInADropIn(t *testing.T) {
 
 func TestANewerEtcdEndsTheWayBack(t *testing.T) {
 	b := before{Etcd: "3.5"}
-	if b.outgrown(layout.Layout{Root: t.TempDir()}) == nil {
+	if b.undoBlockers(layout.Layout{Root: t.TempDir()}) == nil {
 		t.Error("kubeadm's etcd would get data that it refuses")
 	}
 }

@@ -31,8 +31,8 @@ const (
 	probeLabel   = "hactl.dev/adopt-probe"
 	maxProbed    = 32 // nodes
 	probeEvery   = time.Second
-	probeLooks   = 60 // then the pods that have not reported are given up
-	blockedLooks = 20 // so often in a row, a node that is blocked reaches only the old port
+	probePolls   = 60 // then the pods that have not reported are given up
+	blockedPolls = 20 // so often in a row, a node that is blocked reaches only the old port
 
 	newPort, oldPort = "new-port", "old-port" // the containers
 )
@@ -103,7 +103,7 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 	looks, suspects := 0, false
 	more := func() (string, error) {
 		looks++
-		if len(waiting) > 0 && (looks < probeLooks || suspects) {
+		if len(waiting) > 0 && (looks < probePolls || suspects) {
 			return "some pods have yet to report", nil
 		}
 		return "", nil
@@ -126,7 +126,7 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 				delete(waiting, node)
 			case !old.Ready || fresh.State.Running == nil:
 				waiting[node] = 0
-			case seen >= blockedLooks:
+			case seen >= blockedPolls:
 				blocked = append(blocked, node)
 			default:
 				waiting[node], suspects = seen+1, true

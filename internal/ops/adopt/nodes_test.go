@@ -72,12 +72,12 @@ func (k *kubelets) serve(w http.ResponseWriter, r *http.Request) {
 
 func (k *kubelets) probed(pod corev1.Pod) corev1.Pod {
 	node := pod.Spec.NodeName
-	if node == "imageless" || node == "late-firewalled" && k.looks < probeLooks-1 {
+	if node == "imageless" || node == "late-firewalled" && k.looks < probePolls-1 {
 		return pod
 	}
 	for _, c := range pod.Spec.Containers {
 		to := c.ReadinessProbe.TCPSocket
-		closed := strings.HasSuffix(node, "firewalled") || node == "slow" && k.looks < blockedLooks
+		closed := strings.HasSuffix(node, "firewalled") || node == "slow" && k.looks < blockedPolls
 		pod.Status.ContainerStatuses = append(pod.Status.ContainerStatuses, corev1.ContainerStatus{
 			Name: c.Name, State: corev1.ContainerState{Running: &corev1.ContainerStateRunning{}},
 			Ready: node != "remote" && to.Host == "192.0.2.1" && (to.Port.IntVal == 6443 || to.Port.IntVal == 6444 && !closed),

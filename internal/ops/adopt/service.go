@@ -10,10 +10,10 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// leadPodsTo sets the port at which pods reach the API servers through the kubernetes Service. An API server
+// routePodsTo sets the port at which pods reach the API servers through the kubernetes Service. An API server
 // only writes its own when it stops, not when it starts: left alone, the port would be that of the
 // servers that are gone.
-func (s *session) leadPodsTo(ctx context.Context, port int) error {
+func (s *session) routePodsTo(ctx context.Context, port int) error {
 	api, err := kube.API(s.layout.Kubeconfig("admin"))
 	if err != nil {
 		return err

@@ -42,10 +42,10 @@ const (
 	attemptTime = 5 * time.Second
 )
 
-// closely is the wait for a port that changes hands, during which nobody answers there.
-var closely = steps.Wait{Every: 20 * time.Millisecond}
+// fastPoll is the wait for a port that changes hands, during which nobody answers there.
+var fastPoll = steps.Wait{Every: 20 * time.Millisecond}
 
-// timedOut ends every wait that was in vain.
+// timedOut ends every wait that has run out of time.
 var timedOut = steps.TimedOut("timed out", "run the same command again to continue")
 
 // stepCheck is the only step that a dry run takes.
@@ -113,7 +113,7 @@ func (s *session) use(b *before) (err error) {
 	return nil
 }
 
-func (s *session) alone() bool { return len(s.cluster.Masters) == 1 }
+func (s *session) isOnlyMaster() bool { return len(s.cluster.Masters) == 1 }
 
 // until calls try until it returns nil or a refusal, and prints why it waits.
 func (s *session) until(ctx context.Context, try func(context.Context) error) error {
@@ -125,7 +125,7 @@ func (s *session) until(ctx context.Context, try func(context.Context) error) er
 
 // reach waits until the record lets this master be at a stage, and go on from there.
 func (s *session) reach(ctx context.Context, to stage) error {
-	if s.alone() { // it needs nobody's consent, and must get by while its member is down
+	if s.isOnlyMaster() { // it needs nobody's consent, and must get by while its member is down
 		return nil
 	}
 	client, err := connect.Etcd(s.layout, s.cluster.EtcdClientURLs()...)
@@ -218,7 +218,7 @@ func (s *session) admin() (*etcdadmin.Admin, error) {
 // awaitMembers waits until the members of all masters are healthy voters, except perhaps one.
 func (s *session) awaitMembers(ctx context.Context, except string) error {
 	admin, err := s.admin()
-	if err != nil || s.alone() && except != "" {
+	if err != nil || s.isOnlyMaster() && except != "" {
 		return err
 	}
 	watch := unitwatch.New(s.cfg.Host, s.Say)
@@ -287,7 +287,7 @@ const bridgeUnit = "hactl-adopt-apiserver"
 func (s *session) startBridge(ctx context.Context) (string, error) {
 	c := *s.cluster
 	c.APIServer.ExtraArgs = map[string]string{"etcd-servers": s.self.EtcdClientURL()}
-	if !s.alone() {
+	if !s.isOnlyMaster() {
 		others := slices.DeleteFunc(c.EtcdClientURLs(), func(url string) bool { return url == s.self.EtcdClientURL() })
 		c.APIServer.ExtraArgs["etcd-servers"] = strings.Join(others, ",")
 		// The kubernetes Service has one port for all masters, and others may have nothing at this one yet.

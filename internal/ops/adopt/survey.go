@@ -67,7 +67,7 @@ func survey(ctx context.Context, l layout.Layout) (f plan.Facts, err error) {
 			return f, fmt.Errorf("controlPlaneEndpoint: %w", err)
 		}
 	}
-	return f, errors.Join(readNames(l, &f), readDoors(l, &f))
+	return f, errors.Join(readNames(l, &f), readEndpointConfigs(l, &f))
 }
 
 func manifestDir(l layout.Layout) string { return filepath.Join(l.Kubernetes(), "manifests") }
@@ -155,8 +155,8 @@ func readNames(l layout.Layout, f *plan.Facts) error {
 	return nil
 }
 
-// readDoors adds the files of HAProxy and keepalived.
-func readDoors(l layout.Layout, f *plan.Facts) error {
+// readEndpointConfigs adds the files of HAProxy and keepalived.
+func readEndpointConfigs(l layout.Layout, f *plan.Facts) error {
 	f.Doors = map[string]*frontdoor.Door{}
 	for _, file := range []string{"/etc/haproxy/haproxy.cfg", "/etc/keepalived/keepalived.conf"} {
 		text, err := os.ReadFile(l.Under(file))

@@ -35,7 +35,7 @@ import (
 // masters have been.
 func Undo(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
-		begin := steps.Step{Name: "turn", Do: s.turnBack}
+		begin := steps.Step{Name: "turn", Do: s.takeUndoTurn}
 		turn := []steps.Step{
 			{Name: "downgrade", Do: s.downgrade},
 			{Name: "stop", Do: s.stop},
@@ -63,8 +63,8 @@ func Undo(ctx context.Context, cfg converge.Config) (*Result, error) {
 	})
 }
 
-// turnBack refuses if kubeadm's manifests no longer fit the cluster, and otherwise waits for the turn.
-func (s *session) turnBack(ctx context.Context) (string, error) {
+// takeUndoTurn refuses if kubeadm's manifests no longer fit the cluster, and otherwise waits for the turn.
+func (s *session) takeUndoTurn(ctx context.Context) (string, error) {
 	if s.before.Stage == untouched {
 		if err := s.reach(ctx, returning); err != nil {
 			return "", err
@@ -75,7 +75,7 @@ func (s *session) turnBack(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if changed := append(plan.Departures(s.cluster, now), s.before.outgrown(s.layout)...); len(changed) > 0 {
+	if changed := append(plan.Deviations(s.cluster, now), s.before.undoBlockers(s.layout)...); len(changed) > 0 {
 		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's manifests no longer fit the cluster, which has changed in %s", strings.Join(changed, ", ")).
 			WithHint("change that back on all masters, with hactl bootstrap; or keep it: hactl adopt commit")
 	}
@@ -116,12 +116,12 @@ func (s *session) stop(ctx context.Context) (string, error) {
 	if !s.active(ctx, systemd.FileName(master.Etcd)) { // the bridge needs a quorum, which may need this member
 		return "", nil
 	}
-	return s.bridgeBack(ctx)
+	return s.startUndoBridge(ctx)
 }
 
-// bridgeBack starts the bridge, since hactl's other API servers still send pods to its port.
-func (s *session) bridgeBack(ctx context.Context) (string, error) {
-	if s.alone() {
+// startUndoBridge starts the bridge, since hactl's other API servers still send pods to its port.
+func (s *session) startUndoBridge(ctx context.Context) (string, error) {
+	if s.isOnlyMaster() {
 		return "", nil
 	}
 	return s.startBridge(ctx)
@@ -153,7 +153,7 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 	if err := s.endDowngrade(ctx); err != nil {
 		return "", err
 	}
-	return "kubeadm's pod runs the member", s.lead(ctx)
+	return "kubeadm's pod runs the member", s.moveLeader(ctx)
 }
 
 // giveBack takes etcd's data and the audit logs from the users of hactl's units, whose IDs systemd will give to
@@ -168,9 +168,9 @@ func (s *session) giveBack(ctx context.Context) {
 	}
 }
 
-// lead makes the first member that has returned the leader, while all writes still go to hactl's members.
+// moveLeader makes the first member that has returned the leader, while all writes still go to hactl's members.
 // Then the leader need not change again; see order.
-func (s *session) lead(ctx context.Context) error {
+func (s *session) moveLeader(ctx context.Context) error {
 	admin, err := s.admin()
 	if err != nil || !s.before.Last {
 		return err
@@ -182,7 +182,7 @@ func (s *session) lead(ctx context.Context) error {
 }
 
 func (s *session) returnPort(ctx context.Context) (string, error) {
-	if _, err := s.bridgeBack(ctx); err != nil { // unless stop has done it
+	if _, err := s.startUndoBridge(ctx); err != nil { // unless stop has done it
 		return "", err
 	}
 	diverted := s.diversions(localAddresses())
@@ -236,7 +236,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 	if err := s.before.restore(keyFiles(s.layout)...); err != nil {
 		return "", err
 	}
-	if err := s.leadPodsTo(ctx, s.cluster.FrontDoor.Port); err != nil { // before the bridge goes
+	if err := s.routePodsTo(ctx, s.cluster.FrontDoor.Port); err != nil { // before the bridge goes
 		return "", err
 	}
 	if api, err := kube.API(s.layout.Kubeconfig("admin")); err == nil {

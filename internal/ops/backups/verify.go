@@ -169,7 +169,7 @@ func Explain(name string, err error) error {
 		return failed.WithHint("use a newer hactl")
 	case errors.Is(err, backup.ErrCut), errors.Is(err, backup.ErrDamaged), errors.Is(err, backup.ErrNotBackup):
 		return failed.WithHint("use another backup: hactl backup ls")
-	case errors.Is(err, etcdrestore.ErrMisfit):
+	case errors.Is(err, etcdrestore.ErrChangesMismatch):
 		return failed.WithHint("begin with another backup, as DESTINATION/NAME, or restore it without --to: hactl backup ls")
 	case errors.Is(err, fs.ErrNotExist):
 		return failed.WithHint("hactl backup ls")

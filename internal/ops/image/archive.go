@@ -20,8 +20,8 @@ import (
 
 const maxDocuments = 64 << 20 // all JSON files of an archive together
 
-// errJoined is returned when another archive follows the first.
-var errJoined = errors.New("it is several archives in a row, and containerd would import only the first")
+// errConcatenated is returned when another archive follows the first.
+var errConcatenated = errors.New("it is several archives in a row, and containerd would import only the first")
 
 // uncompressed returns the tar archive in r, which may be compressed.
 func uncompressed(r io.Reader) (io.ReadCloser, error) {
@@ -110,7 +110,7 @@ func refuseSecondArchive(r io.Reader) error {
 		_, err = tar.NewReader(next).Next()
 		_ = next.Close()
 		if err == nil {
-			return errJoined
+			return errConcatenated
 		}
 	}
 	_, err := io.Copy(io.Discard, rest)

@@ -35,7 +35,7 @@ func Check(ctx context.Context, path string) (func(arch string) error, error) {
 func readFile(ctx context.Context, f *os.File) (all contents, err error) {
 	err = reread(f, func(archive io.Reader) error {
 		all, err = readArchive(ctx, archive)
-		if err != nil && !errors.Is(err, errJoined) {
+		if err != nil && !errors.Is(err, errConcatenated) {
 			return fmt.Errorf("not a tar archive, or a damaged one: %w", err)
 		}
 		return err
@@ -47,7 +47,7 @@ func readFile(ctx context.Context, f *os.File) (all contents, err error) {
 func refusal(name, arch string, err error) error {
 	hint := "copy it again, or make it with hactl image bundle or docker save"
 	switch {
-	case errors.Is(err, errJoined):
+	case errors.Is(err, errConcatenated):
 		hint = "name each archive by itself, as in hactl image import a.tar b.tar"
 	case errors.Is(err, errPlatform):
 		hint = fmt.Sprintf("hactl image bundle --arch %s; or docker build --platform linux/%[1]s, and save it again", arch)

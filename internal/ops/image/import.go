@@ -75,7 +75,7 @@ func Import(ctx context.Context, o ImportOptions) (Imported, error) {
 		return result, nil
 	}
 	dir := eviction.ImageDir("")
-	if err := checkRoom(files, dir, eviction.Reserve(dir)); err != nil {
+	if err := checkFreeSpace(files, dir, eviction.Reserve(dir)); err != nil {
 		return result, err
 	}
 	// Layers are unpacked for the snapshotter that pods use. If that is unknown, it happens at their start.

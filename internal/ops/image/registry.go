@@ -29,7 +29,7 @@ const (
 	nameAnnotation = "io.containerd.image.name"
 
 	maxDocument = 4 << 20     // the size of an index, a manifest or a configuration
-	stall       = time.Minute // how long a registry may send nothing
+	idleTimeout = time.Minute // how long a registry may send nothing
 )
 
 // document has the fields of indexes, manifests and configurations, in OCI's and Docker's formats.
@@ -57,9 +57,9 @@ func newClient() (*auth.Client, error) {
 			if err != nil {
 				return nil, err
 			}
-			return impatient{conn}, nil
+			return idleTimeoutConn{conn}, nil
 		},
-		IdleConnTimeout: stall / 2,
+		IdleConnTimeout: idleTimeout / 2,
 	})}
 	store, err := credentials.NewStoreFromDocker(credentials.StoreOptions{})
 	if err != nil {
@@ -69,11 +69,11 @@ func newClient() (*auth.Client, error) {
 	return client, nil
 }
 
-// impatient fails a read that gets nothing for stall. A download as a whole may take any time.
-type impatient struct{ net.Conn }
+// idleTimeoutConn fails a read that gets nothing for idleTimeout. A download as a whole may take any time.
+type idleTimeoutConn struct{ net.Conn }
 
-func (c impatient) Read(p []byte) (int, error) {
-	if err := c.SetReadDeadline(time.Now().Add(stall)); err != nil {
+func (c idleTimeoutConn) Read(p []byte) (int, error) {
+	if err := c.SetReadDeadline(time.Now().Add(idleTimeout)); err != nil {
 		return 0, err
 	}
 	return c.Conn.Read(p)

@@ -99,8 +99,8 @@ func (t *session) look(ctx context.Context, now time.Time) Info {
 		row.Problem = "this machine is not a master yet, so no cluster was asked"
 		return row
 	}
-	err = t.tokens.Good(ctx, text)
-	row.Confirmed = err == nil || errors.Is(err, token.ErrNotGood)
+	err = t.tokens.Verify(ctx, text)
+	row.Confirmed = err == nil || errors.Is(err, token.ErrInvalid)
 	if err != nil {
 		row.Problem = err.Error()
 		if row.Confirmed {

@@ -60,7 +60,7 @@ func ReadState(l layout.Layout, c *config.Cluster) (State, error) {
 		return o, err
 	}
 	secrets, err := master.ReadSecrets(l, c)
-	if err != nil && !errors.Is(err, master.ErrHalfSecrets) {
+	if err != nil && !errors.Is(err, master.ErrIncompleteSecrets) {
 		return o, err
 	}
 	o.CA = secrets.Fingerprint()

@@ -157,13 +157,13 @@ func (c *Candidate) participants(ctx context.Context) ([]rendezvous.Seen, <-chan
 		return nil, nil, nil
 	}
 	say := func(why string) { c.SayWaiting(why + "; one of them may be gone") }
-	err := steps.Wait{Every: pauseTime, Patience: replacedGrace, Passing: rendezvous.MayPass, Say: say}.
+	err := steps.Wait{Every: pauseTime, Patience: replacedGrace, Passing: rendezvous.Transient, Say: say}.
 		Retry(ctx, func(context.Context) error { return c.rendezvous.Conflicts() })
 	switch {
 	case err == nil:
 		seen, changed := c.rendezvous.Cards()
 		return seen, changed, nil
-	case ctx.Err() != nil && rendezvous.MayPass(err):
+	case ctx.Err() != nil && rendezvous.Transient(err):
 		return nil, nil, converge.TimedOut(ctx, err.Error(), "")
 	}
 	return nil, nil, exitcode.Errorf(exitcode.Refused, "%w", err).

@@ -218,7 +218,7 @@ func (c *Candidate) takeSlot(ctx context.Context, admin *etcdadmin.Admin) (strin
 	default:
 		return "", errNoSlot
 	}
-	room, err := etcdadmin.MakeRoom(ms, etcdconf.Peers(c.Cluster))
+	room, err := etcdadmin.RemovalsBeforeAdd(ms, etcdconf.Peers(c.Cluster))
 	if err != nil {
 		return "", err
 	}

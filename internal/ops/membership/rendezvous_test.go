@@ -57,7 +57,7 @@ type conflictUntil struct {
 
 func (c conflictUntil) Conflicts() error {
 	if time.Now().Before(c.end) {
-		return errors.Join(rendezvous.Conflict{MayPass: true}, c.conflict)
+		return errors.Join(rendezvous.Conflict{Transient: true}, c.conflict)
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, end := candidate(converge.Config{Progress: io.Discard}), time.Now().Add(c.lasts)
-			r.rendezvous = conflictUntil{conflict: rendezvous.Conflict{MayPass: c.mayPass}, end: end}
+			r.rendezvous = conflictUntil{conflict: rendezvous.Conflict{Transient: c.mayPass}, end: end}
 			if _, _, err := r.participants(t.Context()); (err != nil) != c.refused || time.Now().Before(end) != c.refused {
 				t.Errorf("%s: %v, %v before it had passed", c.what, err, time.Until(end))
 			}

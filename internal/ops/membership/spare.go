@@ -48,7 +48,7 @@ func hasSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master,
 	if !c.HasSpares() {
 		return true
 	}
-	mine, others := etcdadmin.Seated(ms, c, self.Name)
+	mine, others := etcdadmin.Membership(ms, c, self.Name)
 	return mine || (wasMember || !self.Spare) && others < c.Seats()
 }
 
@@ -117,7 +117,7 @@ func lostFor(w api.Witnesses, ms []etcdadmin.MemberStatus, lost string, d time.D
 // freeSlot returns the step that frees the lost master's slot for self; nil if it is free
 // already. It refuses to remove a master that answers, or without which self could not join.
 func freeSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master, lost string) (remove *etcdadmin.Step, err error) {
-	mine, others := etcdadmin.Seated(ms, c, self.Name)
+	mine, others := etcdadmin.Membership(ms, c, self.Name)
 	if mine {
 		return nil, nil // a previous run was interrupted after it had joined
 	}

@@ -22,7 +22,7 @@ type Master struct {
 	// Spare is true if it says that it was never a member, in a cluster with spares: it has no
 	// data, and has lost none. A silent spare may have replaced a master since it was last heard.
 	Spare bool `json:"spare,omitempty"`
-	etcddata.Holding
+	etcddata.DataStatus
 	Leader   string `json:"leader,omitempty"`   // the leader that its member follows
 	Revision int64  `json:"revision,omitempty"` // of its member's store; zero: unknown, since the member does not serve
 }
@@ -70,9 +70,9 @@ func Assess(ms []Master, lost []string, commands layout.Commands) (Finding, erro
 	}
 	slices.SortStableFunc(left, func(a, b Master) int {
 		switch {
-		case a.Newer(b.Holding):
+		case a.Newer(b.DataStatus):
 			return -1
-		case b.Newer(a.Holding):
+		case b.Newer(a.DataStatus):
 			return 1
 		}
 		return 0
@@ -143,7 +143,7 @@ func overtaken(m Master, ms []Master) bool {
 	return slices.ContainsFunc(ms, func(o Master) bool { return o.Answers && hasData(o) && slices.Contains(o.Ancestors, m.ClusterID) })
 }
 
-func hasData(m Master) bool { return m.State == etcddata.DataWhole }
+func hasData(m Master) bool { return m.State == etcddata.DataIntact }
 
 func names(ms []Master) []string {
 	var out []string

@@ -17,19 +17,19 @@ var voters = []string{"a1", "a2", "a3", "a4", "a5"}
 
 // holding returns a master of a cluster with n members whose log ends at the given entry.
 func holding(name string, n int, term, index uint64) Master {
-	return Master{Name: name, Answers: true, Holding: etcddata.Holding{
-		State: etcddata.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Term: term, Index: index, Voters: voters[:n],
+	return Master{Name: name, Answers: true, DataStatus: etcddata.DataStatus{
+		State: etcddata.DataIntact, MemberID: "a" + name[1:], ClusterID: "c1", Term: term, Index: index, Voters: voters[:n],
 	}}
 }
 
 func silent(name string) Master { return Master{Name: name, Error: "connection refused"} }
 
 func empty(name string) Master {
-	return Master{Name: name, Answers: true, Holding: etcddata.Holding{State: etcddata.DataLost, MemberID: "a" + name[1:], ClusterID: "c1"}}
+	return Master{Name: name, Answers: true, DataStatus: etcddata.DataStatus{State: etcddata.DataLost, MemberID: "a" + name[1:], ClusterID: "c1"}}
 }
 
 func spare(name string) Master {
-	return Master{Name: name, Answers: true, Spare: true, Holding: etcddata.Holding{State: etcddata.DataNone}}
+	return Master{Name: name, Answers: true, Spare: true, DataStatus: etcddata.DataStatus{State: etcddata.DataNone}}
 }
 
 func of(m Master, cluster string, ancestors ...string) Master {
@@ -44,8 +44,8 @@ func follows(m Master, leader string) Master {
 
 // unread returns a master whose member answers, but whose agent does not.
 func unread(name string) Master {
-	return Master{Name: name, Answers: true, Error: "connection refused", Holding: etcddata.Holding{
-		State: etcddata.DataWhole, MemberID: "a" + name[1:], ClusterID: "c1", Committed: 40,
+	return Master{Name: name, Answers: true, Error: "connection refused", DataStatus: etcddata.DataStatus{
+		State: etcddata.DataIntact, MemberID: "a" + name[1:], ClusterID: "c1", Committed: 40,
 	}}
 }
 
@@ -172,17 +172,17 @@ func errText(err error) string {
 
 // A leader that has just lost the others still leads for a moment, and is asked again.
 func TestALeaderWithoutFollowers(t *testing.T) {
-	whole := etcddata.Holding{State: etcddata.DataWhole}
-	lost := etcddata.Holding{State: etcddata.DataLost}
+	whole := etcddata.DataStatus{State: etcddata.DataIntact}
+	lost := etcddata.DataStatus{State: etcddata.DataLost}
 	for name, c := range map[string]struct {
 		ms   []Master
 		want bool
 	}{
-		"the others' data are gone":  {[]Master{{Answers: true, Holding: whole, Leader: "m1"}, {Answers: true, Holding: lost}, {Answers: true, Holding: lost}}, true},
-		"the others do not answer":   {[]Master{{Answers: true, Holding: whole, Leader: "m1"}, {}, {}}, true},
-		"one of the others is there": {[]Master{{Answers: true, Holding: whole, Leader: "m1"}, {Answers: true, Holding: whole}, {}}, false},
-		"a spare is no voter":        {[]Master{{Answers: true, Holding: whole, Leader: "m1"}, {Answers: true, Holding: whole}, {}, {Answers: true, Spare: true}}, false},
-		"nobody leads":               {[]Master{{Answers: true, Holding: whole}, {}, {}}, false},
+		"the others' data are gone":  {[]Master{{Answers: true, DataStatus: whole, Leader: "m1"}, {Answers: true, DataStatus: lost}, {Answers: true, DataStatus: lost}}, true},
+		"the others do not answer":   {[]Master{{Answers: true, DataStatus: whole, Leader: "m1"}, {}, {}}, true},
+		"one of the others is there": {[]Master{{Answers: true, DataStatus: whole, Leader: "m1"}, {Answers: true, DataStatus: whole}, {}}, false},
+		"a spare is no voter":        {[]Master{{Answers: true, DataStatus: whole, Leader: "m1"}, {Answers: true, DataStatus: whole}, {}, {Answers: true, Spare: true}}, false},
+		"nobody leads":               {[]Master{{Answers: true, DataStatus: whole}, {}, {}}, false},
 	} {
 		if got := leadsWithoutQuorum(c.ms); got != c.want {
 			t.Errorf("%s: %v", name, got)
@@ -192,8 +192,8 @@ func TestALeaderWithoutFollowers(t *testing.T) {
 
 // systemd does not run the masters of hactl dev.
 func TestRecoverHintsForDev(t *testing.T) {
-	whole := etcddata.Holding{State: etcddata.DataWhole}
-	ms := []Master{{Name: "m1", Answers: true, Holding: whole}, {Name: "m2", Answers: true, Holding: whole}, {Name: "m3"}}
+	whole := etcddata.DataStatus{State: etcddata.DataIntact}
+	ms := []Master{{Name: "m1", Answers: true, DataStatus: whole}, {Name: "m2", Answers: true, DataStatus: whole}, {Name: "m3"}}
 	for dir, want := range map[string]string{
 		"":   "start etcd on each of them: systemctl start hactl-etcd; hactl status",
 		"/d": "start etcd on each of them: hactl dev start MASTER --dir /d; hactl dev status --dir /d",

@@ -217,7 +217,7 @@ func checkHasAllWrites(ms []Master, name string) error {
 	votes := 1
 	for _, m := range others {
 		stopped := m.Error == "" && m.Revision == 0
-		if stopped && slices.Contains(self.Voters, m.MemberID) && !m.Newer(self.Holding) {
+		if stopped && slices.Contains(self.Voters, m.MemberID) && !m.Newer(self.DataStatus) {
 			votes++
 		}
 	}

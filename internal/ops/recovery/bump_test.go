@@ -34,7 +34,7 @@ func withAgents(t *testing.T, c *config.Cluster, hosts []*host) (on []Config) {
 		on = append(on, Config{Cluster: c, Layout: h.l, Self: h.name, Manager: startAgent(t, c, h), Say: t.Logf})
 		m, _ := c.MasterByName(h.name)
 		testwait.For(t, "the agent of "+h.name, patience, func() error {
-			_, err := api.HoldingOf(t.Context(), c, h.l, m)
+			_, err := api.DataStatusOf(t.Context(), c, h.l, m)
 			return err
 		})
 	}
@@ -340,7 +340,7 @@ func TestWhoHasAllWrites(t *testing.T) {
 		"this one is no voter":        func(m, _ *Master) { m.MemberID = "d" },
 	} {
 		voter := func(id string) Master {
-			return Master{Name: id, Holding: etcddata.Holding{State: etcddata.DataWhole, MemberID: id, Term: 2, Index: 9, Voters: []string{"a", "b", "c"}}}
+			return Master{Name: id, DataStatus: etcddata.DataStatus{State: etcddata.DataIntact, MemberID: id, Term: 2, Index: 9, Voters: []string{"a", "b", "c"}}}
 		}
 		ms := []Master{voter("a"), voter("b"), {Name: "c"}}
 		change(&ms[0], &ms[1])

@@ -28,7 +28,7 @@ func TestTheClockFellBack(t *testing.T) {
 	emptyDatabase(t, datadir.ToBackendFileName(scratchDir(l)))
 
 	written := time.Now().Add(time.Hour).UTC().Truncate(time.Second)
-	r.old = etcddata.Holding{ClusterID: "a", Written: written}
+	r.old = etcddata.DataStatus{ClusterID: "a", Written: written}
 	must.Get(r.prepare(t.Context()))(t)
 	must.Get(r.move(t.Context()))(t)
 	g, err := etcddata.ReadGeneration(l.State())

@@ -24,7 +24,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 	if r.UseDamaged {
 		ms = slices.Clone(ms)
 		if i := slices.IndexFunc(ms, func(m Master) bool { return m.Name == r.Self && m.Differs }); i >= 0 {
-			ms[i].State = etcddata.DataWhole
+			ms[i].State = etcddata.DataIntact
 		}
 		return Assess(ms, r.Lost, r.Layout.Commands())
 	}
@@ -52,7 +52,7 @@ func (r *run) assess(ctx context.Context, ms []Master) (Finding, error) {
 // checkReplayed refuses data in which an alarm names this member. A member that does not serve could
 // not report that before. It is recorded, so that the next attempt chooses another master.
 func (r *run) checkReplayed(replay *etcdrestore.Replay) error {
-	if !replay.Accused || r.UseDamaged {
+	if !replay.CorruptAlarm || r.UseDamaged {
 		return nil
 	}
 	return errors.Join(refused("the data of %s is damaged: %s", r.Self, corruptAlarm).WithHint(chooseAgain),

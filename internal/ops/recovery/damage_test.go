@@ -75,7 +75,7 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 	if _, err := Run(t.Context(), cfg); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("got %v, want a refusal", err)
 	}
-	if h := etcddata.ReadHolding(bad.l.State(), bad.l.EtcdData()); !h.Differs {
+	if h := etcddata.ReadDataStatus(bad.l.State(), bad.l.EtcdData()); !h.Differs {
 		t.Errorf("it is not remembered: %+v", h)
 	}
 	find(cfg, "", "the data of m1 is damaged")

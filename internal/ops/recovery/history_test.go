@@ -100,13 +100,13 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 		}
 		return nil
 	})
-	before := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())
+	before := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())
 	_, err := Run(t.Context(), on5)
 	var refused *exitcode.Error
 	if !errors.As(err, &refused) || refused.Code != exitcode.Refused || refused.Hint != "on m4: hactl recover --lost m1,m2,m3" {
 		t.Fatalf("on the master with older data: %v", err)
 	}
-	if now := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
+	if now := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 	if err := past.Recovered(kept, func() (int64, error) {

@@ -70,7 +70,7 @@ func Ahead(ms []Master, name string) []string {
 		return nil
 	}
 	return names(slices.DeleteFunc(slices.Clone(ms), func(m Master) bool {
-		return m.Diverged == "" || m.ClusterID != ms[i].ClusterID || !m.Newer(ms[i].Holding)
+		return m.Diverged == "" || m.ClusterID != ms[i].ClusterID || !m.Newer(ms[i].DataStatus)
 	}))
 }
 
@@ -107,7 +107,7 @@ func rejoin(ctx context.Context, cfg Config, ms []Master, keep []string) ([]Mast
 	for _, m := range ms {
 		to, _ := cfg.Cluster.MasterByName(m.Name)
 		was[m.Name] = m.MemberID
-		err := api.OrderDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: keep})
+		err := api.RequestDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: keep})
 		if err != nil && !strings.Contains(err.Error(), etcddata.ErrOtherMember.Error()) { // or its agent has not waited for the order
 			errs = append(errs, fmt.Errorf("tell the agent of %s: %w", m.Name, err))
 		}

@@ -9,7 +9,7 @@ import (
 
 func TestChoose(t *testing.T) {
 	in := func(name, cluster, leader, diverged string) Master {
-		return Master{Name: name, Answers: true, Leader: leader, Holding: etcddata.Holding{State: etcddata.DataWhole, MemberID: name, ClusterID: cluster, Diverged: diverged}}
+		return Master{Name: name, Answers: true, Leader: leader, DataStatus: etcddata.DataStatus{State: etcddata.DataIntact, MemberID: name, ClusterID: cluster, Diverged: diverged}}
 	}
 	split := []Master{in("m1", "b", "m1", ""), in("m2", "a", "m2", ""), in("m3", "a", "m2", "")}
 	forked := []Master{in("m1", "a", "m1", ""), in("m2", "a", "m1", ""), in("m3", "a", "", "it has writes")}
@@ -36,7 +36,7 @@ func TestChoose(t *testing.T) {
 
 func TestAhead(t *testing.T) {
 	at := func(name string, index uint64, diverged string) Master {
-		return Master{Name: name, Holding: etcddata.Holding{ClusterID: "a", Term: 2, Index: index, Diverged: diverged}}
+		return Master{Name: name, DataStatus: etcddata.DataStatus{ClusterID: "a", Term: 2, Index: index, Diverged: diverged}}
 	}
 	ms := []Master{at("m1", 90, ""), at("m2", 90, ""), at("m3", 5, ""), at("m4", 10, "it has writes"), at("m5", 20, "it has writes")}
 	for keep, want := range map[string]string{"m3": "[]", "m4": "[m5]", "m5": "[]"} {

@@ -91,7 +91,7 @@ type run struct {
 	Config
 	etcd     etcdconf.Config
 	runner   *steps.Runner
-	old      etcddata.Holding      // the data that is replaced
+	old      etcddata.DataStatus   // the data that is replaced
 	prepared *etcdrestore.Prepared // the data that replaces it
 	done     Recovered
 
@@ -105,8 +105,8 @@ type journal struct {
 	To   string `json:"to"`   // the new one's
 
 	// A bump also records the old data, and Config.seen.
-	Bumps *etcddata.Holding `json:"bumps,omitempty"`
-	Seen  int64             `json:"seen,omitempty"`
+	Bumps *etcddata.DataStatus `json:"bumps,omitempty"`
+	Seen  int64                `json:"seen,omitempty"`
 }
 
 func newRun(cfg Config) (*run, error) {
@@ -180,9 +180,9 @@ const (
 )
 
 func (j journal) interruption(l layout.Layout) interruption {
-	h := etcddata.ReadHolding(l.State(), l.EtcdData())
+	h := etcddata.ReadDataStatus(l.State(), l.EtcdData())
 	switch {
-	case h.State == etcddata.DataWhole && h.ClusterID == j.To && len(h.Voters) == 1:
+	case h.State == etcddata.DataIntact && h.ClusterID == j.To && len(h.Voters) == 1:
 		return beforeStart
 	case etcdrestore.HalfExchanged(l.State(), l.EtcdData()) && (h.ClusterID == j.From || h.ClusterID == j.To):
 		return whileMoving
@@ -257,7 +257,7 @@ func (r *run) resume(ctx context.Context) (Recovered, error) {
 		return none, r.dropJournal()
 	case beforeStart:
 		r.Say("continuing the interrupted recovery")
-		h := etcddata.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+		h := etcddata.ReadDataStatus(r.etcd.StateDir, r.etcd.DataDir)
 		return Recovered{Restored: etcdrestore.Restored{MemberID: h.MemberID, ClusterID: h.ClusterID, Aside: r.aside(j.From)}}, nil
 	}
 	aside := r.aside(j.From)
@@ -363,7 +363,7 @@ func (r *run) prepare(context.Context) (string, error) {
 	r.prepared, err = etcdrestore.Prepare(r.etcd, etcdrestore.Source{
 		Database: db, Cause: etcddata.Recovering, From: r.Self, Written: r.old.Written, Continues: r.continues, Seen: r.seen,
 		Ancestors:  append([]string{r.old.ClusterID}, r.old.Ancestors...),
-		Unlabelled: pki.Elsewhere(r.Layout.PKI(), "ca.key"),
+		Unlabelled: pki.HasExternalKey(r.Layout.PKI(), "ca.key"),
 	})
 	if err == nil {
 		err = mounts.Remove(scratchDir(r.Layout)) // the new member needs the space
@@ -406,7 +406,7 @@ func (r *run) replay(ctx context.Context) (string, error) {
 		return "", r.explainReplay(err)
 	}
 	defer replay.Close()
-	r.old = etcddata.ReadHolding(r.etcd.StateDir, r.etcd.DataDir)
+	r.old = etcddata.ReadDataStatus(r.etcd.StateDir, r.etcd.DataDir)
 	if err := r.checkReplayed(replay); err != nil {
 		return "", err
 	}

@@ -388,7 +388,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	m5.end(syscall.SIGKILL)
 	put(t, cl, "m4 alone")
 	testwait.For(t, "m4 to have more", patience, func() error {
-		if !etcddata.ReadHolding(m4.l.State(), m4.l.EtcdData()).Newer(etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())) {
+		if !etcddata.ReadDataStatus(m4.l.State(), m4.l.EtcdData()).Newer(etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())) {
 			return errors.New("not yet")
 		}
 		return nil
@@ -400,7 +400,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	if err := os.Rename(m4.l.EtcdData(), away); err != nil {
 		t.Fatal(err)
 	}
-	before := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData())
+	before := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())
 	_, err := Run(t.Context(), Config{
 		Cluster: c, Layout: m5.l, Self: m5.name, Locals: map[string]layout.Layout{m4.name: m4.l, m5.name: m5.l},
 		Lost: []string{"m1", "m2", "m3"}, Manager: m5, Say: t.Logf,
@@ -419,7 +419,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 		t.Error("etcd was not started again")
 	}
 	m5.end(syscall.SIGKILL)
-	if now := etcddata.ReadHolding(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || Begun(m5.l) {
+	if now := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || Begun(m5.l) {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 }
@@ -555,7 +555,7 @@ func TestKilledAnywhere(t *testing.T) {
 // restore the data from before the recovery, nor skip the question before the next one.
 func outlived(t *testing.T, cfg Config) {
 	t.Helper()
-	now := etcddata.ReadHolding(cfg.Layout.State(), cfg.Layout.EtcdData())
+	now := etcddata.ReadDataStatus(cfg.Layout.State(), cfg.Layout.EtcdData())
 	leave := func(j journal) {
 		if err := j.write(cfg.Layout); err != nil {
 			t.Fatal(err)
@@ -585,7 +585,7 @@ func outlived(t *testing.T, cfg Config) {
 	if _, err := Run(t.Context(), cfg); err == nil || !strings.Contains(err.Error(), "no master that answers has any data") {
 		t.Errorf("with the new data lost: %v", err)
 	}
-	if dir := cfg.Layout.EtcdData(); etcddata.ReadHolding(cfg.Layout.State(), dir).State != etcddata.DataLost {
+	if dir := cfg.Layout.EtcdData(); etcddata.ReadDataStatus(cfg.Layout.State(), dir).State != etcddata.DataLost {
 		t.Errorf("old data came back to %s", dir)
 	}
 }

@@ -64,9 +64,9 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 	go func() { served <- etcdadmin.Observe(ctx, []string{m.EtcdClientURL()}, conf)[0] }()
 	out := Master{Name: m.Name}
 	if at, here := locals[m.Name]; here {
-		out.Answers, out.Holding = true, etcddata.ReadHolding(at.State(), at.EtcdData())
-	} else if h, err := api.HoldingOf(ctx, c, l, m); err == nil {
-		out.Answers, out.Holding = true, h
+		out.Answers, out.DataStatus = true, etcddata.ReadDataStatus(at.State(), at.EtcdData())
+	} else if h, err := api.DataStatusOf(ctx, c, l, m); err == nil {
+		out.Answers, out.DataStatus = true, h
 	} else {
 		if asked, ok := errors.AsType[*url.Error](err); ok {
 			err = asked.Err // the error need not name the master
@@ -83,7 +83,7 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 	out.Leader, out.Revision = st.LeaderID, st.Revision
 	if !out.Answers { // its member does not say how its log ends
 		out.Answers = true
-		out.Holding = etcddata.Holding{State: etcddata.DataWhole, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
+		out.DataStatus = etcddata.DataStatus{State: etcddata.DataIntact, MemberID: st.IDText, ClusterID: st.ClusterID, Committed: st.Index}
 	}
 	if hasData(out) && slices.Contains(st.Alarms, etcdadmin.Corrupt) {
 		out.State, out.Differs, out.Why = etcddata.DataDamaged, true, corruptAlarm

@@ -27,7 +27,7 @@ func (s *Source) Prepare(ctx context.Context, member etcdconf.Config) (*etcdrest
 	defer context.AfterFunc(ctx, stop)()
 	src := etcdrestore.Source{
 		Database: s.database(from), Size: s.Manifest.Size, Cause: etcddata.Restoring, From: s.ID,
-		Trial: s.trial, Unlabelled: master.CAElsewhereIn(s.Secrets),
+		Trial: s.trial, Unlabelled: master.HasExternalCA(s.Secrets),
 	}
 	if s.point != nil {
 		src.Changes = s.point.Changes(ctx)

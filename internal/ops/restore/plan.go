@@ -126,7 +126,7 @@ func (r *run) refuseAmbiguousNewest() error {
 	}
 	own, err := etcddata.ReadGeneration(r.layout.State())
 	state, _ := etcddata.InspectData(r.layout.State(), r.layout.EtcdData())
-	if err != nil || own.Cause != etcddata.Restoring || time.Since(own.Began) > repeatWindow || own.ClusterID != r.src.Manifest.EtcdID || state != etcddata.DataWhole {
+	if err != nil || own.Cause != etcddata.Restoring || time.Since(own.Began) > repeatWindow || own.ClusterID != r.src.Manifest.EtcdID || state != etcddata.DataIntact {
 		return nil //nolint:nilerr // a machine without a generation is not a member
 	}
 	destination := ""

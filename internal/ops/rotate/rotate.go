@@ -136,7 +136,7 @@ func (k key) move(ctx context.Context, r *session) error {
 		return err
 	}
 	err = rotation.Rotation{
-		Store: r.store, Masters: r.participants, By: r.self, Say: r.say, Pause: k.pause, Afresh: k.afresh,
+		Store: r.store, Masters: r.participants, By: r.self, Say: r.say, Pause: k.pause, StartOver: k.afresh,
 		Begin: func() (rotation.Spec, error) { return o, nil },
 		Renew: func(ctx context.Context, o rotation.Spec) (string, error) { return k.renew(ctx, r, o) },
 	}.Run(ctx)

@@ -123,7 +123,7 @@ func (r *session) ready(ctx context.Context) error {
 	refuse := func(_ context.Context, away error) error {
 		hint, lost := "hactl status"+r.Layout.RootFlag(), r.seen.Lost()
 		for _, name := range lost {
-			hint += "; " + r.seen.TakeOut(name)
+			hint += "; " + r.seen.RemovalHint(name)
 		}
 		if len(lost) > 0 && r.Layout.Root != "" {
 			hint += "; hactl needs" + r.Layout.RootFlag() + " there, too"

@@ -42,7 +42,7 @@ func Decide(r Record, now time.Time) Next {
 	if next.Part == Programs {
 		return next // this affects no running program, so it need not wait
 	}
-	if until := r.restUntil(next.Master); now.Before(until) {
+	if until := r.earliestStart(next.Master); now.Before(until) {
 		return Next{Do: Wait, Master: next.Master, Part: next.Part, Until: until, Why: "the previous master must keep working until then"}
 	}
 	if until := r.Window.Opens(now); now.Before(until) {
@@ -95,9 +95,9 @@ func (r Record) done(m Master, part Part) bool {
 	}
 }
 
-// restUntil returns when the master next may begin, which depends on when the one before it has
+// earliestStart returns when the master next may begin, which depends on when the one before it has
 // changed.
-func (r Record) restUntil(next string) time.Time {
+func (r Record) earliestStart(next string) time.Time {
 	var last Master
 	changed := 0
 	for _, master := range r.Masters {

@@ -70,7 +70,7 @@ func TestOrder(t *testing.T) {
 	if _, err := half.Begin("m2", friday.Add(canary)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := half.Rollback("somebody", friday); !errors.Is(err, ErrAtWork) {
+	if _, err := half.Rollback("somebody", friday); !errors.Is(err, ErrPartInProgress) {
 		t.Errorf("back while m2 is at work: %v", err)
 	}
 	// If a part failed, and its way back, too, that master changes again in both directions.

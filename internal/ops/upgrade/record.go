@@ -143,15 +143,15 @@ func NewHactl(from, to string, masters []string, runs map[string]string) Record 
 	return r
 }
 
-// ErrAtWork is returned while a part is in progress.
-var ErrAtWork = errors.New("a master is at work")
+// ErrPartInProgress is returned while a part is in progress.
+var ErrPartInProgress = errors.New("a master is at work")
 
 // Rollback returns the record of the rollback, which returns everything that runs the new version to
 // the old one. by is the user who started it. The masters in down, whose API server is down, go
 // first, and the others in reverse order.
 func (r Record) Rollback(by string, now time.Time, down ...string) (Record, error) {
 	if r.Doing != nil {
-		return r, ErrAtWork
+		return r, ErrPartInProgress
 	}
 	back := Record{Format: r.Format, Program: r.Program, From: r.To, To: r.From, By: by, Began: now, IsRollback: !r.IsRollback, Masters: slices.Clone(r.Masters)}
 	back.Emulate(r.Emulates)

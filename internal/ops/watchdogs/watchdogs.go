@@ -54,14 +54,14 @@ func Status(ctx context.Context, o Options) (*Report, error) {
 // Pause tells the watchdogs to restart nothing.
 func Pause(ctx context.Context, o Options) (*Report, error) {
 	return call(ctx, o, func(ctx context.Context, c *api.Client) (*api.WatchdogStatus, error) {
-		return c.PauseWatchdog(ctx, api.PauseOrder{Unit: o.Unit, Seconds: o.For.Seconds(), By: o.By})
+		return c.PauseWatchdog(ctx, api.PauseRequest{Unit: o.Unit, Seconds: o.For.Seconds(), By: o.By})
 	})
 }
 
 // Resume ends a pause.
 func Resume(ctx context.Context, o Options) (*Report, error) {
 	return call(ctx, o, func(ctx context.Context, c *api.Client) (*api.WatchdogStatus, error) {
-		return c.ResumeWatchdog(ctx, api.PauseOrder{Unit: o.Unit, By: o.By})
+		return c.ResumeWatchdog(ctx, api.PauseRequest{Unit: o.Unit, By: o.By})
 	})
 }
 

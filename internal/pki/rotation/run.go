@@ -18,8 +18,8 @@ type Rotation struct {
 	By      string // the name of this master
 	// Begin returns the first spec of a new rotation.
 	Begin func() (Spec, error)
-	// Afresh replaces an interrupted rotation by a new one, which is safe only if masters keep all earlier keys.
-	Afresh bool
+	// StartOver replaces an interrupted rotation by a new one, which is safe only if masters keep all earlier keys.
+	StartOver bool
 	// Pause changes Spec.Pause; nil: it stays as it is.
 	Pause *time.Duration
 	// Renew replaces what still depends on the old key, and returns what is left. It is called
@@ -120,7 +120,7 @@ func (r *Rotation) open(ctx context.Context) (Spec, int64, error) {
 		return Spec{}, 0, err
 	}
 	var o Spec
-	if last.Value != nil && last.Value.Stage != Done && !r.Afresh {
+	if last.Value != nil && last.Value.Stage != Done && !r.StartOver {
 		o = last.Value.reopened(last.Cluster)
 		r.say(fmt.Sprintf("continuing the rotation that %s was running at %s", last.Value.By, last.Value.At.Format(time.RFC3339)))
 	} else if o, err = r.Begin(); err != nil {

@@ -16,8 +16,8 @@ import (
 // Key is the spec's key in etcd.
 const Key = layout.KeyToken
 
-// ErrNotGood is returned, wrapped, by Good for a token that was replaced or revoked.
-var ErrNotGood = errors.New("the token was replaced or revoked")
+// ErrInvalid is returned, wrapped, by Verify for a token that was replaced or revoked.
+var ErrInvalid = errors.New("the token was replaced or revoked")
 
 // Store reads and writes the spec in etcd.
 type Store struct {
@@ -46,9 +46,9 @@ func (s *Store) Get(ctx context.Context) (*Spec, error) {
 	return &e.Value, nil
 }
 
-// Good returns nil if text is the token in etcd, or if etcd never had one. It returns ErrNotGood,
+// Verify returns nil if text is the token in etcd, or if etcd never had one. It returns ErrInvalid,
 // wrapped, if etcd has another token or none, and any other error if etcd does not answer.
-func (s *Store) Good(ctx context.Context, text string) error {
+func (s *Store) Verify(ctx context.Context, text string) error {
 	o, err := s.Get(ctx)
 	switch {
 	case err != nil:
@@ -56,9 +56,9 @@ func (s *Store) Good(ctx context.Context, text string) error {
 	case o == nil || o.Token == text:
 		return nil
 	case o.Revoked():
-		return fmt.Errorf("%w (revoked on %s at %s)", ErrNotGood, o.By, o.At.UTC().Format(time.RFC3339))
+		return fmt.Errorf("%w (revoked on %s at %s)", ErrInvalid, o.By, o.At.UTC().Format(time.RFC3339))
 	default:
-		return fmt.Errorf("%w (replaced on %s at %s)", ErrNotGood, o.By, o.At.UTC().Format(time.RFC3339))
+		return fmt.Errorf("%w (replaced on %s at %s)", ErrInvalid, o.By, o.At.UTC().Format(time.RFC3339))
 	}
 }
 

@@ -104,7 +104,7 @@ func TestGood(t *testing.T) {
 	a, b := pki.NewToken(time.Time{}), pki.NewToken(time.Time{})
 	good := func(want error, text, when string) {
 		t.Helper()
-		if err := s.Good(ctx, text); !errors.Is(err, want) || (want == nil) != (err == nil) {
+		if err := s.Verify(ctx, text); !errors.Is(err, want) || (want == nil) != (err == nil) {
 			t.Errorf("%s: %v, want %v", when, err, want)
 		} else if err != nil && strings.Contains(err.Error(), text[8:20]) {
 			t.Errorf("%s: the error shows the token", when)
@@ -112,10 +112,10 @@ func TestGood(t *testing.T) {
 	}
 	good(nil, a, "before any order")
 	put(t, s, Spec{Token: b, At: time.Now(), By: "m1"})
-	good(ErrNotGood, a, "replaced")
+	good(ErrInvalid, a, "replaced")
 	good(nil, b, "the new one")
 	put(t, s, Spec{At: time.Now(), By: "m1"})
-	good(ErrNotGood, b, "revoked")
+	good(ErrInvalid, b, "revoked")
 	if _, err := etcd.Client().Put(ctx, Key, "rubbish"); err != nil {
 		t.Fatal(err)
 	}
@@ -123,7 +123,7 @@ func TestGood(t *testing.T) {
 	etcd.Members[0].Stop()
 	short, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	if err := s.Good(short, b); err == nil || errors.Is(err, ErrNotGood) {
+	if err := s.Verify(short, b); err == nil || errors.Is(err, ErrInvalid) {
 		t.Errorf("without etcd: %v", err)
 	}
 }

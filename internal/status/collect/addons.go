@@ -44,6 +44,6 @@ func (c *Collector) anyMember() (*clientv3.Client, error) {
 		return nil, err
 	}
 	return etcdclient.New(etcdclient.Config{
-		Endpoints: c.cfg.Cluster.EtcdClientURLs(), TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
+		Endpoints: c.cfg.Cluster.EtcdClientURLs(), TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
 	})
 }

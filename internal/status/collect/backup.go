@@ -32,7 +32,7 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 	for _, url := range c.cfg.Cluster.EtcdClientURLs() {
 		wg.Go(func() {
 			client, err := etcdclient.New(etcdclient.Config{
-				Endpoints: []string{url}, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(atOnce)},
+				Endpoints: []string{url}, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
 			})
 			if err != nil {
 				return // use the members that answer
@@ -53,8 +53,8 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 	return BackupsOf(c.cfg.Cluster.Etcd.Backup, newest)
 }
 
-// atOnce makes calls to a member that is down fail without waiting for it.
-func atOnce(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+// failFast makes calls to a member that is down fail without waiting for it.
+func failFast(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	return invoke(ctx, method, req, reply, conn, append(opts, grpc.WaitForReady(false))...)
 }
 

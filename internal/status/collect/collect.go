@@ -24,8 +24,8 @@ const (
 // limits would report a cluster that works as down.
 const overloadFactor = 5
 
-// stretch returns the factor for the time limits. overloaded may be nil.
-func stretch(overloaded func() bool) time.Duration {
+// timeoutFactor returns the factor for the time limits. overloaded may be nil.
+func timeoutFactor(overloaded func() bool) time.Duration {
 	if overloaded != nil && overloaded() {
 		return overloadFactor
 	}
@@ -96,9 +96,9 @@ func New(cfg Config) (*Collector, error) {
 // Timeout, or five times that on an overloaded machine. If an overload begins during a report that
 // takes long enough to have missed an answer, it asks once more, with the longer limits.
 func (c *Collector) Report(ctx context.Context) *status.Report {
-	factor, began := stretch(c.cfg.Overloaded), time.Now()
+	factor, began := timeoutFactor(c.cfg.Overloaded), time.Now()
 	r := c.report(ctx, factor)
-	if time.Since(began) >= c.call && stretch(c.cfg.Overloaded) > factor {
+	if time.Since(began) >= c.call && timeoutFactor(c.cfg.Overloaded) > factor {
 		if again := c.report(ctx, overloadFactor); ctx.Err() == nil {
 			return again
 		}
@@ -131,7 +131,7 @@ func (c Collector) report(ctx context.Context, factor time.Duration) *status.Rep
 	wg.Go(func() { r.Maintenance = c.maintenance(ctx) })
 	if c.cfg.FrontDoor != "" {
 		wg.Go(func() {
-			a := probes.through(ctx, c.cfg.FrontDoor)
+			a := probes.viaBalancer(ctx, c.cfg.FrontDoor)
 			r.FrontDoor = &status.FrontDoor{Address: c.cfg.FrontDoor, Serving: a.ok, Why: a.why, Latency: status.In(a.took)}
 		})
 	}
@@ -148,7 +148,7 @@ func (c Collector) report(ctx context.Context, factor time.Duration) *status.Rep
 			r.APIServers[i] = a
 		})
 		wg.Go(func() {
-			a := probes.through(ctx, cl.BalancerAddress(m))
+			a := probes.viaBalancer(ctx, cl.BalancerAddress(m))
 			r.Balancers[i] = status.Balancer{
 				Name: m.Name, Address: cl.BalancerAddress(m), Serving: a.ok, Why: a.why, Latency: status.In(a.took),
 			}

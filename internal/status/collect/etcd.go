@@ -25,12 +25,12 @@ type etcdFacts struct {
 func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) {
 	conf, err := c.etcdTLS()
 	if err != nil {
-		return unasked(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")
+		return unknownEtcd(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")
 	}
 	urls := c.cfg.Cluster.EtcdClientURLs()
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: urls, TLS: conf})
 	if err != nil {
-		return unasked(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")
+		return unknownEtcd(c.cfg.Cluster, err), listed(c.cfg.Cluster, nil, "")
 	}
 	defer func() { _ = client.Close() }()
 

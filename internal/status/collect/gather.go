@@ -44,7 +44,7 @@ type Sources struct {
 // Gather calls all sources at the same time. Errors and sources that hang are listed in the
 // node's Errors, and do not affect the other answers.
 func Gather(ctx context.Context, s Sources) *status.Node {
-	ctx, cancel := context.WithTimeout(ctx, stretch(s.Overloaded)*SourceTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeoutFactor(s.Overloaded)*SourceTimeout)
 	defer cancel()
 	g := &gathering{errs: map[string]string{}}
 	n := &status.Node{Name: s.Name, Address: s.Address, Version: s.Version, Outside: s.Outside, OwnEtcd: s.OwnEtcd}
@@ -57,15 +57,15 @@ func Gather(ctx context.Context, s Sources) *status.Node {
 	if len(g.errs) > 0 {
 		n.Errors = g.errs
 	}
-	told(s.Processes != nil, g.errs[SectionProcesses], &n.Processes)
-	told(s.Certificates != nil, g.errs[SectionCertificates], &n.Certificates)
-	told(s.Peers != nil, g.errs[SectionPeers], &n.Peers)
+	markReported(s.Processes != nil, g.errs[SectionProcesses], &n.Processes)
+	markReported(s.Certificates != nil, g.errs[SectionCertificates], &n.Certificates)
+	markReported(s.Peers != nil, g.errs[SectionPeers], &n.Peers)
 	n.Time = time.Now()
 	return n
 }
 
-// told makes an empty list that was reported distinguishable from one that was not.
-func told[T any](asked bool, failed string, list *[]T) {
+// markReported makes an empty list that was reported distinguishable from one that was not.
+func markReported[T any](asked bool, failed string, list *[]T) {
 	if asked && failed == "" && *list == nil {
 		*list = []T{}
 	}
@@ -87,7 +87,7 @@ func gather[T any](ctx context.Context, g *gathering, section string, f func(con
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		if err != nil {
-			g.errs[section] = words(err)
+			g.errs[section] = describeError(err)
 			return
 		}
 		*into = v

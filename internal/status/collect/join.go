@@ -52,7 +52,7 @@ func join(c *config.Cluster, said etcdFacts) status.Etcd {
 	case e.Quorum == status.Yes:
 	case distrust > 0 && distrust == len(said.members):
 		e.Quorum, e.Membership, e.Why = status.Unclear, status.Unclear, e.Members[0].Error
-	case words(said.err) == noAnswer && followed(e):
+	case describeError(said.err) == noAnswer && followed(e):
 		// A slow answer does not mean that the quorum is lost: enough voters agree on a leader.
 		e.Quorum, e.Why = status.Unclear, "a read had no answer in time, though enough voters follow "+e.Leader
 	default:
@@ -185,7 +185,7 @@ func whyNoQuorum(list []status.Member, err error) string {
 	if !answer {
 		return "no member responds"
 	}
-	return words(err)
+	return describeError(err)
 }
 
 // rank orders members like the masters, with unknown ones last.
@@ -196,8 +196,8 @@ func rank(c *config.Cluster, name string) int {
 	return len(c.Masters)
 }
 
-// unasked returns etcd's state if it could not be asked at all.
-func unasked(c *config.Cluster, err error) status.Etcd {
+// unknownEtcd returns etcd's state if it could not be asked at all.
+func unknownEtcd(c *config.Cluster, err error) status.Etcd {
 	why := oneLine(err.Error())
 	e := status.Etcd{Quorum: status.Unclear, Why: why, Membership: status.Unclear, Quota: int64(c.Etcd.Quota)}
 	for _, m := range c.Masters {

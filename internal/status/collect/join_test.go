@@ -168,11 +168,11 @@ func TestWords(t *testing.T) {
 		{fmt.Errorf("/run/hactl/supervisor.sock: %w", child.ErrUnreachable), "not running"},
 		{errNotRunning, "not running"},
 	} {
-		if got := words(c.err); got != c.want {
+		if got := describeError(c.err); got != c.want {
 			t.Errorf("words(%v) = %q, want %q", c.err, got, c.want)
 		}
 	}
-	if got := words(errors.New(strings.Repeat("ä", 1000))); len([]rune(got)) != 201 {
+	if got := describeError(errors.New(strings.Repeat("ä", 1000))); len([]rune(got)) != 201 {
 		t.Errorf("a long error has %d runes", len([]rune(got)))
 	}
 }

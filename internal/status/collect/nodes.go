@@ -45,14 +45,14 @@ func (c *Collector) node(ctx context.Context, m config.Master) masterFacts {
 	if err == nil {
 		rtt := time.Since(sent)
 		if here {
-			n = c.withOwnEyes(ctx, n, local)
+			n = c.rereadCertificates(ctx, n, local)
 		}
 		return masterFacts{
 			node: n, from: fromAgent, unknown: missing(n),
 			agent: status.Agent{Reachable: true, Version: n.Version, Latency: status.In(rtt), Skew: status.In(Skew(n.Time, sent, rtt))},
 		}
 	}
-	t := masterFacts{agent: status.Agent{Error: words(err)}, unknown: map[string]string{}}
+	t := masterFacts{agent: status.Agent{Error: describeError(err)}, unknown: map[string]string{}}
 	if n := <-socket; n != nil {
 		t.node, t.from, t.unknown = n, fromAgent, missing(n)
 		t.agent.Version = n.Version
@@ -73,9 +73,9 @@ func (c *Collector) node(ctx context.Context, m config.Master) masterFacts {
 	return t
 }
 
-// withOwnEyes reads certificates again that a local master's agent could not read: older releases
+// rereadCertificates reads certificates again that a local master's agent could not read: older releases
 // do not support kubeconfigs that refer to files.
-func (c *Collector) withOwnEyes(ctx context.Context, n *status.Node, l layout.Layout) *status.Node {
+func (c *Collector) rereadCertificates(ctx context.Context, n *status.Node, l layout.Layout) *status.Node {
 	if !slices.ContainsFunc(n.Certificates, func(f status.Certificate) bool { return f.Error != "" }) {
 		return n
 	}

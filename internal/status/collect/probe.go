@@ -62,12 +62,12 @@ func (p *prober) get(ctx context.Context, address, path string) answer {
 	began := time.Now()
 	resp, err := (&http.Client{Transport: t, CheckRedirect: noRedirect}).Do(req)
 	if err != nil {
-		return answer{ok: status.No, why: words(err)}
+		return answer{ok: status.No, why: describeError(err)}
 	}
 	defer func() { _ = resp.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, 64<<10))
 	if err != nil {
-		return answer{ok: status.No, why: words(err)}
+		return answer{ok: status.No, why: describeError(err)}
 	}
 	a := answer{ok: status.Yes, took: max(time.Since(began), 1)}
 	if resp.StatusCode != http.StatusOK {
@@ -98,16 +98,16 @@ func failing(body string) string {
 	return ": " + oneLine(strings.Join(names, ", ")) + " failed"
 }
 
-// throughTries is how often a balancer may lead to an API server that is not ready before it
+// balancerTries is how often a balancer may lead to an API server that is not ready before it
 // counts as not serving: it may not have noticed yet, and a new connection goes elsewhere.
-const throughTries = 3
+const balancerTries = 3
 
-// through checks whether the balancer at address leads to a ready API server.
-func (p *prober) through(ctx context.Context, address string) answer {
+// viaBalancer checks whether the balancer at address leads to a ready API server.
+func (p *prober) viaBalancer(ctx context.Context, address string) answer {
 	ctx, cancel := context.WithTimeout(ctx, p.timeout)
 	defer cancel()
 	var a answer
-	for range throughTries {
+	for range balancerTries {
 		next := p.get(ctx, address, "/readyz")
 		if ctx.Err() != nil && a.took > 0 {
 			break // a timeout adds no information

@@ -87,12 +87,12 @@ func TestThrough(t *testing.T) {
 				w.WriteHeader(500)
 			}
 		})
-		got := newProber(ca, patience).through(t.Context(), fmt.Sprintf("127.0.0.1:%d", port))
+		got := newProber(ca, patience).viaBalancer(t.Context(), fmt.Sprintf("127.0.0.1:%d", port))
 		if got.ok != c.ok || asked.Load() != c.asked || got.took <= 0 {
 			t.Errorf("%d sick answers: %+v after %d questions, want %s after %d", c.sick, got, asked.Load(), c.ok, c.asked)
 		}
 	}
-	if got := newProber(ca, patience).through(t.Context(), "127.0.0.1:1"); got.ok != status.No || got.took != 0 {
+	if got := newProber(ca, patience).viaBalancer(t.Context(), "127.0.0.1:1"); got.ok != status.No || got.took != 0 {
 		t.Errorf("nobody there: %+v", got)
 	}
 }

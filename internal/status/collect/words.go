@@ -17,9 +17,9 @@ import (
 // noAnswer is the text for every timeout.
 const noAnswer = "no answer in time"
 
-// words explains in a few words why something did not answer. It is shown in a table beside the
+// describeError explains in a few words why something did not answer. It is shown in a table beside the
 // object's name, so it does not repeat that.
-func words(err error) string {
+func describeError(err error) string {
 	var (
 		urlErr  *url.Error
 		netErr  net.Error

@@ -31,7 +31,7 @@ func (c *Collector) WithWorkloads() func(context.Context) *status.Report {
 				return r
 			}
 			defer api.Close()
-			ctx, cancel := context.WithTimeout(ctx, stretch(c.cfg.Overloaded)*c.timeout)
+			ctx, cancel := context.WithTimeout(ctx, timeoutFactor(c.cfg.Overloaded)*c.timeout)
 			defer cancel()
 			found, asked = Workloads(ctx, api, ""), time.Now()
 		}

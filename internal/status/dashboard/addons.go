@@ -8,11 +8,11 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 )
 
-// addonEvent is inWords for the applier's events: a repair, or a new state.
+// addonEvent is describeEvent for the applier's events: a repair, or a new state.
 func addonEvent(e event.Event) (text, sign string, tone status.Tone) {
 	name := "add-on " + strings.TrimPrefix(e.Unit, "addon:")
 	if e.Action == "repair" {
-		return name + " had drifted, and was repaired: " + e.Detail, "●", status.ToneOdd
+		return name + " had drifted, and was repaired: " + e.Detail, "●", status.ToneWarning
 	}
 	text = name + " is " + e.Action
 	if e.Reason != "" {

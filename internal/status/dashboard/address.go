@@ -15,7 +15,7 @@ func address(r *status.Report) (cells []cellView) {
 		case v.HeldBy() != "" && len(v.Waiting) > 0:
 			c.Word, c.Tone, c.More = "on "+v.Holder, status.ToneGood, "standby: "+strings.Join(v.Waiting, ", ")
 		case v.HeldBy() != "":
-			c.Word, c.Tone, c.More = "on "+v.Holder, status.ToneOdd, "no standby"
+			c.Word, c.Tone, c.More = "on "+v.Holder, status.ToneWarning, "no standby"
 		case r.Etcd.Quorum == status.No:
 			c.More = "etcd has no quorum"
 		case v.Known != status.Linearizable:

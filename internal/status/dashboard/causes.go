@@ -61,8 +61,8 @@ func meaning(r *status.Report) string {
 	}
 }
 
-// endures says how many more masters may fail without stopping the Kubernetes API.
-func endures(r *status.Report) string {
+// faultTolerance says how many more masters may fail without stopping the Kubernetes API.
+func faultTolerance(r *status.Report) string {
 	ready := 0
 	for _, a := range r.APIServers {
 		if a.Ready == status.Yes {
@@ -88,7 +88,7 @@ func viewCause(r *status.Report, c status.Cause, open map[string]time.Time) caus
 		}
 	}
 	tell := func(reasons []status.Reason) (texts []string) {
-		for _, x := range status.Together(reasons) {
+		for _, x := range status.MergeReasons(reasons) {
 			texts = append(texts, x.Text)
 			for _, s := range steps(x.Hint, r.Dev) {
 				if !slices.ContainsFunc(v.Next, func(o step) bool { return o.Text == s.Text }) {

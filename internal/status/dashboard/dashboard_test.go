@@ -219,12 +219,12 @@ func TestWhatIsLeft(t *testing.T) {
 	}
 	r := report(t, "healthy")
 	r.Etcd.Members[2].Leader = "" // a firewall cuts it off
-	if got := endures(r); got != "" {
+	if got := faultTolerance(r); got != "" {
 		t.Errorf("with two members that have a leader: %q", got)
 	}
 	r = report(t, "healthy")
 	r.APIServers[0].Ready, r.APIServers[1].Ready = status.No, status.No
-	if got := endures(r); got != "" {
+	if got := faultTolerance(r); got != "" {
 		t.Errorf("with one API server left: %q", got)
 	}
 	for i, days := range []time.Duration{190, 0, 188} { // zero: unknown

@@ -84,7 +84,8 @@ func drawFlows(r *status.Report, masters []string) flows {
 	}
 	for i := range p.Rows {
 		row := &p.Rows[i]
-		switch row.In = strconv.Itoa(in[i]); {
+		row.In = strconv.Itoa(in[i])
+		switch {
 		case unknown > 0 && in[i] == 0: // unreachable balancers may still use it
 			row.In, row.InTone = "unknown", status.ToneUnknown
 		case unknown > 0:

@@ -25,7 +25,7 @@ func gauges(r *status.Report) []gauge {
 		case g.Percent >= bad:
 			g.Tone = status.ToneBad
 		case g.Percent >= odd:
-			g.Tone = status.ToneOdd
+			g.Tone = status.ToneWarning
 		}
 		out = append(out, g)
 	}
@@ -67,7 +67,7 @@ func gauges(r *status.Report) []gauge {
 		}
 		add("last backup", int(50*late), 75, 100, "%s%s", ago(r.Time.Sub(k.Made)), places)
 		if last := &out[len(out)-1]; places != "" && last.Tone == status.ToneGood {
-			last.Tone = status.ToneOdd
+			last.Tone = status.ToneWarning
 		}
 	}
 	return out

@@ -28,14 +28,14 @@ func (d *Dashboard) Handler() http.Handler {
 // They do not check the requested host name: a client with a certificate has verified the server's.
 func (d *Dashboard) Handlers() map[string]http.Handler {
 	all := map[string]http.Handler{
-		"GET /{$}": contained(http.HandlerFunc(d.page)),
-		"GET /status.json": contained(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		"GET /{$}": withSecurityHeaders(http.HandlerFunc(d.page)),
+		"GET /status.json": withSecurityHeaders(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
 			_ = json.NewEncoder(w).Encode(d.look(r.Context()).report) // the client may be gone
 		})),
 	}
 	for name, kind := range map[string]string{"page.css": "text/css; charset=utf-8", "page.js": "text/javascript; charset=utf-8"} {
-		all["GET /"+name] = contained(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		all["GET /"+name] = withSecurityHeaders(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", kind)
 			http.ServeFileFS(w, r, files, name)
 		}))
@@ -66,8 +66,8 @@ func ownNames(next http.Handler) http.Handler {
 	})
 }
 
-// contained adds headers with which browsers run and load only our own files.
-func contained(next http.Handler) http.Handler {
+// withSecurityHeaders adds headers with which browsers run and load only our own files.
+func withSecurityHeaders(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h := w.Header()
 		h.Set("Content-Security-Policy", "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")

@@ -38,14 +38,14 @@ func (l nodeList) renewed(ctx context.Context, r *status.Report, ask func(contex
 }
 
 func isNodeEvent(e event.Event) bool {
-	ofFailover := status.StageWords(e.Action) != "" || slices.Contains([]string{"back", "warn", "hold"}, e.Action)
+	ofFailover := status.DescribeStage(e.Action) != "" || slices.Contains([]string{"back", "warn", "hold"}, e.Action)
 	return ofFailover && (e.Unit == "nodes" || strings.HasPrefix(e.Unit, "node/"))
 }
 
-// nodeEvent is inWords for what nodeFailover does to a node.
+// nodeEvent is describeEvent for what nodeFailover does to a node.
 func nodeEvent(e event.Event) (text, sign string, tone status.Tone) {
 	name := "node " + strings.TrimPrefix(e.Unit, "node/")
-	switch words := status.StageWords(e.Action); {
+	switch words := status.DescribeStage(e.Action); {
 	case words != "":
 		return name + " is " + words, "⊘", status.ToneBad
 	case e.Action == "hold":
@@ -53,7 +53,7 @@ func nodeEvent(e event.Event) (text, sign string, tone status.Tone) {
 	case e.Action == "back":
 		return name + " is back", "●", status.ToneGood
 	}
-	return name + ": " + e.Reason, "△", status.ToneOdd
+	return name + ": " + e.Reason, "△", status.ToneWarning
 }
 
 // nodesView is the section on the nodes.
@@ -74,12 +74,12 @@ func (l nodeList) view(f *status.Failover) *nodesView {
 	if f != nil {
 		for _, silent := range f.Silent {
 			if i := slices.IndexFunc(rows, func(n status.KubeNode) bool { return n.Name == silent.Name }); i >= 0 {
-				rows[i].State = status.StageWords(silent.Stage)
+				rows[i].State = status.DescribeStage(silent.Stage)
 			}
 		}
 	}
 	slices.SortFunc(rows, func(a, b status.KubeNode) int {
-		return cmp.Or(grave(b.Tone())-grave(a.Tone()), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(severity(b.Tone())-severity(a.Tone()), cmp.Compare(a.Name, b.Name))
 	})
 	v := &nodesView{All: len(rows), Rows: rows[:min(len(rows), nodeRows)], More: max(0, len(rows)-nodeRows), Why: l.why}
 	for _, n := range rows {

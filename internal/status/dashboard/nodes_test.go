@@ -70,7 +70,7 @@ func TestASilentNodeIsNotReady(t *testing.T) {
 		"hold": "hactl does nothing more about nodes: no fence", "delete": "agent: delete node/w2: no fence",
 		"traffic": "node w2 is silent, and out of Services", "back": "node w2 is back", "warn": "node w2: no fence",
 	} {
-		if got, _, _ := inWords(event.Event{Source: "agent", Unit: "node/w2", Action: action, Reason: "no fence"}, 0); got != want {
+		if got, _, _ := describeEvent(event.Event{Source: "agent", Unit: "node/w2", Action: action, Reason: "no fence"}, 0); got != want {
 			t.Errorf("%s: %q, want %q", action, got, want)
 		}
 	}

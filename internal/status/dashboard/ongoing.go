@@ -21,7 +21,7 @@ func ongoing(events []event.Event) map[string]time.Time {
 			open[key] = at
 		}
 	}
-	for _, e := range atHome(events) {
+	for _, e := range mergeEjections(events) {
 		unit := e.Master + "/" + e.Unit
 		singleton, one := strings.CutPrefix(e.Unit, "podmaster@")
 		if e.Unit == "hactl-etcd" {

@@ -96,7 +96,7 @@ func preparedStates(t testing.TB) []prepared {
 	}
 	return []prepared{
 		state("healthy", "nothing; three hours ago m2 rebooted and m1 took over etcd, ten minutes ago the API server of m1 hung and was restarted", "healthy", func(r *status.Report) {
-			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataWhole, FullIn: status.In(190 * 24 * time.Hour)}
+			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataIntact, FullIn: status.In(190 * 24 * time.Hour)}
 		}),
 		state("apiserver-hangs", "the API server of m3 hangs; clients are served by m1 and m2", "healthy", func(r *status.Report) {
 			r.Masters[2].Watchdog.Targets[0] = status.WatchTarget{Name: "kube-apiserver", State: "hold", Held: true, Reason: "hold (budget spent, 5 restarts within 10m0s)"}
@@ -113,7 +113,7 @@ func preparedStates(t testing.TB) []prepared {
 			happened{4 * time.Second, "m1", "supervisor", "podmaster@kube-controller-manager", "holds", "elected", "token 4001", ""}),
 		state("no-quorum", "two of three masters do not respond, so that etcd has no majority and nothing is served", "no-quorum", func(r *status.Report) {
 			silent(r)
-			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataWhole, AloneSince: r.Time.Add(-40 * time.Second)}
+			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataIntact, AloneSince: r.Time.Add(-40 * time.Second)}
 		}, happened{42 * time.Second, "m1", "balancer", "backend:m2", "eject", "no answer within 1s", "", ""},
 			happened{42 * time.Second, "m1", "balancer", "backend:m3", "eject", "no answer within 1s", "", ""},
 			happened{40 * time.Second, "m1", "supervisor", "hactl-etcd", "yields", "no leader, 3 members, term 8", "term 7", ""}),
@@ -152,7 +152,7 @@ func preparedStates(t testing.TB) []prepared {
 			}
 			m := &r.Etcd.Members[2]
 			m.Leader, m.Role = "", status.RoleVoter
-			r.Masters[2].OwnEtcd = &status.OwnEtcd{Data: status.DataWhole, AloneSince: r.Time.Add(-8 * time.Minute)}
+			r.Masters[2].OwnEtcd = &status.OwnEtcd{Data: status.DataIntact, AloneSince: r.Time.Add(-8 * time.Minute)}
 		}),
 		busy(t),
 		young(t),

@@ -31,7 +31,7 @@ const (
 func Remote(agents []Agent) http.Handler {
 	r := &remote{agents: agents}
 	for _, a := range agents {
-		r.ways = append(r.ways, &http.Transport{
+		r.transports = append(r.transports, &http.Transport{
 			DialContext: (&net.Dialer{Timeout: connecting}).DialContext, TLSClientConfig: a.TLS, TLSHandshakeTimeout: connecting,
 			ResponseHeaderTimeout: answering, IdleConnTimeout: time.Minute,
 		})
@@ -55,9 +55,9 @@ func Remote(agents []Agent) http.Handler {
 
 // remote sends each request to the agent that answered last, or else to the others.
 type remote struct {
-	agents []Agent
-	ways   []*http.Transport
-	last   atomic.Int64
+	agents     []Agent
+	transports []*http.Transport
+	last       atomic.Int64
 }
 
 // RoundTrip implements http.RoundTripper.
@@ -68,7 +68,7 @@ func (r *remote) RoundTrip(req *http.Request) (*http.Response, error) {
 		a := r.agents[at]
 		out := req.Clone(req.Context())
 		out.URL.Scheme, out.URL.Host, out.Host = "https", a.Address, ""
-		answer, err := r.ways[at].RoundTrip(out)
+		answer, err := r.transports[at].RoundTrip(out)
 		if err == nil {
 			r.last.Store(int64(at))
 			return answer, nil

@@ -14,8 +14,8 @@ type span struct {
 var (
 	// spans can always be chosen.
 	spans = []span{{"1h", time.Hour}, usualSpan, {"24h", 24 * time.Hour}, {"7d", Memory}}
-	// youngSpans replace usualSpan while one of them has room for all that is known.
-	youngSpans = []span{{"5m", 5 * time.Minute}, {"10m", 10 * time.Minute}, {"30m", 30 * time.Minute}, {"1h", time.Hour}, {"2h", 2 * time.Hour}, {"4h", 4 * time.Hour}}
+	// shortSpans replace usualSpan while one of them has room for all that is known.
+	shortSpans = []span{{"5m", 5 * time.Minute}, {"10m", 10 * time.Minute}, {"30m", 30 * time.Minute}, {"1h", time.Hour}, {"2h", 2 * time.Hour}, {"4h", 4 * time.Hour}}
 	usualSpan  = span{"6h", 6 * time.Hour}
 )
 
@@ -24,8 +24,8 @@ var (
 func spansOf(l snapshot, name string) (offered []span, shown span) {
 	shown = usualSpan
 	if age, known := l.age(); known {
-		if i := slices.IndexFunc(youngSpans, func(s span) bool { return age <= s.Length }); i >= 0 {
-			shown = youngSpans[i]
+		if i := slices.IndexFunc(shortSpans, func(s span) bool { return age <= s.Length }); i >= 0 {
+			shown = shortSpans[i]
 		}
 	}
 	offered = slices.Clone(spans)

@@ -74,7 +74,7 @@ const (
 // timeline draws the events between from and to. Earlier ones give the state at from. It is pure.
 func timeline(events []event.Event, masters []string, from, to time.Time) drawing {
 	d := drawing{from: from, to: to}
-	events = atHome(events)
+	events = mergeEjections(events)
 	for _, e := range events { // masters that have left get lanes, too
 		if !slices.Contains(masters, e.Master) && !e.Time.Before(from) {
 			masters = append(slices.Clone(masters), e.Master)
@@ -85,7 +85,7 @@ func timeline(events []event.Event, masters []string, from, to time.Time) drawin
 	for i, m := range masters {
 		d.Lanes[i].Name, d.Lanes[i].Known, lanes[m] = m, 100, &d.Lanes[i]
 	}
-	for _, o := range spells(events, to) {
+	for _, o := range findPeriods(events, to) {
 		l := lanes[o.master]
 		if l == nil || o.until.Before(from) {
 			continue
@@ -100,7 +100,7 @@ func timeline(events []event.Event, masters []string, from, to time.Time) drawin
 		if l == nil || e.Time.Before(from) || e.Time.After(to) {
 			continue
 		}
-		text, sign, tone := inWords(e, next[i])
+		text, sign, tone := describeEvent(e, next[i])
 		if text == "" {
 			continue
 		}
@@ -177,9 +177,9 @@ func (d drawing) Key() []sign {
 	return slices.DeleteFunc(slices.Clone(signs), func(s sign) bool { return !there[s.Sign+s.Kind] })
 }
 
-// darken marks the time for which the events of the unreachable masters are unknown. It begins when the
+// markUnknown marks the time for which the events of the unreachable masters are unknown. It begins when the
 // others stopped sending them clients, or with their last event if that is later.
-func (d *drawing) darken(silent []string, events []event.Event, open map[string]time.Time) {
+func (d *drawing) markUnknown(silent []string, events []event.Event, open map[string]time.Time) {
 	for i := range d.Lanes {
 		l := &d.Lanes[i]
 		if !slices.Contains(silent, l.Name) {
@@ -235,9 +235,9 @@ func ticks(from, to time.Time) []tick {
 	return all
 }
 
-// atHome shows an ejected API server once, on its own master, instead of once per balancer: from the
+// mergeEjections shows an ejected API server once, on its own master, instead of once per balancer: from the
 // first balancer that ejects it until none does.
-func atHome(events []event.Event) []event.Event {
+func mergeEjections(events []event.Event) []event.Event {
 	all := make([]event.Event, 0, len(events))
 	by := map[string]map[string]bool{} // the balancers that eject it, by API server
 	for _, e := range events {
@@ -268,7 +268,7 @@ func (l *lane) add(m mark) {
 	if n := len(l.Marks); n > 0 && m.At-l.Marks[n-1].At < near {
 		last := &l.Marks[n-1]
 		last.Title += "\n" + m.Title
-		if grave(m.Tone) > grave(last.Tone) {
+		if severity(m.Tone) > severity(last.Tone) {
 			last.Sign, last.Tone = m.Sign, m.Tone
 		}
 		return
@@ -276,8 +276,8 @@ func (l *lane) add(m mark) {
 	l.Marks = append(l.Marks, m)
 }
 
-func grave(t status.Tone) int {
-	return slices.Index([]status.Tone{status.ToneUnknown, status.ToneGood, status.ToneOdd, status.ToneBad}, t)
+func severity(t status.Tone) int {
+	return slices.Index([]status.Tone{status.ToneUnknown, status.ToneGood, status.ToneWarning, status.ToneBad}, t)
 }
 
 // period is a period in which a master led etcd, or a unit did not run.
@@ -286,8 +286,8 @@ type period struct {
 	since, until        time.Time
 }
 
-// spells finds the periods in which a master led etcd, and those in which a unit did not run.
-func spells(events []event.Event, now time.Time) []period {
+// findPeriods finds the periods in which a master led etcd, and those in which a unit did not run.
+func findPeriods(events []event.Event, now time.Time) []period {
 	var out []period
 	down := map[string]int{} // master and unit → index
 	leads := -1
@@ -351,9 +351,9 @@ func followed(events []event.Event) []time.Duration {
 	return out
 }
 
-// inWords describes an event. good is the time that followed returned for it. An empty text means
+// describeEvent describes an event. good is the time that followed returned for it. An empty text means
 // that another event describes it, an empty sign that it has no mark.
-func inWords(e event.Event, good time.Duration) (text, sign string, tone status.Tone) {
+func describeEvent(e event.Event, good time.Duration) (text, sign string, tone status.Tone) {
 	unit := strings.TrimPrefix(strings.TrimPrefix(e.Unit, "podmaster@"), "disk:")
 	duty := "runs " + unit
 	if e.Unit == config.VIPUnit {
@@ -372,17 +372,17 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 			text = "no longer leads etcd"
 		}
 		if good > 0 {
-			return fmt.Sprintf("%s; no master did for %v", text, good.Round(time.Second)), "▼", status.ToneOdd
+			return fmt.Sprintf("%s; no master did for %v", text, good.Round(time.Second)), "▼", status.ToneWarning
 		}
 		return text + "; no other master does", "▼", status.ToneBad
 	case e.Action == "eject" && good == 0:
 		return fmt.Sprintf("load balancers avoid its API server: %s", e.Reason), "⊘", status.ToneBad
 	case e.Action == "eject":
-		return fmt.Sprintf("load balancers avoided its API server for %v: %s", good.Round(100*time.Millisecond), e.Reason), "⊘", status.ToneOdd
+		return fmt.Sprintf("load balancers avoided its API server for %v: %s", good.Round(100*time.Millisecond), e.Reason), "⊘", status.ToneWarning
 	case e.Action == "ended" && good == 0:
 		return fmt.Sprintf("%s exited (%s)", unit, e.Reason), "✕", status.ToneBad
 	case e.Action == "ended":
-		return fmt.Sprintf("%s exited (%s), and ran again after %v", unit, e.Reason, good.Round(100*time.Millisecond)), "✕", status.ToneOdd
+		return fmt.Sprintf("%s exited (%s), and ran again after %v", unit, e.Reason, good.Round(100*time.Millisecond)), "✕", status.ToneWarning
 	}
 	switch {
 	case e.Source == "command":
@@ -392,7 +392,7 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 		}
 		e.Detail = ""
 	case e.Source == "backup" && e.Action == "warn":
-		return "backups: " + e.Detail, "△", status.ToneOdd
+		return "backups: " + e.Detail, "△", status.ToneWarning
 	case e.Source == "backup" && e.Action == "end":
 		return "backups are no longer " + strings.TrimPrefix(e.Reason, "backup-"), "●", status.ToneGood
 	case e.Source == "backup":
@@ -440,11 +440,11 @@ func inWords(e event.Event, good time.Duration) (text, sign string, tone status.
 	case e.Result != "" && e.Result != "ok" && e.Result != "begun":
 		return text + ": " + e.Result, "!", status.ToneBad
 	case e.Action == "restart":
-		return text, "⟳", status.ToneOdd
+		return text, "⟳", status.ToneWarning
 	case e.Action == "hold":
-		return text, "‖", status.ToneOdd
+		return text, "‖", status.ToneWarning
 	case e.Action == "warn":
-		return text, "△", status.ToneOdd
+		return text, "△", status.ToneWarning
 	default:
 		return text, workSign(e), status.ToneGood
 	}

@@ -83,7 +83,7 @@ func TestInWords(t *testing.T) {
 		"● drill kill-balancer ends":                       {Source: "drill", Action: "heal", Unit: "hactl-lb", Reason: "kill-balancer", Result: "ok"},
 		"● backups are no longer late":                     {Source: "backup", Action: "end", Reason: status.CodeBackupLate, Detail: "backup", Result: "ok"},
 	} {
-		if text, sign, _ := inWords(e, 0); sign+" "+text != want {
+		if text, sign, _ := describeEvent(e, 0); sign+" "+text != want {
 			t.Errorf("%s %s, want %s", sign, text, want)
 		}
 	}
@@ -177,7 +177,7 @@ func TestDarkSinceItFellSilent(t *testing.T) {
 	}
 	for want, known := range map[float64][]event.Event{75: events, 25: events[:1], 0: nil} {
 		d := timeline(known, []string{"m1", "m2"}, now.Add(-time.Hour), now)
-		d.darken([]string{"m2"}, known, ongoing(known))
+		d.markUnknown([]string{"m2"}, known, ongoing(known))
 		if d.Lanes[0].Known != 100 || d.Lanes[1].Known != want {
 			t.Errorf("%d events: known until %v, want %v", len(known), d.Lanes[1].Known, want)
 		}
@@ -192,7 +192,7 @@ func TestASilentLeaderIsUnknown(t *testing.T) {
 		{Time: now.Add(-15 * time.Minute), Master: "m1", Unit: "backend:m2", Action: "eject"},
 	}
 	d := timeline(events, []string{"m1", "m2"}, now.Add(-time.Hour), now)
-	d.darken([]string{"m2"}, events, ongoing(events))
+	d.markUnknown([]string{"m2"}, events, ongoing(events))
 	if bars := d.Lanes[1].Bars; len(bars) != 1 || bars[0].At != 25 || bars[0].Width != 50 {
 		t.Errorf("%+v", bars)
 	}

@@ -62,10 +62,10 @@ type cellView struct {
 	More string
 }
 
-// draw turns a look into the page's content. It is pure.
+// draw turns a snapshot into the page's content. It is pure.
 func draw(l snapshot, spanName string) view {
 	r := l.report
-	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: endures(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
+	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: faultTolerance(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
 	v.Address, v.Nodes = address(r), l.nodes.view(r.Failover)
 	open := ongoing(l.events)
 	for _, c := range status.Causes(r.Reasons) {
@@ -90,10 +90,10 @@ func draw(l snapshot, spanName string) view {
 	switch {
 	case l.why != "":
 		v.Silent = "The masters' events could not be read: " + l.why
-		v.Timeline.darken(names, nil, nil)
+		v.Timeline.markUnknown(names, nil, nil)
 	case len(l.silent) > 0:
 		v.Silent = "No response from " + strings.Join(l.silent, ", ") + ": what happens there now is not known."
-		v.Timeline.darken(l.silent, l.events, open)
+		v.Timeline.markUnknown(l.silent, l.events, open)
 	}
 	return v
 }
@@ -105,7 +105,7 @@ func toneOf(r *status.Report) status.Tone {
 	case r.Verdict == status.Healthy && len(r.Reasons) == 0:
 		return status.ToneGood
 	case r.Verdict != status.Down:
-		return status.ToneOdd
+		return status.ToneWarning
 	default:
 		return status.ToneBad
 	}
@@ -123,7 +123,7 @@ var notes = map[string][2]string{
 func viewMaster(r *status.Report, m *status.Master) masterView {
 	v := masterView{Name: m.Name, Address: m.Address, Tone: status.ToneGood}
 	worse := func(t status.Tone) {
-		order := []status.Tone{status.ToneGood, status.ToneUnknown, status.ToneOdd, status.ToneBad}
+		order := []status.Tone{status.ToneGood, status.ToneUnknown, status.ToneWarning, status.ToneBad}
 		v.Tone = order[max(slices.Index(order, v.Tone), slices.Index(order, t))]
 	}
 	for _, c := range status.Cells(r, m) {
@@ -145,9 +145,9 @@ func viewMaster(r *status.Report, m *status.Master) masterView {
 		if place := reason.Place(); place != m.Name && !strings.HasPrefix(place, m.Name+"/") {
 			continue
 		}
-		worse(status.ToneOdd)
+		worse(status.ToneWarning)
 		if n, is := notes[reason.Code]; is {
-			v.Cells = append(v.Cells, cellView{status.Cell{Part: n[0], Word: n[1], Tone: status.ToneOdd}, ""})
+			v.Cells = append(v.Cells, cellView{status.Cell{Part: n[0], Word: n[1], Tone: status.ToneWarning}, ""})
 		}
 	}
 	for _, p := range m.Processes {

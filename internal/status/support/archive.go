@@ -10,8 +10,8 @@ import (
 	"strings"
 )
 
-// whats describes the files of a master's part, by the beginning of their names.
-var whats = []struct{ name, what string }{
+// descriptions describes the files of a master's part, by the beginning of their names.
+var descriptions = []struct{ name, what string }{
 	{"cluster.yaml", "the effective configuration"},
 	{"flags.txt", "the command line of each component"},
 	{"hactl.txt", "the version of hactl that gathered this"},
@@ -23,7 +23,7 @@ var whats = []struct{ name, what string }{
 
 func (f File) what() string {
 	_, name, _ := strings.Cut(f.Name, "/")
-	for _, w := range whats {
+	for _, w := range descriptions {
 		if f.What == "" && strings.HasPrefix(name, w.name) {
 			return w.what
 		}

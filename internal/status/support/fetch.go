@@ -17,17 +17,17 @@ var ErrSlow = errors.New("too slow")
 type Open func(ctx context.Context, path string) (io.ReadCloser, error)
 
 // Fetch returns the answer for path, or as much of it as came. That may take any time, as long as
-// the agent never is silent for longer than patience.
-func Fetch(ctx context.Context, open Open, path string, patience time.Duration) ([]byte, error) {
+// the agent never is silent for longer than timeout.
+func Fetch(ctx context.Context, open Open, path string, timeout time.Duration) ([]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	silence := time.AfterFunc(patience, func() { cancel(fmt.Errorf("%w: nothing came for %v", ErrSlow, patience)) })
+	silence := time.AfterFunc(timeout, func() { cancel(fmt.Errorf("%w: nothing came for %v", ErrSlow, timeout)) })
 	defer silence.Stop()
 	var text bytes.Buffer
 	answer, err := open(ctx, path)
 	if err == nil {
 		defer answer.Close()
-		if _, err = io.Copy(progress{&text, func() { silence.Reset(patience) }}, answer); err != nil {
+		if _, err = io.Copy(progress{&text, func() { silence.Reset(timeout) }}, answer); err != nil {
 			err = fmt.Errorf("%w, or it has failed: the answer broke off: %w", ErrSlow, err)
 		}
 	}
@@ -50,8 +50,8 @@ func (p progress) Write(b []byte) (int, error) {
 
 // FetchPart returns a master's part, or the files of it that came. It removes secrets once more:
 // the agent may be of an older release, which knows fewer.
-func FetchPart(ctx context.Context, open Open, patience time.Duration, clean Scrubber) ([]File, error) {
-	text, err := Fetch(ctx, open, Path, patience)
+func FetchPart(ctx context.Context, open Open, timeout time.Duration, clean Scrubber) ([]File, error) {
+	text, err := Fetch(ctx, open, Path, timeout)
 	files, readErr := ReadPart(bytes.NewReader(text))
 	for i := range files {
 		files[i].Text = clean.Clean(files[i].Text)

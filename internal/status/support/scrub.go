@@ -22,8 +22,8 @@ import (
 // Removed replaces each secret.
 const Removed = "[removed]"
 
-// long matches anything in a key file that may be a key, or one line of it.
-var long = regexp.MustCompile(`[A-Za-z0-9+/=_-]{32,}`)
+// keyLike matches anything in a key file that may be a key, or one line of it.
+var keyLike = regexp.MustCompile(`[A-Za-z0-9+/=_-]{32,}`)
 
 // Scrubber removes secrets from texts.
 type Scrubber struct{ known *strings.Replacer }
@@ -54,7 +54,7 @@ func NewScrubber(l layout.Layout, c *config.Cluster) Scrubber {
 		if err != nil {
 			continue
 		}
-		for _, secret := range long.FindAll(text, -1) {
+		for _, secret := range keyLike.FindAll(text, -1) {
 			pairs = append(pairs, string(secret), Removed)
 		}
 		if file == l.Under(c.Etcd.Backup.S3.CredentialsFile) || file == l.Under(c.Addons.Storage.Backup.S3.CredentialsFile) {
@@ -113,7 +113,7 @@ func (s Scrubber) Clean(text []byte) []byte {
 	if s.known != nil {
 		text = []byte(s.known.Replace(string(text)))
 	}
-	for _, look := range looks {
+	for _, look := range secretPatterns {
 		text = look.remove(text)
 	}
 	return text

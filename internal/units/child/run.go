@@ -25,8 +25,8 @@ type run struct {
 	trigger  bool // it asked the watchdog to kill it
 }
 
-// hear applies a message.
-func (r *run) hear(m message) {
+// handleNotify applies a message.
+func (r *run) handleNotify(m message) {
 	now := time.Now()
 	if m.ready && !r.ready {
 		r.ready, r.ping = true, now

@@ -43,7 +43,7 @@ func TestDue(t *testing.T) {
 					if i > 0 {
 						<-time.After(time.Second)
 					}
-					r.hear(parseMessage([]byte(s)))
+					r.handleNotify(parseMessage([]byte(s)))
 				}
 				at, reason := r.due()
 				if reason != c.reason || (reason != "" && at.Sub(began) != c.at) {

@@ -144,7 +144,7 @@ func (s *Supervisor) serve(ctx context.Context, notify *net.UnixConn, control ne
 // deliver passes a notification to the unit whose main process sent it.
 func (s *Supervisor) deliver(pid int, m message) {
 	for _, u := range s.list() {
-		if u.hear(pid, m) {
+		if u.handleNotify(pid, m) {
 			return
 		}
 	}

@@ -212,7 +212,7 @@ func (u *unit) logHint() string {
 
 // live runs one process after the other until the life ends.
 func (u *unit) live(l *activation) {
-	u.awaitOrder(l.ctx)
+	u.awaitDependencies(l.ctx)
 	pauses := u.restart
 	for l.ctx.Err() == nil {
 		began := time.Now()
@@ -237,9 +237,9 @@ func (u *unit) live(l *activation) {
 	u.set(func(s *units.State) { s.Active, s.Status = units.Inactive, "" })
 }
 
-// awaitOrder waits for the units in After, each until it is active or stopped, but for all
+// awaitDependencies waits for the units in After, each until it is active or stopped, but for all
 // together at most AfterTimeout.
-func (u *unit) awaitOrder(ctx context.Context) {
+func (u *unit) awaitDependencies(ctx context.Context) {
 	u.mu.Lock()
 	after, limit := u.spec.After, u.spec.AfterTimeout
 	u.mu.Unlock()
@@ -279,15 +279,15 @@ func (u *unit) signal(sig syscall.Signal) error {
 	return nil
 }
 
-// hear processes a notification if pid is the unit's main process, and reports whether it is.
-func (u *unit) hear(pid int, m message) bool {
+// handleNotify processes a notification if pid is the unit's main process, and reports whether it is.
+func (u *unit) handleNotify(pid int, m message) bool {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	r := u.run
 	if r == nil || r.proc.PID() != pid {
 		return false
 	}
-	r.hear(m)
+	r.handleNotify(m)
 	u.setLocked(func(s *units.State) {
 		if m.status != nil {
 			s.Status = *m.status

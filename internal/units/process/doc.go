@@ -13,7 +13,7 @@
 //   - No signal goes to a process group whose number may have been reused, because the leader
 //     is reaped only after its group got the last SIGKILL.
 //   - Other processes are signalled through a pidfd, after a check of their start time.
-//   - A Fuse makes the kernel kill the calling process, whatever state it is in.
+//   - A KillTimer makes the kernel kill the calling process, whatever state it is in.
 //   - Companions, which belong to the calling process and not to its work, survive when the work
 //     and its descendants are killed.
 //

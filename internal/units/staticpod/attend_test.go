@@ -15,7 +15,7 @@ import (
 
 func TestALeaseIsGivenUpIfThePodDoesNotStart(t *testing.T) {
 	w := newWorld(t)
-	dir := meetingDir(w.pod.Layout, w.pod.Name)
+	dir := runtimeDir(w.pod.Layout, w.pod.Name)
 	w.ok(os.MkdirAll(dir, 0o700))
 	unconfirmed := errors.New("it may still run")
 	for stopped, want := range map[error]error{nil: ErrNotStarted, unconfirmed: unconfirmed} {

@@ -3,7 +3,7 @@
 //
 //	systemd or podmaster ──▶ wrapper ───manifest──▶ kubelet ──▶ container: entry ──exec──▶ program
 //	                          (Run)  ◀───── asks to start ───────────────── (Enter)           │
-//	                            └────────── a pipe whose end is SIGKILL ──────────────────────┘
+//	                            └────────── a pipe; closing it sends SIGKILL ─────────────────┘
 //
 // The wrapper takes the program's place in its unit. It ends when the program does, and the kernel kills
 // the program when the wrapper ends. Host shows the pod's process as the unit's. Attendant is

@@ -32,7 +32,7 @@ func enter(pid int, args []string) error {
 	for asked := 0; ; asked++ {
 		if c, err := net.DialUnix("unixpacket", nil, &net.UnixAddr{Name: filepath.Join(args[0], entrySocket)}); err == nil {
 			if env, pipe, err := ask(c, args[1:]); err == nil {
-				err = become(c, pipe, args[2:], env)
+				err = execProgram(c, pipe, args[2:], env)
 				_, _ = c.Write([]byte(err.Error()))
 				return err
 			}
@@ -68,8 +68,8 @@ func ask(c *net.UnixConn, request []string) (env []string, pipe int, err error) 
 	return env, fds[0], err
 }
 
-// become replaces this process by the program, which keeps the connection and the pipe open.
-func become(c *net.UnixConn, pipe int, command, env []string) error {
+// execProgram replaces this process by the program, which keeps the connection and the pipe open.
+func execProgram(c *net.UnixConn, pipe int, command, env []string) error {
 	f, err := c.File()
 	if err != nil {
 		return err

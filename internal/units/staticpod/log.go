@@ -7,9 +7,9 @@ import (
 	"time"
 )
 
-// lastWords returns the end of the pod's newest log, for the unit's journal: kubectl logs needs the API
+// logTail returns the end of the pod's newest log, for the unit's journal: kubectl logs needs the API
 // server that may just have ended.
-func lastWords(p Pod) string {
+func logTail(p Pod) string {
 	files, _ := filepath.Glob(p.Layout.Under(filepath.Join("/var/log/pods", "kube-system_"+p.Name+"-*", p.Name, "*.log")))
 	var newest string
 	var at time.Time

@@ -23,7 +23,7 @@ const entryPath = "/podmaster"
 // render returns the manifest of a pod whose entry shows that ticket. Its labels are kubeadm's. It has no
 // liveness probe, because the watchdog and podmaster decide what hangs.
 func (p Pod) render(mounts []mount, ticket, suffix string) ([]byte, error) {
-	command := []string{entryPath, EnterArg, meetingDir(p.Layout, p.Name), ticket}
+	command := []string{entryPath, EnterArg, runtimeDir(p.Layout, p.Name), ticket}
 	command = append(command, p.Command...)
 	for i := range command {
 		command[i] = strings.ReplaceAll(command[i], "$", "$$") // the kubelet expands $(NAME)

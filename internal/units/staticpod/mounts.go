@@ -59,13 +59,13 @@ func (p Pod) mounts() ([]mount, error) {
 
 // readable returns the paths to mount for reading, each before those below it.
 func (p Pod) readable() []string {
-	paths := []string{meetingDir(p.Layout, p.Name)}
+	paths := []string{runtimeDir(p.Layout, p.Name)}
 	for _, dir := range trusted {
 		paths = append(paths, p.Layout.Under(dir))
 	}
 	for _, path := range p.named() {
 		target, _ := filepath.EvalSymlinks(path) // named has found it
-		paths = append(paths, p.around(path), p.around(cmp.Or(target, path)))
+		paths = append(paths, p.mountSource(path), p.mountSource(cmp.Or(target, path)))
 	}
 	slices.Sort(paths)
 	return slices.DeleteFunc(paths, shallow)
@@ -104,9 +104,9 @@ func (p Pod) named() (paths []string) {
 // pathValue matches a value in YAML or JSON that is an absolute path, or the address of a Unix socket.
 var pathValue = regexp.MustCompile(`(?:: +["']?|":")(unix://)?(/[^\s"',}]+)`)
 
-// around returns what to mount for a file: its directory, because a mounted file would not be seen to
+// mountSource returns what to mount for a file: its directory, because a mounted file would not be seen to
 // be replaced. Kubernetes' own files name each other.
-func (p Pod) around(path string) string {
+func (p Pod) mountSource(path string) string {
 	if within(path, p.Layout.Kubernetes()) {
 		return p.Layout.Kubernetes()
 	}

@@ -80,12 +80,12 @@ func manifestFile(l layout.Layout, name string) string {
 	return filepath.Join(Manifests(l), "hactl-"+name+".json")
 }
 
-// meetingDir has a pod's sockets and its record. It is never removed, because containers have it mounted.
-func meetingDir(l layout.Layout, name string) string {
+// runtimeDir has a pod's sockets and its record. It is never removed, because containers have it mounted.
+func runtimeDir(l layout.Layout, name string) string {
 	return filepath.Join(l.Run(), "static-pods", name)
 }
 
-// The files in a meetingDir.
+// The files in a runtimeDir.
 const (
 	entrySocket  = "entry.sock"
 	notifySocket = "notify.sock"

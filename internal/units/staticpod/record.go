@@ -32,7 +32,7 @@ func newRecord(dir string) (*os.File, error) {
 
 // Process returns whether the named pod has a wrapper, and the PID of its program; 0: it does not run.
 func Process(l layout.Layout, name string) (pid int, wanted bool) {
-	f, err := os.Open(filepath.Join(meetingDir(l, name), recordFile))
+	f, err := os.Open(filepath.Join(runtimeDir(l, name), recordFile))
 	if err != nil {
 		return 0, false
 	}

@@ -51,7 +51,7 @@ const startTime = 90 * time.Second
 // returns ErrEnded, wrapped, and leaves the manifest for the next wrapper.
 func Run(ctx context.Context, cfg Config) error {
 	p := cfg.Pod
-	dir := meetingDir(p.Layout, p.Name)
+	dir := runtimeDir(p.Layout, p.Name)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err
 	}
@@ -65,12 +65,12 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer record.Close()
-	d, err := openDoor(dir, cfg.Env, cfg.Notify)
+	d, err := openSockets(dir, cfg.Env, cfg.Notify)
 	if err != nil {
 		return err
 	}
 	defer d.close()
-	s := &wrapper{Config: cfg, log: cmp.Or(cfg.Logger, logging.Discard()).With("pod", p.Name), door: d, record: record}
+	s := &wrapper{Config: cfg, log: cmp.Or(cfg.Logger, logging.Discard()).With("pod", p.Name), sockets: d, record: record}
 	if s.mounts, err = p.mounts(); err != nil {
 		return err
 	}
@@ -79,10 +79,10 @@ func Run(ctx context.Context, cfg Config) error {
 
 type wrapper struct {
 	Config
-	log    *slog.Logger
-	door   *door
-	record *os.File
-	mounts []mount
+	log     *slog.Logger
+	sockets *sockets
+	record  *os.File
+	mounts  []mount
 
 	manifest manifest
 	program  *program         // nil: it has not started
@@ -108,8 +108,8 @@ func (s *wrapper) run(ctx context.Context, ranBefore bool) (err error) {
 		case <-ctx.Done():
 			return s.stop()
 		case why := <-s.ended:
-			return cmp.Or(why, fmt.Errorf("%w%s", ErrEnded, lastWords(s.Pod)))
-		case e := <-s.door.entries:
+			return cmp.Or(why, fmt.Errorf("%w%s", ErrEnded, logTail(s.Pod)))
+		case e := <-s.sockets.entries:
 			err = s.admit(e)
 		case <-s.replace:
 			s.log.Warn("the kubelet has not restarted the container: the pod is replaced")
@@ -143,7 +143,7 @@ func (s *wrapper) admit(e entry) error {
 		_ = e.conn.Close()
 		return nil
 	}
-	p, err := s.door.admit(e)
+	p, err := s.sockets.admit(e)
 	if err != nil {
 		s.log.Warn("a container has ended before its program started", "err", err)
 		return nil

@@ -18,11 +18,11 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// End ends the unit, whatever it does. It forbids the unit and tells it to stop. After patience
+// End ends the unit, whatever it does. It forbids the unit and tells it to stop. After timeout
 // it kills the unit's processes, including its stop commands, until none is left. It signals the
 // processes of the control group directly, because systemd may be busy. End returns nil if
 // systemd says that the unit has ended, and it has no processes left.
-func End(ctx context.Context, t Target, patience time.Duration) error {
+func End(ctx context.Context, t Target, timeout time.Duration) error {
 	m, err := New(Config{Units: []string{t.Unit}})
 	if err != nil {
 		return err
@@ -33,7 +33,7 @@ func End(ctx context.Context, t Target, patience time.Duration) error {
 	stopCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	go func() { stopped <- m.queueStop(stopCtx, t.Unit) }()
-	kill := time.Now().Add(patience)
+	kill := time.Now().Add(timeout)
 	told := error(errors.New("systemd has not answered"))
 	for wait := 5 * time.Millisecond; ; wait = min(wait*5/4, 100*time.Millisecond) {
 		select {

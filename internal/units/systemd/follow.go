@@ -108,13 +108,13 @@ func (m *Manager) follow(ctx context.Context) error {
 			if !ok {
 				return ErrNoSystemd
 			}
-			m.heard(s, paths)
+			m.handleSignal(s, paths)
 		}
 	}
 }
 
-// heard processes one signal.
-func (m *Manager) heard(s *godbus.Signal, paths map[godbus.ObjectPath]string) {
+// handleSignal processes one signal.
+func (m *Manager) handleSignal(s *godbus.Signal, paths map[godbus.ObjectPath]string) {
 	unit, ours := paths[s.Path]
 	if !ours { // systemd restarted, or reloaded its units: everything may have changed
 		m.following(true)

@@ -45,7 +45,7 @@ type Manager struct {
 	mu      sync.Mutex
 	conn    *dbus.Conn
 	last    map[string]string // unit → why its last process ended
-	known   memory
+	known   stateCache
 	changed latest.Change // of a unit
 }
 
@@ -140,7 +140,7 @@ func (m *Manager) Units(ctx context.Context) ([]units.State, error) {
 // current returns the state of a unit whose signals Run follows: from memory, or else from ask.
 func (m *Manager) current(ctx context.Context, unit string, ask func(context.Context, *dbus.Conn, string) (units.State, error)) (units.State, error) {
 	m.mu.Lock()
-	s, seen, known := m.known.recall(unit, time.Now())
+	s, seen, known := m.known.lookUp(unit, time.Now())
 	unconfirmed := m.known.unconfirmed(unit, time.Now())
 	m.mu.Unlock()
 	if known && !unconfirmed {
@@ -205,7 +205,7 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 		return err
 	})
 	if err == nil {
-		return m.forgive(ctx, unit) // a unit that was stopped with SIGKILL counts as stopped, not as failed
+		return m.resetFailed(ctx, unit) // a unit that was stopped with SIGKILL counts as stopped, not as failed
 	}
 	if _, s, unknown := m.find(ctx, unit); unknown == nil && s.Active == units.Inactive {
 		return nil // systemd has no job for an inactive unit whose file is invalid
@@ -259,9 +259,9 @@ func (m *Manager) find(ctx context.Context, unit string) (*dbus.Conn, units.Stat
 	return conn, s, err
 }
 
-// forgive resets a failed unit, because the start limit in somebody else's drop-in might prevent
+// resetFailed resets a failed unit, because the start limit in somebody else's drop-in might prevent
 // a start.
-func (m *Manager) forgive(ctx context.Context, unit string) error {
+func (m *Manager) resetFailed(ctx context.Context, unit string) error {
 	conn, s, err := m.find(ctx, unit)
 	if err != nil || s.Active != units.Failed {
 		return err
@@ -286,7 +286,7 @@ func (m *Manager) explainedJob(ctx context.Context, what, unit string, queue fun
 
 // job queues a job, and waits for its result.
 func (m *Manager) job(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) error) error {
-	if err := m.forgive(ctx, unit); err != nil {
+	if err := m.resetFailed(ctx, unit); err != nil {
 		return err
 	}
 	conn, err := m.bus(ctx)

@@ -66,7 +66,7 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	r.set("StartLimitIntervalSec", "0")
 	r.partOf(opt.Target)
 	r.section("Service")
-	r.life(u, box, opt)
+	r.lifecycle(u, box, opt)
 	r.resources(box)
 	r.confine(u, box, opt)
 	r.section("Install")
@@ -149,8 +149,8 @@ func seconds(d time.Duration) string {
 	return strconv.FormatInt(max(d.Milliseconds(), 1), 10) + "ms"
 }
 
-// life writes how the unit starts, is watched, stops and restarts.
-func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
+// lifecycle writes how the unit starts, is watched, stops and restarts.
+func (r *renderer) lifecycle(u units.Unit, box Sandbox, opt Options) {
 	if u.Notify {
 		r.set("Type", "notify")
 	} else {
@@ -199,11 +199,11 @@ func (r *renderer) life(u units.Unit, box Sandbox, opt Options) {
 		r.set("WatchdogSignal", "SIGKILL")
 	}
 	r.set("Restart", "always")
-	if box.Deposits {
+	if box.FDStore {
 		r.set("RestartKillSignal", "SIGUSR2")
 		r.set("FileDescriptorStoreMax", "1")
 	}
-	if box.Recent {
+	if box.NewCommand {
 		r.set("RestartPreventExitStatus", "2")
 		r.set("Environment", "GOTRACEBACK=crash") // or a panic would have that status, too
 	}
@@ -269,7 +269,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	r.set("UMask", "0077")
 	r.user(u, box)
 	r.on("NoNewPrivileges", "LockPersonality")
-	if !box.MakesCode {
+	if !box.JIT {
 		r.on("MemoryDenyWriteExecute")
 	}
 	if box.Namespaces {
@@ -283,7 +283,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
 	} else {
-		if !opt.NoUserNamespaces && !box.Frames && !box.Namespaces && !box.hostUsers {
+		if !opt.NoUserNamespaces && !box.RawNetwork && !box.Namespaces && !box.hostUsers {
 			r.on("PrivateUsers")
 		}
 		if box.Children && box.User != "" {
@@ -300,7 +300,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	switch home := slices.ContainsFunc(paths, under("/home", "/root", "/run/user")); {
 	case !home:
 		r.on("ProtectHome")
-	case !box.Shares:
+	case !box.NetworkMounts:
 		r.set("ProtectHome", "read-only")
 	}
 	r.protectSystem(box)
@@ -328,7 +328,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 	r.directories(box)
 	r.comment("Netlink is how Go lists the host's addresses.")
 	r.set("RestrictAddressFamilies", "AF_INET AF_INET6 AF_UNIX AF_NETLINK")
-	if box.Frames {
+	if box.RawNetwork {
 		r.set("RestrictAddressFamilies", "AF_PACKET")
 	}
 	r.set("SystemCallArchitectures", "native")
@@ -344,7 +344,7 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 // such a destination may be new, or on a share, and a separate mount for it would look like its own
 // file system.
 func (r *renderer) protectSystem(box Sandbox) {
-	if !box.Shares {
+	if !box.NetworkMounts {
 		r.set("ProtectSystem", "strict")
 		return
 	}

@@ -333,7 +333,7 @@ func TestRenderVariants(t *testing.T) {
 		"bus":           {plain, Sandbox{SystemBus: true}, Options{}, []string{"ProtectProc=default"}, []string{"PrivateUsers"}},
 		"no namespaces": {plain, Sandbox{}, Options{NoUserNamespaces: true}, []string{"ProtectProc=invisible"}, []string{"PrivateUsers"}},
 		"prepared":      {plain, Sandbox{Prepare: []string{"/bin/p", "a b"}}, Options{}, []string{"ExecStartPre=-+/bin/p \"a b\"\nExecStart=/bin/x\n"}, nil},
-		"makes code":    {plain, Sandbox{MakesCode: true}, Options{}, []string{"LockPersonality=yes\nRestrictNamespaces=yes\n"}, []string{"MemoryDenyWriteExecute"}},
+		"makes code":    {plain, Sandbox{JIT: true}, Options{}, []string{"LockPersonality=yes\nRestrictNamespaces=yes\n"}, []string{"MemoryDenyWriteExecute"}},
 		"children":      {plain, Sandbox{Children: true}, Options{}, []string{"OOMPolicy=continue\n"}, nil},
 	} {
 		b, err := Render(c.unit, c.box, c.opt)

@@ -47,27 +47,27 @@ type Sandbox struct {
 	Children bool
 	// Plugins: it connects to sockets that other programs create in /run, at any time.
 	Plugins bool
-	// MakesCode: it generates machine code at run time, like Java, Node.js and .NET.
-	MakesCode bool
-	// Guests: it runs the user's programs. It keeps its User even if they name a path in /tmp, and they get an empty one.
-	Guests bool
+	// JIT: it generates machine code at run time, like Java, Node.js and .NET.
+	JIT bool
+	// UserPrograms: it runs the user's programs. It keeps its User even if they name a path in /tmp, and they get an empty one.
+	UserPrograms bool
 	// Capabilities lists those that it keeps. Empty: none.
 	Capabilities string
 	// Namespaces: it creates network namespaces and changes the host's network, for which its
 	// Capabilities must be those of the host's root.
 	Namespaces bool
-	// Recent: older releases lack its command. After a rollback it stops, instead of restarting forever.
-	Recent bool
-	// Deposits: when it is restarted, SIGUSR2 tells it to leave a file descriptor with systemd for its next process.
-	Deposits bool
-	// Frames: it changes the host's addresses and sends Ethernet frames, for which its Capabilities must be
+	// NewCommand: older releases lack its command. After a rollback it stops, instead of restarting forever.
+	NewCommand bool
+	// FDStore: when it is restarted, SIGUSR2 tells it to leave a file descriptor with systemd for its next process.
+	FDStore bool
+	// RawNetwork: it changes the host's addresses and sends Ethernet frames, for which its Capabilities must be
 	// those of the host's root.
-	Frames bool
-	// Shares: it works in directories on servers that may be unavailable. Making these directories
+	RawNetwork bool
+	// NetworkMounts: it works in directories on servers that may be unavailable. Making these directories
 	// read-only or writable would block its start forever, so only the system's own directories are
 	// made read-only, except those that contain one of Destinations.
-	Shares bool
-	// Destinations lists the directories that it can write with Shares. They need not exist yet.
+	NetworkMounts bool
+	// Destinations lists the directories that it can write with NetworkMounts. They need not exist yet.
 	Destinations []string
 	// Chown: it gives things to root, as the audit log's rotation does with the new file, and etcd with the
 	// listener that shares its port with the agent's.
@@ -153,7 +153,7 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 		return Sandbox{
 			User: unitEgress, ReadWrite: []string{run}, Creates: []string{l.EgressSocket()},
 			Hidden: hide(logs, l.State()).powers().secrets(l, "pki/apiserver.key"), Opens: []string{l.PKI() + "/apiserver.*"},
-			OOMScoreAdjust: -800, MemoryMax: "1G", // strangers can connect to it
+			OOMScoreAdjust: -800, MemoryMax: "1G", // anybody can connect to it
 		}
 	case unit == unitTunnel:
 		// Of the kubelet's files it needs the certificate. Its node may be a master.
@@ -164,22 +164,22 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 		}
 	case unit == unitPods:
 		return Sandbox{
-			User: unitPods, Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, Recent: true,
-			Deposits: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
+			User: unitPods, Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, NewCommand: true,
+			FDStore: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
 		}
 	case unit == unitVIP:
 		// Its hooks may be written in any language. Even as root it needs a capability for the balancer's socket.
 		return Sandbox{
 			User: unitVIP, ReadWrite: []string{run}, Creates: []string{l.VIPTokenFile()},
 			Hidden:       hide(logs, balancerState(l), snapshots(l)).data(l).powers().secrets(l),
-			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW " + overrideModes, Frames: true, Children: true, MakesCode: true, Guests: true, Nice: -5, OOMScoreAdjust: -900,
+			Capabilities: "CAP_NET_ADMIN CAP_NET_RAW " + overrideModes, RawNetwork: true, Children: true, JIT: true, UserPrograms: true, Nice: -5, OOMScoreAdjust: -900,
 		}
 	case unit == unitAgent:
 		// It stays root, since it drives systemd. Its capabilities are for the files and processes of the other units' users.
 		return Sandbox{
 			ReadWrite: []string{filepath.Dir(l.ConfigFile()), l.Kubernetes(), l.State(), run, logs, "/var/backups/hactl"},
 			SystemBus: true, Capabilities: overrideModes + " CAP_FOWNER CAP_KILL", OOMScoreAdjust: -900,
-			MemoryMax: "1G", // 40 MiB are usual, but strangers can connect to it
+			MemoryMax: "1G", // 40 MiB are usual, but anybody can connect to it
 		}
 	case strings.HasPrefix(unit, podmasters):
 		return podmasterSandbox(l, unit)
@@ -200,7 +200,7 @@ func podmasterSandbox(l layout.Layout, unit string) Sandbox {
 		box.User = "hactl-" + strings.TrimPrefix(name, "kube-")
 		box.Opens = append(box.Opens, filepath.Join(l.PKI(), strings.TrimPrefix(name, "kube-")+".*"))
 	default: // a user's program gets its own directory
-		box.User, box.MakesCode, box.Guests = singletonUser(name), true, true
+		box.User, box.JIT, box.UserPrograms = singletonUser(name), true, true
 		box.State = stateDirectory(l, "podmaster/"+name)
 		if box.State != "" {
 			box.Creates = append(box.Creates, "/var/lib/"+box.State+"/")

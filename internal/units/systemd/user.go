@@ -41,7 +41,7 @@ var inTmp = under("/tmp", "/var/tmp")
 func (box *Sandbox) fit(u units.Unit, opt Options) {
 	paths := slices.Concat(uses(u, *box), box.Opens)
 	needed := paths
-	if box.Guests {
+	if box.UserPrograms {
 		needed = slices.Concat(box.ReadWrite, u.Exec[:min(1, len(u.Exec))])
 	}
 	if slices.ContainsFunc(needed, inTmp) {
@@ -50,29 +50,29 @@ func (box *Sandbox) fit(u units.Unit, opt Options) {
 	if box.User == "" || !opt.Local || len(u.Exec) == 0 {
 		return
 	}
-	box.closed = reaching(u.Exec[0], 0o001, func(fs.FileInfo) bool { return true })
+	box.closed = blockedBy(u.Exec[0], 0o001, func(fs.FileInfo) bool { return true })
 	for _, pattern := range box.Opens {
 		found, _ := filepath.Glob(pattern)
 		paths = append(paths, found...)
 	}
 	box.hostUsers = box.hostUsers || slices.ContainsFunc(paths, func(path string) bool {
 		if under(box.ReadWrite...)(path) {
-			return reaching(path, 0o006, halfRoots)
+			return blockedBy(path, 0o006, partlyOwnedByRoot)
 		}
-		return reaching(path, 0o004, halfRoots)
+		return blockedBy(path, 0o004, partlyOwnedByRoot)
 	})
 }
 
-// halfRoots reports whether root is a file's owner or its group, but not both. Root can then use the file, and a
+// partlyOwnedByRoot reports whether root is a file's owner or its group, but not both. Root can then use the file, and a
 // capability in a user namespace cannot.
-func halfRoots(info fs.FileInfo) bool {
+func partlyOwnedByRoot(info fs.FileInfo) bool {
 	stat, ok := info.Sys().(*syscall.Stat_t)
 	return ok && (stat.Uid == 0) != (stat.Gid == 0)
 }
 
-// reaching reports whether other users, who need these permissions for path, are stopped on their way by a file
+// blockedBy reports whether other users, who need these permissions for path, are stopped on their way by a file
 // for which is returns true.
-func reaching(path string, need fs.FileMode, is func(fs.FileInfo) bool) bool {
+func blockedBy(path string, need fs.FileMode, is func(fs.FileInfo) bool) bool {
 	target, _ := filepath.EvalSymlinks(path) // empty if there is no such file
 	for _, end := range []string{path, target} {
 		for at, need := filepath.Clean(end), need; filepath.IsAbs(at) && at != "/"; at, need = filepath.Dir(at), 0o001 {

@@ -65,7 +65,7 @@ func (o owned) Sys() any { return &syscall.Stat_t{Uid: o.uid, Gid: o.gid} }
 
 func TestWhatKeepsAUserFromRootsFiles(t *testing.T) {
 	for o, want := range map[owned]bool{{}: false, {gid: 4}: true, {uid: 1000}: true, {uid: firstDynamic, gid: firstDynamic}: false} {
-		if halfRoots(o) != want {
+		if partlyOwnedByRoot(o) != want {
 			t.Errorf("%+v: want %v", o, want)
 		}
 	}
@@ -85,7 +85,7 @@ func TestWhatKeepsAUserFromRootsFiles(t *testing.T) {
 		}
 		for _, name := range []string{"in", "file"} {
 			for _, path := range []string{file, link} {
-				if got := reaching(path, c.need, func(i fs.FileInfo) bool { return i.Name() == name }); got != (name == c.stops) {
+				if got := blockedBy(path, c.need, func(i fs.FileInfo) bool { return i.Name() == name }); got != (name == c.stops) {
 					t.Errorf("%+v: %s is stopped by %s: %v", c, path, name, got)
 				}
 			}

@@ -1,7 +1,7 @@
-// Package link puts a virtual IP on a network interface, tells and asks the neighbours about it, and pings it.
+// Package link adds a virtual IP to a network interface, announces and probes it by ARP or NDP, and pings it.
 //
-// The address is a /32 or /128 with a lifetime, so the kernel removes it unless it is put there again.
-// It is deprecated from the start and stands behind the machine's own address, so it is not chosen as
-// a source. The lifetime also tells it from an address that somebody else has configured, which this
+// The address is a /32 or /128 with a lifetime, so the kernel removes it unless it is renewed.
+// It is deprecated from the start and is listed after the machine's own address, so it is not chosen as
+// a source. The lifetime also distinguishes it from an address that somebody else has configured, which this
 // package never touches.
 package link

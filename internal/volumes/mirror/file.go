@@ -24,7 +24,7 @@ func open(dir *os.Root, name string, info fs.FileInfo) (*os.File, error) {
 		return nil, err
 	}
 	if now, err := f.Stat(); err != nil || !os.SameFile(now, info) || now.Mode().Type() != info.Mode().Type() {
-		return nil, errors.Join(ErrMoving, f.Close())
+		return nil, errors.Join(ErrModified, f.Close())
 	}
 	return f, nil
 }
@@ -59,7 +59,7 @@ func (c *copier) blocks(ctx context.Context, to, from *os.File, size int64) erro
 	for at := int64(0); at < size && ctx.Err() == nil; at += chunk {
 		n, err := from.ReadAt(c.theirs[:min(chunk, size-at)], at)
 		if errors.Is(err, io.EOF) {
-			return ErrMoving
+			return ErrModified
 		}
 		if err == nil {
 			_, err = to.ReadAt(c.ours[:n], at)
@@ -78,7 +78,7 @@ func (c *copier) blocks(ctx context.Context, to, from *os.File, size int64) erro
 func (c *copier) write(to *os.File, data []byte, at int64) error {
 	if c.credit <= 0 {
 		if c.Room() < paceEvery {
-			return ErrNoRoom
+			return ErrNoSpace
 		}
 		if !c.paused {
 			if err := SyncDisk(c.Dir); err != nil {

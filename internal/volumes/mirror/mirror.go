@@ -20,10 +20,10 @@ const Data = "data"
 const livePasses = 2
 
 var (
-	// ErrNoRoom is returned when the disk cannot spare the room for the mirror.
-	ErrNoRoom = errors.New("its disk has no reflinks, and no room for a second copy of it")
-	// ErrMoving is returned when a file has changed during the pause.
-	ErrMoving = errors.New("a process that was not paused writes to it")
+	// ErrNoSpace is returned when the disk cannot spare the room for the mirror.
+	ErrNoSpace = errors.New("its disk has no reflinks, and no room for a second copy of it")
+	// ErrModified is returned when a file has changed during the pause.
+	ErrModified = errors.New("a process that was not paused writes to it")
 )
 
 // Mirror is the mirror of one directory.
@@ -52,8 +52,8 @@ func (m Mirror) Update(ctx context.Context) (Result, error) {
 	}
 	c := &copier{Mirror: m, ours: make([]byte, chunk), theirs: make([]byte, chunk)}
 	err = c.converge(ctx, top)
-	if errors.Is(err, ErrNoRoom) {
-		return Result{}, errors.Join(ErrNoRoom, removeAll(filepath.Join(m.Dir, Data)))
+	if errors.Is(err, ErrNoSpace) {
+		return Result{}, errors.Join(ErrNoSpace, removeAll(filepath.Join(m.Dir, Data)))
 	}
 	return c.Result, errors.Join(err, saveIndex(m.Dir, top))
 }

@@ -80,7 +80,7 @@ func TestAWriteThroughAMemoryMapIsSeen(t *testing.T) {
 			if err := c.pass(t.Context(), top); err != nil || c.changes == 0 {
 				return err
 			}
-			return ErrMoving
+			return ErrModified
 		})
 		sh(t, m.Source, "cmp db "+m.Dir+"/data/db")
 	}
@@ -96,8 +96,8 @@ func TestAWriterThatIsNotPausedIsNoticed(t *testing.T) {
 	c := &copier{Mirror: m, paused: true, ours: make([]byte, chunk), theirs: make([]byte, chunk)}
 	c.Dir = must.Get(os.MkdirTemp("/dev/shm", ""))(t) // without reflinks
 	defer os.RemoveAll(c.Dir)
-	if err := c.pass(t.Context(), &entry{}); !errors.Is(err, ErrMoving) {
-		t.Errorf("%v, want %v", err, ErrMoving)
+	if err := c.pass(t.Context(), &entry{}); !errors.Is(err, ErrModified) {
+		t.Errorf("%v, want %v", err, ErrModified)
 	}
 }
 

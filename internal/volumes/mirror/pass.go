@@ -46,7 +46,7 @@ type copier struct {
 	Mirror
 	Result
 	paused       bool
-	credit       int // the bytes that may be written before the next look at the disk
+	credit       int // the bytes that may be written before the next check of the disk
 	ours, theirs []byte
 }
 
@@ -91,7 +91,7 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 		err = c.file(ctx, dir, info, to)
 	}
 	if err == nil && c.paused && (changed || info.IsDir()) {
-		err = c.checkStill(dir, info)
+		err = c.checkUnchanged(dir, info)
 	}
 	if err == nil && (!changed || settled && !c.paused) { // see writeBack, which a pause has no time for
 		e.Stamp = found
@@ -105,12 +105,12 @@ func intact(path string, source fs.FileInfo) bool {
 	return err == nil && (!source.Mode().IsRegular() || info.Size() == source.Size() && info.ModTime().Equal(source.ModTime()))
 }
 
-// checkStill fails if a file has changed since the pass began.
-func (c *copier) checkStill(dir *os.Root, before fs.FileInfo) error {
+// checkUnchanged fails if a file has changed since the pass began.
+func (c *copier) checkUnchanged(dir *os.Root, before fs.FileInfo) error {
 	after, err := dir.Lstat(before.Name())
 	at := time.Unix(0, stampOf(before).Changed)
 	if err != nil || stampOf(after) != stampOf(before) || at.After(c.At) && at.Before(time.Now()) {
-		return fmt.Errorf("%w: %q", ErrMoving, before.Name())
+		return fmt.Errorf("%w: %q", ErrModified, before.Name())
 	}
 	return nil
 }
@@ -171,7 +171,7 @@ func (c *copier) child(ctx context.Context, dir *os.Root, name, to string, paren
 		}
 		err = c.update(ctx, dir, info, filepath.Join(to, name), parent.Children[name])
 	}
-	if !c.paused && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrMoving)) { // a later pass sees what it has become
+	if !c.paused && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrModified)) { // a later pass sees what it has become
 		c.changes++
 		return false, nil
 	}

@@ -158,7 +158,7 @@ func (j *job) save(ctx context.Context) error {
 func (j *job) capture(ctx context.Context) (mirror.Result, error) {
 	dir := workDir(j.Entry)
 	if !ondisk.Exists(filepath.Join(dir, mirror.Data)) && !mirror.HasReflinks(dir) && usage(j.Path) > j.room() {
-		return mirror.Result{}, mirror.ErrNoRoom
+		return mirror.Result{}, mirror.ErrNoSpace
 	}
 	pause := func(ctx context.Context, do func(context.Context) error) error {
 		err := mirror.Pause{Groups: j.groups(), Limit: j.MaxPause, Record: j.record}.During(ctx, do)
@@ -187,7 +187,7 @@ func (j *job) maintain(ctx context.Context) error {
 }
 
 func (j *job) thin(ctx context.Context) error {
-	err := j.repository(j.Passwords[0]).Thin(ctx, j.Daily)
+	err := j.repository(j.Passwords[0]).ApplyRetention(ctx, j.Daily)
 	for _, former := range j.Passwords[1:] {
 		err = errors.Join(err, j.repository(former).Expire(ctx, time.Now().AddDate(0, 0, -j.Daily)))
 	}

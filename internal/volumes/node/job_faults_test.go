@@ -290,7 +290,7 @@ func TestRetention(t *testing.T) {
 	for i, at := range append([]string{"04 12:00", "09 22:00", "10 23:09"}, kept...) {
 		s.sh(s.Path, fmt.Sprintf("TZ=UTC restic backup -q . --force --tag complete --host claim-%d --time '2020-01-%s:00'", i, at))
 	}
-	s.ok(repo.Thin(t.Context(), 3))
+	s.ok(repo.ApplyRetention(t.Context(), 3))
 	var left []restic.Snapshot
 	s.ok(json.Unmarshal([]byte(s.sh("/", "restic snapshots --json")), &left))
 	var got []string
@@ -312,7 +312,7 @@ func TestWhatIsRefused(t *testing.T) {
 	}
 	for _, spare := range []int64{0, 1 << 20} {
 		s.diskOf = func(string) disk { return disk{1, spare, 0} }
-		if _, err := s.capture(t.Context()); !errors.Is(err, mirror.ErrNoRoom) || s.sh(workDir(s.Entry), "ls") != "" {
+		if _, err := s.capture(t.Context()); !errors.Is(err, mirror.ErrNoSpace) || s.sh(workDir(s.Entry), "ls") != "" {
 			t.Errorf("a disk with %d bytes to spare: %v", spare, err)
 		}
 	}

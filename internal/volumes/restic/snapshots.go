@@ -111,9 +111,9 @@ func (r Repository) Test(ctx context.Context, s Snapshot) error {
 	return r.run(ctx, io.Discard, "dump", s.ID, "/", "--no-cache", "--no-lock")
 }
 
-// Thin removes incomplete snapshots, and those that retention does not keep. That counts only hours and days that have a
+// ApplyRetention removes incomplete snapshots, and those that retention does not keep. That counts only hours and days that have a
 // snapshot, so none expires while no new ones come.
-func (r Repository) Thin(ctx context.Context, daily int) error {
+func (r Repository) ApplyRetention(ctx context.Context, daily int) error {
 	err := r.run(ctx, nil, "forget", "--tag", tagComplete, "--group-by", "", "--keep-last", "8", "--keep-hourly", "24", "--keep-daily", strconv.Itoa(daily))
 	if err != nil {
 		return err

@@ -164,7 +164,7 @@ func (t *trial) suffer(ctx context.Context, n uint64, p pair) error {
 	)
 	err = drill.Run{
 		Within: loadedFor,
-		Work:   func(ctx context.Context) []drill.Seen { defer stop(); return clients.Run(ctx) },
+		Work:   func(ctx context.Context) []drill.ClientResult { defer stop(); return clients.Run(ctx) },
 		Check:  func(ctx context.Context) (err error) { seats, err = t.healthy(ctx); return err },
 		Harm:   func(ctx context.Context) (err error) { late, err = t.strike(ctx, p, seats); return err },
 		Heal:   func(ctx context.Context) error { return t.mend(ctx, late) },

@@ -29,8 +29,8 @@ var mutants = map[string]mutant{
 		alone("take everybody's power", all),
 	},
 	"lost-write-succeeds": {
-		"internal/etcdcluster/additions/repeat/repeat.go", "a, lost := w.fate(ctx)",
-		"a, lost := w.fate(ctx)\nif lost && w.kind == kindCreate {\nreturn &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 1}, Succeeded: true}, nil\n}",
+		"internal/etcdcluster/additions/repeat/repeat.go", "a, lost := w.awaitOutcome(ctx)",
+		"a, lost := w.awaitOutcome(ctx)\nif lost && w.kind == kindCreate {\nreturn &pb.TxnResponse{Header: &pb.ResponseHeader{Revision: 1}, Succeeded: true}, nil\n}",
 		alone("freeze-etcd-leader", leader),
 	},
 	// All answers fit into one order, and a watch misses nothing.

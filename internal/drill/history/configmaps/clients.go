@@ -24,10 +24,10 @@ const (
 // follows it through the first one.
 type Clients struct {
 	history.History
-	stores       []Store
-	news         news
-	stop         func() // the clients, but not the informer
-	stopInformer func()
+	stores         []Store
+	informerEvents informerEvents
+	stop           func() // the clients, but not the informer
+	stopInformer   func()
 }
 
 // Begin starts the clients. They work until ctx ends, or Judge or End is called.
@@ -44,7 +44,7 @@ func Begin(ctx context.Context, stores ...Store) *Clients {
 		c.Run(working, all...)
 	})
 	informer.Go(func() {
-		apiclient.Follow(listening, apiclient.Over(stores[0].HTTP, stores[0].Server), apiclient.ConfigMaps.In(stores[0].Namespace), c.news.listed, c.news.changed)
+		apiclient.Follow(listening, apiclient.Over(stores[0].HTTP, stores[0].Server), apiclient.ConfigMaps.In(stores[0].Namespace), c.informerEvents.listed, c.informerEvents.changed)
 	})
 	c.stop = func() { stop(); work.Wait() }
 	c.stopInformer = func() { stopInformer(); informer.Wait() }
@@ -58,7 +58,7 @@ func (c *Clients) End() {
 }
 
 // Judge stops the clients, lets each one read everything once more, and returns an error if an
-// acknowledged write is lost, or if their answers or the informer's news contradict each other. That
+// acknowledged write is lost, or if their answers or the informer's events contradict each other. That
 // is also the case if it cannot be determined until ctx ends.
 func (c *Clients) Judge(ctx context.Context) (history.Report, error) {
 	defer c.End()
@@ -76,7 +76,7 @@ func (c *Clients) Judge(ctx context.Context) (history.Report, error) {
 	late := until(ctx, func() error {
 		seen, err := c.stores[0].Read(ctx)
 		if err == nil {
-			wrong, err = c.news.judge(seen)
+			wrong, err = c.informerEvents.judge(seen)
 		}
 		return err
 	})

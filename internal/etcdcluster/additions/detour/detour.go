@@ -250,7 +250,7 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.cfg.MoveTimeout)
 		_, err := election.HandOver(ctx, d.cfg, s)
 		cancel()
-		if err != nil && !errors.Is(err, election.ErrNobody) {
+		if err != nil && !errors.Is(err, election.ErrNoOtherVoter) {
 			return nil, status.Errorf(codes.Unavailable, "hactl: the leadership could not be moved first: %v", err)
 		}
 	}
@@ -386,7 +386,7 @@ func (d *Detour) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.Cl
 			at = append(at, a)
 		}
 	}
-	err := election.ErrNobody
+	err := election.ErrNoOtherVoter
 	for range at {
 		var conn *grpc.ClientConn
 		if conn, err = connect(at, creds); err != nil {

@@ -14,13 +14,13 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
-// ErrNobody is returned if there is no other voter to turn to.
-var ErrNobody = errors.New("no other voter can be reached")
+// ErrNoOtherVoter is returned if there is no other voter to turn to.
+var ErrNoOtherVoter = errors.New("no other voter can be reached")
 
 // HandOver transfers the leadership from s to another voter whose peer port accepts connections,
 // and returns the new leader.
 func HandOver(ctx context.Context, cfg etcdconf.Config, s *etcdserver.EtcdServer) (types.ID, error) {
-	err := ErrNobody
+	err := ErrNoOtherVoter
 	for _, other := range s.Cluster().Members() {
 		if other.ID == s.MemberID() || other.IsLearner || !listens(ctx, other.PeerURLs) {
 			continue

@@ -147,9 +147,9 @@ func (p watched) lost(how string) {
 	}
 }
 
-// pulse makes the link ask the leader as often as the leader sends heartbeats. It allows a
+// pingTiming makes the link ask the leader as often as the leader sends heartbeats. It allows a
 // third of the election timeout for the answer.
-func (p watched) pulse() (every, within time.Duration, changed <-chan struct{}) {
+func (p watched) pingTiming() (every, within time.Duration, changed <-chan struct{}) {
 	changed = p.server.LeaderChangedNotify()
 	every = linkPing
 	if p.server.Leader() == p.id {

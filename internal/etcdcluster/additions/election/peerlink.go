@@ -19,10 +19,10 @@ import (
 
 // The pauses of the links to the other members.
 const (
-	linkPing    = 2 * time.Second        // keeps the idle connection open
-	linkLost    = 2 * time.Millisecond   // after a lost connection: how soon a death is noticed
-	linkRefused = 100 * time.Millisecond // after a refused connection: how soon a new process is noticed
-	linkNoHurry = time.Second            // after a timeout or a bad certificate, which prove nothing
+	linkPing      = 2 * time.Second        // keeps the idle connection open
+	linkLost      = 2 * time.Millisecond   // after a lost connection: how soon a death is noticed
+	linkRefused   = 100 * time.Millisecond // after a refused connection: how soon a new process is noticed
+	linkSlowRetry = time.Second            // after a timeout or a bad certificate, which prove nothing
 )
 
 // peerLink keeps an idle connection to another member's peer port, only to notice immediately when
@@ -38,13 +38,13 @@ type process interface {
 	// answers is called when the process has answered, with the time that it took.
 	answers(took time.Duration)
 	// lost is called when the process had answered before, and now refuses connections, or has
-	// not answered within the time of pulse. It is called once for each time that the process
+	// not answered within the time of pingTiming. It is called once for each time that the process
 	// was alive. A process that never answers may be alive behind a firewall that refuses
 	// connections.
 	lost(how string)
-	// pulse returns how often to ask the process, and how soon it must answer. changed is
+	// pingTiming returns how often to ask the process, and how soon it must answer. changed is
 	// closed when these may have changed.
-	pulse() (every, within time.Duration, changed <-chan struct{})
+	pingTiming() (every, within time.Duration, changed <-chan struct{})
 }
 
 var errLinkLost = errors.New("connection lost")
@@ -53,7 +53,7 @@ func (l peerLink) run(ctx context.Context) {
 	alive := false
 	losses := backoff.Backoff{Base: linkLost, Max: linkRefused, Jitter: -1} // a port may close every connection
 	for ctx.Err() == nil {
-		pause, began, wasAlive := linkNoHurry, time.Now(), alive
+		pause, began, wasAlive := linkSlowRetry, time.Now(), alive
 		err := l.hold(ctx, &alive)
 		if alive != wasAlive || time.Since(began) > linkRefused {
 			losses.Reset()
@@ -98,7 +98,7 @@ func (l peerLink) hold(ctx context.Context, alive *bool) error {
 	defer transport.CloseIdleConnections()
 	client := &http.Client{Transport: transport, Timeout: 5 * time.Second}
 	for first := true; ; first = false {
-		every, within, changed := l.process.pulse()
+		every, within, changed := l.process.pingTiming()
 		if first {
 			within = client.Timeout // the network may be slow or closed, so allow more time for the first answer
 		}

@@ -13,7 +13,7 @@ import (
 // muteProcess never answers, so only its pulse is asked for.
 type muteProcess struct{ process }
 
-func (muteProcess) pulse() (every, within time.Duration, changed <-chan struct{}) {
+func (muteProcess) pingTiming() (every, within time.Duration, changed <-chan struct{}) {
 	return linkPing, linkPing, nil
 }
 

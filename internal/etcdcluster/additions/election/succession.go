@@ -18,14 +18,14 @@ import (
 // often (ADR 17).
 
 const (
-	// standFirst is how long the first voter waits, so that the others can notice the loss,
+	// firstCampaignDelay is how long the first voter waits, so that the others can notice the loss,
 	// too.
-	standFirst = 10 * time.Millisecond
-	// standBetween is the least time between the first two voters' elections.
-	standBetween = 20 * time.Millisecond
-	// standTurns is how often each voter stands for election after a loss. After that, Raft's
+	firstCampaignDelay = 10 * time.Millisecond
+	// campaignInterval is the least time between the first two voters' elections.
+	campaignInterval = 20 * time.Millisecond
+	// maxCampaigns is how often each voter stands for election after a loss. After that, Raft's
 	// own timeout decides.
-	standTurns = 3
+	maxCampaigns = 3
 )
 
 // succession is what a member knows when a leader is lost.
@@ -46,13 +46,13 @@ func (s succession) turn(n int) (time.Duration, bool) {
 	living := slices.DeleteFunc(slices.Sorted(slices.Values(s.voters)), func(id uint64) bool { return slices.Contains(s.down, id) })
 	rank := slices.Index(living, s.self)
 	switch {
-	case s.led, rank < 0, n >= standTurns:
+	case s.led, rank < 0, n >= maxCampaigns:
 		return 0, false
 	case len(living) < majority.Of(len(s.voters)):
 		return 0, false // nobody can win
 	}
 	before := n*len(living) + rank
-	return standFirst + s.between*time.Duration(before*(before+1)/2), true
+	return firstCampaignDelay + s.between*time.Duration(before*(before+1)/2), true
 }
 
 // succeed stands for election when the leader is down, until there is a new one.
@@ -96,7 +96,7 @@ func Campaign(member uint64) *raftpb.Message {
 
 func (w *leaderWatch) succession() succession {
 	down, slowest := w.others.state()
-	now := succession{self: uint64(w.server.MemberID()), down: down, between: max(standBetween, 2*slowest)}
+	now := succession{self: uint64(w.server.MemberID()), down: down, between: max(campaignInterval, 2*slowest)}
 	lead := w.server.Lead()
 	now.led = lead != 0 && !slices.Contains(now.down, lead)
 	for _, member := range w.server.Cluster().Members() {

@@ -35,7 +35,7 @@ func TestSuccession(t *testing.T) {
 // turns returns the moments at which a member stands for election if nothing else changes.
 func turns(now succession, turn turnRule) []time.Duration {
 	var when []time.Duration
-	for n := range 2 * standTurns {
+	for n := range 2 * maxCampaigns {
 		after, stands := turn(now, n)
 		if !stands {
 			break
@@ -55,7 +55,7 @@ func TestSuccessionCatchesMutants(t *testing.T) {
 	}
 	for name, mutant := range map[string]turnRule{
 		"a living leader is no reason not to stand": func(s succession, n int) (time.Duration, bool) { s.led = false; return s.turn(n) },
-		"nobody stops standing":                     func(s succession, n int) (time.Duration, bool) { return s.turn(min(n, standTurns-1)) },
+		"nobody stops standing":                     func(s succession, n int) (time.Duration, bool) { return s.turn(min(n, maxCampaigns-1)) },
 		"who has no vote stands, too": func(s succession, n int) (time.Duration, bool) {
 			s.voters = append(slices.Clone(s.voters), s.self)
 			return s.turn(n)
@@ -66,7 +66,7 @@ func TestSuccessionCatchesMutants(t *testing.T) {
 		},
 		"everybody stands at the same moment": func(s succession, n int) (time.Duration, bool) {
 			_, stands := s.turn(n)
-			return standFirst + time.Duration(n)*s.between, stands
+			return firstCampaignDelay + time.Duration(n)*s.between, stands
 		},
 	} {
 		if brokenRule(mutant) == "" {
@@ -93,7 +93,7 @@ func brokenRule(turn turnRule) string {
 				return "a learner does not stand"
 			case !quorum && len(when) > 0:
 				return "nobody stands who cannot win"
-			case len(when) > standTurns:
+			case len(when) > maxCampaigns:
 				return "standing ends"
 			}
 			for _, at := range when {
@@ -103,7 +103,7 @@ func brokenRule(turn turnRule) string {
 				taken[at] = true
 			}
 		}
-		if quorum && !taken[standFirst] {
+		if quorum && !taken[firstCampaignDelay] {
 			return "somebody stands first"
 		}
 	}

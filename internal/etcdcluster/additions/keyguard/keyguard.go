@@ -25,7 +25,7 @@ func ranges(k etcdconf.KubernetesKeys) []wire.KeyRange {
 
 // hasAny reports whether any of the API servers' keys is in keys.
 func hasAny(k etcdconf.KubernetesKeys, keys []wire.KeyRange) bool {
-	return slices.ContainsFunc(ranges(k), func(own wire.KeyRange) bool { return slices.ContainsFunc(keys, own.Meets) })
+	return slices.ContainsFunc(ranges(k), func(own wire.KeyRange) bool { return slices.ContainsFunc(keys, own.Overlaps) })
 }
 
 // written returns the keys that a call may write or delete. keysOf returns those of an etcd

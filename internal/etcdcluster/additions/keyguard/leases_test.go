@@ -221,7 +221,7 @@ func campaign(t *testing.T, endpoint string, conf *tls.Config, name string) {
 	must(t, client.Check(ctx))
 	_, err = client.Members(ctx)
 	must(t, err)
-	presence, err := lock.Enlist(ctx, etcdlock.Candidate{Name: "m1", ID: "1"}, nil)
+	presence, err := lock.Register(ctx, etcdlock.Candidate{Name: "m1", ID: "1"}, nil)
 	must(t, err)
 	free, err := lock.Read(ctx)
 	must(t, err)

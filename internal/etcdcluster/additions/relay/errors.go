@@ -13,9 +13,9 @@ import (
 // it can repeat even a write (isSafeRetryMutableRPC in retry.go).
 var ErrNotSent = status.Error(codes.Unavailable, "there is no connection available")
 
-// ErrFateUnknown is returned when a call was passed on, and cut off before its answer. After it, etcd's
+// ErrOutcomeUnknown is returned when a call was passed on, and cut off before its answer. After it, etcd's
 // client repeats reads and resumes watches, but leaves writes to its caller.
-var ErrFateUnknown = rpctypes.ErrGRPCTimeoutDueToConnectionLost
+var ErrOutcomeUnknown = rpctypes.ErrGRPCTimeoutDueToConnectionLost
 
 // AfterSending returns the error that a client may get for a call that was sent, and ended with err.
 //
@@ -27,7 +27,7 @@ func AfterSending(err error) error {
 	code := status.Code(err)
 	if code == codes.Canceled || code == codes.DeadlineExceeded ||
 		errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) { // gRPC's server gives them these codes
-		return ErrFateUnknown
+		return ErrOutcomeUnknown
 	}
 	return err
 }

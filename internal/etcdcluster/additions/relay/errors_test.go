@@ -60,7 +60,7 @@ var relays = map[string]func(to func() *grpc.ClientConn) *grpc.Server{
 	},
 	"Stream": func(to func() *grpc.ClientConn) *grpc.Server { return streaming(Stream, to) },
 	"StreamRaw": func(to func() *grpc.ClientConn) *grpc.Server {
-		return streaming(StreamRaw, to, grpc.ForceServerCodecV2(RawAnswers{}))
+		return streaming(StreamRaw, to, grpc.ForceServerCodecV2(RawCodec{}))
 	},
 }
 

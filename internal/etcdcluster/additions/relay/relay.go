@@ -75,24 +75,24 @@ func Stream(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, meth
 	return stream(ctx, ss, to, method, question, func() any { return answer.New().Interface() })
 }
 
-// StreamRaw is Stream for a server with RawAnswers.
+// StreamRaw is Stream for a server with RawCodec.
 func StreamRaw(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, method string) error {
 	question, _, err := messagesOf(method)
 	if err != nil {
 		return err
 	}
-	return stream(ctx, ss, to, method, question, func() any { return new(mem.BufferSlice) }, grpc.ForceCodecV2(RawAnswers{}))
+	return stream(ctx, ss, to, method, question, func() any { return new(mem.BufferSlice) }, grpc.ForceCodecV2(RawCodec{}))
 }
 
-// RawAnswers is a codec that passes answers on as they came. A list can be hundreds of megabytes,
+// RawCodec is a codec that passes answers on as they came. A list can be hundreds of megabytes,
 // and its copies in other forms would be several times that.
-type RawAnswers struct{}
+type RawCodec struct{}
 
 // Name implements encoding.CodecV2.
-func (RawAnswers) Name() string { return encodingproto.Name }
+func (RawCodec) Name() string { return encodingproto.Name }
 
 // Marshal implements encoding.CodecV2.
-func (RawAnswers) Marshal(v any) (mem.BufferSlice, error) {
+func (RawCodec) Marshal(v any) (mem.BufferSlice, error) {
 	if raw, ok := v.(*mem.BufferSlice); ok {
 		return *raw, nil // whoever sends it frees it
 	}
@@ -100,7 +100,7 @@ func (RawAnswers) Marshal(v any) (mem.BufferSlice, error) {
 }
 
 // Unmarshal implements encoding.CodecV2.
-func (RawAnswers) Unmarshal(data mem.BufferSlice, v any) error {
+func (RawCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	if raw, ok := v.(*mem.BufferSlice); ok {
 		data.Ref()
 		*raw = data

@@ -31,9 +31,9 @@ type Server struct {
 const (
 	groups = 8
 	slots  = 8 // for handshakes
-	// gentlePause is between two groups that leave without haste. So the API server always has most of
+	// groupPause is between two groups in a gradual shutdown. So the API server always has most of
 	// its connections, and the processors are not busy with handshakes alone.
-	gentlePause = 250 * time.Millisecond
+	groupPause = 250 * time.Millisecond
 	// slotWait is how long a client waits for a slot at most. Any program on this machine can keep
 	// them all, which must not keep the API server away.
 	slotWait = 500 * time.Millisecond
@@ -42,16 +42,16 @@ const (
 	// handshakeTime is how long clients may take at the end to finish their handshakes. gRPC would
 	// wait for two minutes.
 	handshakeTime = time.Second
-	// leaveTime is how long clients have to learn that they should open a new connection, before
+	// goawayDelay is how long clients have to learn that they should open a new connection, before
 	// their streams end. Otherwise they would open these again over the old one.
-	leaveTime = 20 * time.Millisecond
+	goawayDelay = 20 * time.Millisecond
 	// callTime is how long calls that are under way may take.
 	callTime = 2 * time.Second
 	// acceptRetry is the pause after an error that passes, such as too many open files.
 	acceptRetry = 50 * time.Millisecond
 )
 
-// NewServer returns a server, which must be ended by Leave. newGRPC is called for each of its gRPC
+// NewServer returns a server, which must be ended by Shutdown. newGRPC is called for each of its gRPC
 // servers.
 func NewServer(creds credentials.TransportCredentials, newGRPC func(...grpc.ServerOption) *grpc.Server) *Server {
 	var s Server
@@ -60,7 +60,7 @@ func NewServer(creds credentials.TransportCredentials, newGRPC func(...grpc.Serv
 		g := &group{conns: make(chan net.Conn), closed: make(chan struct{})}
 		g.streams, g.endStreams = context.WithCancel(context.Background())
 		g.handshakes, g.endHandshakes = context.WithCancel(context.Background())
-		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.StreamInterceptor(s.pacer.stream), grpc.ChainStreamInterceptor(refuseRangeStream, g.endEndless))
+		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.StreamInterceptor(s.pacer.stream), grpc.ChainStreamInterceptor(refuseRangeStream, g.endLongStreams))
 		s.groups = append(s.groups, g)
 		go func() { _ = g.server.Serve(g) }()
 	}
@@ -108,25 +108,25 @@ func (s *Server) Take(c net.Conn) {
 	}
 }
 
-// Leave ends the server. No client may be taken any more, and those that it has must find another
+// Shutdown ends the server. No client may be taken any more, and those that it has must find another
 // server at the same address.
-func (s *Server) Leave() { s.leave(func() {}) }
+func (s *Server) Shutdown() { s.shutdown(func() {}) }
 
-// LeaveGently is like Leave, but takes its time until ctx ends.
-func (s *Server) LeaveGently(ctx context.Context) {
-	s.leave(func() {
-		sleep.For(ctx, gentlePause)
+// ShutdownGradually is like Shutdown, but takes its time until ctx ends.
+func (s *Server) ShutdownGradually(ctx context.Context) {
+	s.shutdown(func() {
+		sleep.For(ctx, groupPause)
 	})
 }
 
-// leave ends one group after the other, and calls pause after each.
-func (s *Server) leave(pause func()) {
+// shutdown ends one group after the other, and calls pause after each.
+func (s *Server) shutdown(pause func()) {
 	var leaving sync.WaitGroup
 	for _, g := range s.groups {
 		left := make(chan struct{})
 		leaving.Go(func() {
 			defer close(left)
-			g.leave()
+			g.shutdown()
 		})
 		select {
 		case <-left:
@@ -145,7 +145,7 @@ type group struct {
 	closed chan struct{}
 	once   sync.Once
 
-	shaking       atomic.Int32    // handshakes that are under way
+	handshaking   atomic.Int32    // handshakes that are under way
 	handshakes    context.Context //nolint:containedctx // ends them
 	endHandshakes context.CancelFunc
 	streams       context.Context //nolint:containedctx // ends the streams
@@ -168,11 +168,11 @@ func (g *group) Close() error {
 
 func (g *group) Addr() net.Addr { return &net.TCPAddr{} }
 
-func (g *group) leave() {
+func (g *group) shutdown() {
 	defer g.endStreams()
 	// While a handshake is under way, gRPC does not tell the other clients to leave.
-	for began := time.Now(); g.shaking.Load() > 0 && time.Since(began) < handshakeTime; {
-		time.Sleep(leaveTime / 10)
+	for began := time.Now(); g.handshaking.Load() > 0 && time.Since(began) < handshakeTime; {
+		time.Sleep(goawayDelay / 10)
 	}
 	g.endHandshakes()
 	done := make(chan struct{})
@@ -180,7 +180,7 @@ func (g *group) leave() {
 		defer close(done)
 		g.server.GracefulStop()
 	}()
-	defer time.AfterFunc(leaveTime, g.endStreams).Stop()
+	defer time.AfterFunc(goawayDelay, g.endStreams).Stop()
 	select {
 	case <-done:
 	case <-time.After(callTime):
@@ -198,8 +198,8 @@ func refuseRangeStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 	return handler(srv, ss)
 }
 
-// endEndless ends streams that do not end by themselves: watches, and leases that are kept alive.
-func (g *group) endEndless(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
+// endLongStreams ends streams that do not end by themselves: watches, and leases that are kept alive.
+func (g *group) endLongStreams(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	switch info.FullMethod {
 	case etcdserverpb.Watch_Watch_FullMethodName, etcdserverpb.Lease_LeaseKeepAlive_FullMethodName:
 		return EndWith(g.streams)(srv, ss, info, handler)
@@ -223,8 +223,8 @@ func (h handshakes) ServerHandshake(c net.Conn) (net.Conn, credentials.AuthInfo,
 	if _, err := c.Read(begun.first[:]); err != nil { // a silent client needs no slot
 		return nil, nil, err
 	}
-	h.of.shaking.Add(1)
-	defer h.of.shaking.Add(-1)
+	h.of.handshaking.Add(1)
+	defer h.of.handshaking.Add(-1)
 	select {
 	case h.slots <- struct{}{}:
 		defer func() { <-h.slots }()

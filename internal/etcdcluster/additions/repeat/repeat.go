@@ -33,8 +33,8 @@ const (
 	maxDropTime = 5 * time.Second
 )
 
-// ErrFateUnknown is etcd's error for a write that may or may not have taken effect.
-var ErrFateUnknown = rpctypes.ErrGRPCTimeoutDueToLeaderFail
+// ErrOutcomeUnknown is etcd's error for a write that may or may not have taken effect.
+var ErrOutcomeUnknown = rpctypes.ErrGRPCTimeoutDueToLeaderFail
 
 // repeater proposes lost writes again.
 type repeater struct {
@@ -92,7 +92,7 @@ func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (
 	w := &pending{repeater: r, kind: kindOf(req), answers: make(chan reply, maxTries)}
 	for began := time.Now(); ; {
 		w.propose(ctx, req, handler)
-		a, lost := w.fate(ctx)
+		a, lost := w.awaitOutcome(ctx)
 		if lost {
 			if w.mayRepeat(req) {
 				continue
@@ -107,7 +107,7 @@ func (r *repeater) do(ctx context.Context, req any, handler grpc.UnaryHandler) (
 		case w.fencedOut(a) && w.mayRepeat(req):
 			continue
 		case w.fencedOut(a):
-			a = reply{err: ErrFateUnknown}
+			a = reply{err: ErrOutcomeUnknown}
 		}
 		a = r.certain(w, a)
 		if w.tries > 1 {
@@ -196,10 +196,10 @@ func (w *pending) mayRepeat(req any) bool {
 
 func (w *pending) noteLeader() { w.changed, w.leader = w.raft.LeaderChangedNotify(), w.raft.Lead() }
 
-// fate waits for an answer, or until the leader has changed and this member has applied
+// awaitOutcome waits for an answer, or until the leader has changed and this member has applied
 // everything that the new one had. Then the write is lost, or so late that it does no harm to
 // propose it again, unless its kind is other.
-func (w *pending) fate(ctx context.Context) (a reply, lost bool) {
+func (w *pending) awaitOutcome(ctx context.Context) (a reply, lost bool) {
 	for {
 		select {
 		case a = <-w.answers:
@@ -252,7 +252,7 @@ func (w *pending) late() reply {
 		return a
 	}
 	w.open = 0 // nothing more is waited for
-	return reply{err: ErrFateUnknown}
+	return reply{err: ErrOutcomeUnknown}
 }
 
 // fencedOut reports whether the write was refused only because the fence had already been
@@ -280,11 +280,11 @@ func (w *pending) certain(a reply) reply {
 		var here bool
 		a, here = w.within(lateAnswer)
 		if !here {
-			return reply{err: ErrFateUnknown}
+			return reply{err: ErrOutcomeUnknown}
 		}
 	}
 	if unknown && !a.succeeded() {
-		return reply{err: ErrFateUnknown}
+		return reply{err: ErrOutcomeUnknown}
 	}
 	return a
 }

@@ -222,7 +222,7 @@ func lostWrite(t *testing.T, chance *rand.Rand, mutate func(*repeater)) string {
 		switch {
 		case fate == 0: // lost
 			time.Sleep(7 * time.Second)
-			return nil, ErrFateUnknown
+			return nil, ErrOutcomeUnknown
 		case fate == 1:
 			time.Sleep(s.draw(100)) // perhaps until after the next attempt
 			return nil, status.Error(codes.Unknown, raft.ErrProposalDropped.Error())
@@ -305,7 +305,7 @@ func TestNoAnswerHidesAnUnknownResult(t *testing.T) {
 		refused  = reply{resp: &pb.TxnResponse{}}
 		rejected = reply{err: rpctypes.ErrGRPCLeaseNotFound}
 		timeout  = reply{err: rpctypes.ErrGRPCTimeout}
-		unknown  = reply{err: ErrFateUnknown}
+		unknown  = reply{err: ErrOutcomeUnknown}
 	)
 	for i, c := range []struct {
 		answers []reply

@@ -97,13 +97,13 @@ func (s *others) begin() *other {
 		defer close(o.done)
 		o.conn, o.client, o.cluster, o.err = s.search()
 		o.ended = time.Now()
-		s.say(o.err)
+		s.logFailure(o.err)
 	}()
 	return o
 }
 
-// say logs why a search failed, unless the last one failed for the same reason.
-func (s *others) say(err error) {
+// logFailure logs why a search failed, unless the last one failed for the same reason.
+func (s *others) logFailure(err error) {
 	text := ""
 	if err != nil {
 		text = err.Error()
@@ -117,8 +117,8 @@ func (s *others) say(err error) {
 	}
 }
 
-// forgetStrangers forgets the connection to a member of a cluster that is no longer this machine's.
-func (s *others) forgetStrangers() {
+// forgetOtherCluster forgets the connection to a member of a cluster that is no longer this machine's.
+func (s *others) forgetOtherCluster() {
 	s.mu.Lock()
 	o := s.last
 	s.mu.Unlock()

@@ -27,7 +27,7 @@ import (
 const (
 	// localRetry is the pause before the local address is tried again.
 	localRetry = time.Second
-	// voterCheck is the pause between two looks at whether a learner has become a voter.
+	// voterCheck is how often to check whether a learner has become a voter.
 	voterCheck = 100 * time.Millisecond
 )
 
@@ -67,13 +67,13 @@ func serveLocalOnce(ctx context.Context, cfg etcdconf.Config, e *embed.Etcd) err
 	if err != nil {
 		return err
 	}
-	defer server.Leave()
+	defer server.Shutdown()
 	ln, err := backstop.Listen(cfg.LocalAddress)
 	if err != nil {
 		return err
 	}
 	defer ln.Close()
-	unmark, err := etcddata.Mark(cfg.StateDir, etcddata.ServingPart)
+	unmark, err := etcddata.LockPart(cfg.StateDir, etcddata.ServingPart)
 	if err != nil {
 		return err
 	}

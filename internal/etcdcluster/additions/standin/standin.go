@@ -57,8 +57,8 @@ type StandIn struct{ cfg Config }
 func New(cfg Config) *StandIn { return &StandIn{cfg} }
 
 const (
-	homeCheck       = 50 * time.Millisecond // the pause between two looks at whether the member serves, while there are clients
-	clusterCheck    = 20                    // how many of homeCheck are between two looks at the machine's cluster
+	memberCheck     = 50 * time.Millisecond // how often to check whether the member serves, while there are clients
+	clusterCheck    = 20                    // how many of memberCheck are between two checks of the machine's cluster
 	retryAfter      = 5 * time.Second       // after the address could not be used
 	minPingInterval = 5 * time.Second       // between two pings of a client; etcd's own limit
 )
@@ -137,7 +137,7 @@ func (s *StandIn) newAbsence() *absence {
 	}
 	a.server = relay.NewServer(creds, func(more ...grpc.ServerOption) *grpc.Server {
 		return grpc.NewServer(append(more,
-			grpc.ForceServerCodecV2(relay.RawAnswers{}),
+			grpc.ForceServerCodecV2(relay.RawCodec{}),
 			grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval}),
 			grpc.UnknownServiceHandler(a.pass),
 		)...)
@@ -165,22 +165,22 @@ func (a *absence) last(ctx context.Context) {
 			a.cfg.Logger.Info("this master's etcd member serves its API server again", "after", time.Since(began).Round(time.Millisecond))
 		}
 	}
-	sleep.For(ctx, homeCheck) // clients that came before are still to be accepted
+	sleep.For(ctx, memberCheck) // clients that came before are still to be accepted
 	a.mu.Lock()
 	a.over = true
 	a.mu.Unlock()
-	a.server.LeaveGently(ctx)
+	a.server.ShutdownGradually(ctx)
 }
 
 // waitMember waits until the member serves again. It returns false if ctx ends before.
 func (a *absence) waitMember(ctx context.Context) bool {
 	for n := 1; ctx.Err() == nil && !a.cfg.Serves(); n++ {
 		if n%clusterCheck == 0 {
-			a.others.forgetStrangers()
+			a.others.forgetOtherCluster()
 		}
-		sleep.For(ctx, homeCheck)
+		sleep.For(ctx, memberCheck)
 	}
-	a.others.forgetStrangers()
+	a.others.forgetOtherCluster()
 	return ctx.Err() == nil
 }
 

@@ -120,7 +120,7 @@ func TestOnlyMembersOfTheSameClusterStandIn(t *testing.T) {
 			return "nobody answers"
 		}
 		own = 2
-		mates.forgetStrangers()
+		mates.forgetOtherCluster()
 		if answers(mates) {
 			return "a member of the cluster before answers"
 		}

@@ -3,8 +3,8 @@ package wire
 // KeyRange is the keys from From up to, but not including, To. If To is "", the range has no end.
 type KeyRange struct{ From, To string }
 
-// Meets reports whether the ranges have a key in common.
-func (r KeyRange) Meets(o KeyRange) bool {
+// Overlaps reports whether the ranges have a key in common.
+func (r KeyRange) Overlaps(o KeyRange) bool {
 	return (o.To == "" || r.From < o.To) && (r.To == "" || o.From < r.To)
 }
 

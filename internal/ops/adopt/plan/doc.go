@@ -2,7 +2,7 @@
 //
 //	Facts ──Make──▶ cluster.yaml + what users will notice + why it is refused
 //
-// The source is what runs, not what kubeadm once was told: the static pods of all masters. The
+// The source is the static pods of all masters, and not kubeadm's configuration. The
 // configuration keeps their behaviour wherever hactl's defaults are stricter (flags.go). Whatever is
 // neither kept nor known to be harmless is a refusal.
 //

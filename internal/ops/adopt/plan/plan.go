@@ -91,7 +91,7 @@ func Make(f Facts) Plan {
 		}
 		if p.Cluster == nil {
 			p.Cluster = c
-		} else if parts := append(Departures(p.Cluster, c), differing(p.Cluster.Etcd, c.Etcd, "etcd")...); len(parts) > 0 {
+		} else if parts := append(Deviations(p.Cluster, c), differing(p.Cluster.Etcd, c.Etcd, "etcd")...); len(parts) > 0 {
 			p.Refuse("make their manifests alike: hactl has one configuration for all masters", "%s and %s differ in %s", masters[0].name(), m.name(), strings.Join(parts, ", "))
 		}
 	}
@@ -170,7 +170,7 @@ func (p *Plan) masters(f Facts) []master {
 				p.Refuse("every master needs all four static pods; an external etcd is not supported", "%s has no static pod %s", node, name)
 				continue
 			}
-			for _, what := range pod.strange() {
+			for _, what := range pod.podDependencies() {
 				p.Refuse("change its manifest: hactl runs the program directly on the machine", "%s on %s: %s", name, node, what)
 			}
 		}

@@ -110,7 +110,7 @@ func commandLines(t *testing.T, p Plan) (file, lines string) {
 		t.Fatal(err)
 	}
 	c, err := config.Parse("cluster.yaml", text)
-	if err != nil || len(Departures(p.Cluster, c)) > 0 {
+	if err != nil || len(Deviations(p.Cluster, c)) > 0 {
 		t.Fatalf("the file is not the plan: %v\n%s", err, text)
 	}
 	p.Elections.Join(c)
@@ -295,7 +295,7 @@ func TestDepartures(t *testing.T) {
 	} {
 		given := Make(f).Cluster
 		change(given)
-		if got := strings.Join(Departures(Make(f).Cluster, given), " "); got != want {
+		if got := strings.Join(Deviations(Make(f).Cluster, given), " "); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

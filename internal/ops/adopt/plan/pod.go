@@ -72,8 +72,8 @@ func (p Pod) tag() string {
 	return tag
 }
 
-// strange lists what the program would miss outside its pod.
-func (p Pod) strange() (all []string) {
+// podDependencies lists what the program would miss outside its pod.
+func (p Pod) podDependencies() (all []string) {
 	if len(p.Spec.Containers)+len(p.Spec.InitContainers) > 1 {
 		all = append(all, "it has more than one container")
 	}

@@ -36,7 +36,7 @@ func TestTheProxyOfTheAPIServers(t *testing.T) {
 				name, value, _ := strings.Cut(v, "=")
 				pod.Spec.Containers[0].Env = append(pod.Spec.Containers[0].Env, struct{ Name, Value string }{name, value})
 			}
-			if what := pod.strange(); what != nil {
+			if what := pod.podDependencies(); what != nil {
 				t.Errorf("%s: %s", variables, what)
 			}
 			masters = append(masters, master{APIServer: pod})

@@ -20,7 +20,7 @@ func TestOurControllersTakePartInKubeadmsElections(t *testing.T) {
 	if p.Cluster.WarmScheduler() {
 		t.Error("a warm scheduler does not use kubeadm's Lease")
 	}
-	if p.Cluster.Kubernetes.SchedulerStandby = config.StandbyWarm; Departures(Make(f).Cluster, p.Cluster) == nil {
+	if p.Cluster.Kubernetes.SchedulerStandby = config.StandbyWarm; Deviations(Make(f).Cluster, p.Cluster) == nil {
 		t.Error("a warm scheduler may be chosen before the commit")
 	}
 	if file, _ := commandLines(t, Make(f)); strings.Contains(file, "leader-elect") {

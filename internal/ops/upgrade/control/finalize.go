@@ -36,7 +36,7 @@ func (s *session) beginFinal(ctx context.Context) (p *plan.Plan, begun bool, err
 	case now.UnderWay() && now.Kind() != upgrade.KindFinalization:
 		return nil, false, exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).WithHint("hactl upgrade apply continues it")
 	case now.UnderWay():
-		p = plan.Rest(s.cluster.Name, now)
+		p = plan.Remaining(s.cluster.Name, now)
 		if proceed, err := s.show(p); !proceed {
 			return p, false, err
 		}

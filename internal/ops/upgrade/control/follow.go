@@ -38,7 +38,7 @@ func (s *session) follow(ctx context.Context) error {
 			if now := upgrade.Decide(r, time.Now()); now != next {
 				next, since = now, time.Now()
 			}
-			text = sayNext(r, time.Now())
+			text = describeNext(r, time.Now())
 			if next.Do == upgrade.Work && r.Doing == nil && time.Since(since) > agentStarts {
 				text = fmt.Sprintf("%[1]s has not started its part: is its agent running? See hactl status; if it is permanently lost: "+
 					"hactl etcd member remove %[1]s, then remove it from cluster.yaml on the others, and hactl upgrade apply continues without it", next.Master)
@@ -66,12 +66,12 @@ func (s *session) leave(ctx context.Context, _ error) error {
 	return context.Cause(ctx)
 }
 
-// sayNext describes in one line what happens now.
-func sayNext(r upgrade.Record, now time.Time) string {
+// describeNext describes in one line what happens now.
+func describeNext(r upgrade.Record, now time.Time) string {
 	next := upgrade.Decide(r, now)
 	switch next.Do {
 	case upgrade.Work:
-		return fmt.Sprintf("%s: %s; %d of %d parts are left", next.Master, partInWords(next.Part, r), len(r.Steps()), r.Parts())
+		return fmt.Sprintf("%s: %s; %d of %d parts are left", next.Master, describePart(next.Part, r), len(r.Steps()), r.Parts())
 	case upgrade.Wait:
 		return fmt.Sprintf("%s waits until %s: %s", next.Master, next.Until.UTC().Format("Mon 15:04:05 UTC"), next.Why)
 	default:
@@ -79,7 +79,7 @@ func sayNext(r upgrade.Record, now time.Time) string {
 	}
 }
 
-func partInWords(part upgrade.Part, r upgrade.Record) string {
+func describePart(part upgrade.Part, r upgrade.Record) string {
 	to := r.To
 	if r.Kind() == upgrade.KindFinalization {
 		return "restarts " + string(part) + " without the emulation of " + r.From

@@ -93,7 +93,7 @@ func (s *session) reverse(ctx context.Context, checked upgrade.Record) error {
 		}
 		if waiting != r.Doing.Master {
 			waiting = r.Doing.Master
-			fmt.Fprintf(s.Progress, "waiting for %s to finish its part; %s: hactl upgrade apply then continues without it\n", waiting, report.TakeOut(waiting))
+			fmt.Fprintf(s.Progress, "waiting for %s to finish its part; %s: hactl upgrade apply then continues without it\n", waiting, report.RemovalHint(waiting))
 		}
 		return "a master is at work", nil
 	})

@@ -72,7 +72,7 @@ func (report Report) Table(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "%s: %s from %s %s to %s, started %s by %s\n", plain.Text(report.Cluster), r.Kind().Noun(), r.Of(), plain.Text(r.From), plain.Text(r.To),
 		r.Began.UTC().Format("2006-01-02 15:04 UTC"), plain.Text(r.By))
-	fmt.Fprintln(w, plain.Text(sayNext(*r, time.Now())))
+	fmt.Fprintln(w, plain.Text(describeNext(*r, time.Now())))
 	fmt.Fprintln(w)
 	rows := plain.Rows{{"MASTER", "BINARIES", "KUBE-APISERVER", "CONTROLLERS"}}
 	if r.Kind().OfHactl() {

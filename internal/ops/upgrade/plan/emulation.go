@@ -103,8 +103,8 @@ func newFinal(f *Facts, ignore []string) *Plan {
 	return p
 }
 
-// Rest returns the plan of what is left of a finalization.
-func Rest(cluster string, r upgrade.Record) *Plan {
+// Remaining returns the plan of what is left of a finalization.
+func Remaining(cluster string, r upgrade.Record) *Plan {
 	p := &Plan{Cluster: cluster, From: r.From, To: r.To, Final: true, Ready: true, Steps: []Step{}, Findings: []Finding{}, Passed: []string{}}
 	p.setRecord(r)
 	return p

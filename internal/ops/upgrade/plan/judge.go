@@ -131,7 +131,7 @@ func judgeAgents(f *Facts, v *verdict) {
 		switch {
 		case s.AgentErr == nil:
 		case slices.Contains(f.Report.Lost(), s.Master):
-			v.Add(Error, "start it; "+f.Report.TakeOut(s.Master), "%s cannot take part, because its agent is unreachable: %v", s.Master, s.AgentErr)
+			v.Add(Error, "start it; "+f.Report.RemovalHint(s.Master), "%s cannot take part, because its agent is unreachable: %v", s.Master, s.AgentErr)
 		default:
 			v.Add(Error, "install this hactl there, too, and run hactl bootstrap", "the agent of %s would not take part: %v", s.Master, s.AgentErr)
 		}

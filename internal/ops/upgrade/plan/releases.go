@@ -5,7 +5,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
-// newMinor reports whether the upgrade leads to a later minor release. A patch release may mend a vulnerability,
+// newMinor reports whether the upgrade leads to a later minor release. A patch release may fix a vulnerability,
 // so nothing that is already true of the cluster holds it up.
 func (f *Facts) newMinor() bool { return upgrade.Minor(f.to()) > upgrade.Minor(f.from()) }
 

@@ -9,12 +9,12 @@
 // Read it in this order:
 //
 //	run.go          Run, and the wait for a healthy cluster
-//	obstacles.go    what ops/restart says against beginning, in a status report
+//	obstacles.go    the reasons in a status report for which ops/restart refuses to begin
 //	runner.go       the loop: begin a part in the record, do it, roll it back if it fails, record the result
 //	kubernetes.go   a part of a Kubernetes upgrade: switch, restart, verify
 //	hactl.go        the same for hactl's own binaries
 //	caller.go       how the bootstrap that it starts knows of the upgrade; older_caller.go, from an older release
-//	prove.go        the test write and the test pod
+//	verify.go       the test write and the test pod
 //
 // Each part is idempotent: after an interruption it starts again, and finds what is already done.
 // The restart itself waits for the cluster's restart lock, in package converge.

@@ -33,8 +33,8 @@ type hactlWork struct {
 	Try func(ctx context.Context, file string) error
 	// Bootstrap runs the hactl in file to bring this master's units up to date.
 	Bootstrap func(ctx context.Context, file string) error
-	// Prove returns an error unless the agent responds and has that version.
-	Prove func(ctx context.Context, version string) error
+	// Verify returns an error unless the agent responds and has that version.
+	Verify func(ctx context.Context, version string) error
 	// Manager has installed the binaries in In; nil: they are not from a package.
 	Manager *artifacts.PackageManager
 	Say     func(format string, args ...any)
@@ -56,7 +56,7 @@ func (m *host) hactl(ctx context.Context) (work, error) {
 		Store: store, In: in, Manager: artifacts.PackageManagerOf(ctx, filepath.Join(in, "hactl")),
 		Running: func(ctx context.Context) (map[string]string, error) { return m.running(ctx, in) },
 		Try:     func(ctx context.Context, file string) error { return m.exec(ctx, file, "config", "validate") },
-		Prove: func(ctx context.Context, version string) error {
+		Verify: func(ctx context.Context, version string) error {
 			return m.awaitAgent(ctx, unitwatch.New(m.units, m.say), version)
 		},
 		Bootstrap: m.bootstrap, Say: m.say,
@@ -129,12 +129,12 @@ func (h hactlWork) Change(ctx context.Context, _ upgrade.Record, _ upgrade.Part,
 	if err := h.Bootstrap(ctx, filepath.Join(h.In, "hactl")); err != nil {
 		return err
 	}
-	return h.Prove(ctx, version)
+	return h.Verify(ctx, version)
 }
 
 // bootstrap runs `hactl bootstrap` with the binary in file, once no other command changes this machine.
 func (m *host) bootstrap(ctx context.Context, file string) error {
-	if err := (steps.Wait{Every: time.Second}).Retry(ctx, func(context.Context) error { return m.occupied() }); err != nil {
+	if err := (steps.Wait{Every: time.Second}).Retry(ctx, func(context.Context) error { return m.checkNotLocked() }); err != nil {
 		return err
 	}
 	if !m.spare {

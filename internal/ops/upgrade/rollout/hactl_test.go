@@ -94,7 +94,7 @@ func newHactlHost(t *testing.T) (*hactlHost, runner) {
 			h.calls = append(h.calls, h.runs)
 			return err
 		},
-		Prove: func(_ context.Context, version string) error {
+		Verify: func(_ context.Context, version string) error {
 			if h.runs != version || version == h.broken {
 				return errors.New("the agent does not answer")
 			}

@@ -45,14 +45,14 @@ type kubernetesWork struct {
 	Prepare func(context.Context, upgrade.Record, upgrade.Part) error
 	// Restart restarts the units that run the part's binaries, and returns when they serve.
 	Restart func(context.Context, upgrade.Record, upgrade.Part) error
-	// Prove returns an error if the part does not work.
-	Prove func(context.Context, upgrade.Record, upgrade.Part) error
+	// Verify returns an error if the part does not work.
+	Verify func(context.Context, upgrade.Record, upgrade.Part) error
 }
 
 func (m *host) kubernetes() work {
 	store := artifacts.NewKubeStore(m.cluster.Kubernetes.BinDir, m.peers, m.Progress)
 	return kubernetesWork{
-		Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Prepare: m.prepare, Restart: m.restart, Prove: m.prove,
+		Dir: store.Dir, Fetch: store.Gather, Ask: m.checkFlags, SetVersion: m.setVersion, Prepare: m.prepare, Restart: m.restart, Verify: m.verify,
 		RestartAgent: m.restartAgent,
 		Emulation:    func() config.Emulation { return config.ReadEmulation(m.Layout) },
 		SetEmulation: func(e config.Emulation) error { return config.RecordEmulation(m.Layout, e) },
@@ -107,7 +107,7 @@ func (k kubernetesWork) Change(ctx context.Context, r upgrade.Record, part upgra
 	if err := k.Restart(ctx, r, part); err != nil {
 		return err
 	}
-	return k.Prove(ctx, r, part)
+	return k.Verify(ctx, r, part)
 }
 
 // switchTo replaces a part's binaries. A crash, a reboot or a failover may start them at any moment, so
@@ -228,9 +228,9 @@ func (m *host) unitsOf(part upgrade.Part) (units []string) {
 	return units
 }
 
-// prove returns an error if a part does not work. An API server is asked directly; the controllers are
+// verify returns an error if a part does not work. An API server is asked directly; the controllers are
 // observed through this master's balancer.
-func (m *host) prove(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
+func (m *host) verify(ctx context.Context, r upgrade.Record, part upgrade.Part) error {
 	if m.spare {
 		return nil
 	}
@@ -244,11 +244,11 @@ func (m *host) prove(ctx context.Context, r upgrade.Record, part upgrade.Part) e
 	}
 	defer client.Close()
 	if part == upgrade.APIServer {
-		return proveWrite(ctx, client, m.self.Name)
+		return verifyWrite(ctx, client, m.self.Name)
 	}
 	report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
-	if err != nil || r.Kind().IsRollback() && Unserved(report) { // the API servers are rolled back next
+	if err != nil || r.Kind().IsRollback() && NoAPIServerReady(report) { // the API servers are rolled back next
 		return err
 	}
-	return proveScheduling(ctx, client, m.self.Name)
+	return verifyScheduling(ctx, client, m.self.Name)
 }

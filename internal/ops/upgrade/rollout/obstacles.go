@@ -9,7 +9,7 @@ import (
 )
 
 // Obstacles lists the problems that keep the master self from beginning a part, because the cluster
-// cannot do without a master now. On the way back, problems caused by the abandoned version do not
+// cannot do without a master now. In a rollback, problems caused by the abandoned version do not
 // count.
 func Obstacles(r *status.Report, u upgrade.Record, self string, part upgrade.Part) []string {
 	v := restart.Reported(r, self)
@@ -17,7 +17,7 @@ func Obstacles(r *status.Report, u upgrade.Record, self string, part upgrade.Par
 	// No working API server is lost if only podmasters are restarted, or if this master's is broken.
 	if part == upgrade.Controllers || slices.Contains(broken, self) {
 		v.APIServers = slices.DeleteFunc(v.APIServers, func(s restart.Instance) bool { return slices.Contains(broken, s.Name) })
-		if len(broken) > 0 && Unserved(r) {
+		if len(broken) > 0 && NoAPIServerReady(r) {
 			v.Unheld = nil // no singleton can run
 		}
 	}
@@ -37,7 +37,7 @@ func Down(r *status.Report) (masters []string) {
 	return masters
 }
 
-// Unserved reports whether no API server is ready.
-func Unserved(r *status.Report) bool {
+// NoAPIServerReady reports whether no API server is ready.
+func NoAPIServerReady(r *status.Report) bool {
 	return !slices.ContainsFunc(r.APIServers, func(a status.APIServer) bool { return a.Ready == status.Yes })
 }

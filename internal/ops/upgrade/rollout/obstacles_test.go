@@ -67,7 +67,7 @@ func TestABrokenAPIServerIsNotInItsOwnWay(t *testing.T) {
 				r.APIServers[len(r.APIServers)-1].Ready = status.No
 			}
 		}
-		if Unserved(r) {
+		if NoAPIServerReady(r) {
 			r.Singletons[0].Holder = ""
 		}
 		back, err := up.Rollback("somebody", time.Now(), Down(r)...)

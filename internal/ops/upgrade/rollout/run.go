@@ -103,7 +103,7 @@ func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.
 			return "", err
 		}
 		obstacles := Obstacles(report, r, m.self.Name, part)
-		if err := m.occupied(); err != nil {
+		if err := m.checkNotLocked(); err != nil {
 			obstacles = append(obstacles, err.Error())
 		}
 		busy := pressure.Postpone(began)
@@ -118,8 +118,8 @@ func (m *host) awaitHealthy(ctx context.Context, r upgrade.Record, part upgrade.
 	})
 }
 
-// occupied returns an error while a user's command changes this machine.
-func (m *host) occupied() error {
+// checkNotLocked returns an error while a user's command changes this machine.
+func (m *host) checkNotLocked() error {
 	unlock, err := steps.Lock(m.Layout.State())
 	if err == nil {
 		unlock()

@@ -44,7 +44,7 @@ type machine struct {
 	broken    string           // a version whose kube-apiserver does not start
 	ill       error            // what Healthy returns
 	refuses   error            // what Ask returns
-	unproven  error            // what Prove returns
+	unproven  error            // what Verify returns
 	cut       func()           // at the next restart
 	emulation config.Emulation // as recorded
 	flags     config.Emulation // in the units, with which a crash would start the binaries
@@ -109,7 +109,7 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 			}
 			return nil
 		},
-		Prove: func(context.Context, upgrade.Record, upgrade.Part) error { return m.unproven },
+		Verify: func(context.Context, upgrade.Record, upgrade.Part) error { return m.unproven },
 	}
 	return runner{
 		Name: "m1", Store: store, Work: work,

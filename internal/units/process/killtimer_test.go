@@ -14,11 +14,11 @@ import (
 
 // fused is the process in the tests. It lights its fuse, and then does what how says.
 func fused(how string) error {
-	f, err := NewFuse()
+	f, err := NewKillTimer()
 	if err != nil {
 		return err
 	}
-	if err := f.Light(boottime() + time.Second); err != nil {
+	if err := f.Set(boottime() + time.Second); err != nil {
 		return err
 	}
 	switch how {
@@ -28,11 +28,11 @@ func fused(how string) error {
 		}
 	case "waits":
 	case "moves":
-		err = f.Light(boottime() + 3*time.Second)
+		err = f.Set(boottime() + 3*time.Second)
 	case "puts out":
-		err = f.Light(0)
+		err = f.Set(0)
 	case "late":
-		err = f.Light(1)
+		err = f.Set(1)
 	}
 	if err != nil {
 		return err

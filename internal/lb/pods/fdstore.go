@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// parcel holds the open files that a process leaves to its successor, by kind.
+// fdStore holds the open files that a process leaves to its successor, by kind.
 //
 // They wait in the queue of one Unix socket, which systemd keeps in the unit's file descriptor store. The
 // successor empties that queue, so systemd never holds a connection open after a process has died.
-type parcel map[string][]*os.File
+type fdStore map[string][]*os.File
 
 // The kinds. Other releases read them, too, and close those that they do not know.
 const (
@@ -29,7 +29,7 @@ const (
 const perMessage = 250
 
 // addFD adds a copy of a file descriptor.
-func (p parcel) addFD(kind string, fd uintptr) error {
+func (p fdStore) addFD(kind string, fd uintptr) error {
 	dup, err := unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0)
 	if err == nil {
 		p[kind] = append(p[kind], os.NewFile(uintptr(dup), kind))
@@ -37,7 +37,7 @@ func (p parcel) addFD(kind string, fd uintptr) error {
 	return err
 }
 
-func (p parcel) close() {
+func (p fdStore) close() {
 	for _, files := range p {
 		for _, f := range files {
 			_ = f.Close()
@@ -46,8 +46,8 @@ func (p parcel) close() {
 	clear(p)
 }
 
-// deposit gives copies of the files to systemd.
-func (p parcel) deposit() error {
+// save gives copies of the files to systemd.
+func (p fdStore) save() error {
 	pair, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
 		return err
@@ -70,9 +70,9 @@ func (p parcel) deposit() error {
 	return unix.Sendmsg(pair[0], []byte("FDSTORE=1\nFDNAME=parcel"), unix.UnixRights(pair[1]), systemd, 0)
 }
 
-// collect returns what the predecessor has deposited. It is empty unless that was restarted.
-func collect() parcel {
-	p := parcel{}
+// loadFDStore returns what the predecessor has deposited. It is empty unless that was restarted.
+func loadFDStore() fdStore {
+	p := fdStore{}
 	kind, control := make([]byte, 64), make([]byte, unix.CmsgSpace(4*perMessage))
 	for _, queue := range activation.Files(true) {
 		for {

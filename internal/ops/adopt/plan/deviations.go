@@ -9,10 +9,10 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// Departures names the settings in which given is not the cluster that was planned. The others, such as
+// Deviations names the settings in which given is not the cluster that was planned. The others, such as
 // the name, backups and the watchdog, are the user's.
-func Departures(planned, given *config.Cluster) []string {
-	a, b := essence(planned), essence(given)
+func Deviations(planned, given *config.Cluster) []string {
+	a, b := fixedSettings(planned), fixedSettings(given)
 	both := maps.Clone(a)
 	maps.Copy(both, b)
 	var all []string
@@ -32,8 +32,8 @@ func differing(a, b any, field string) []string {
 	return []string{field}
 }
 
-// essence returns those settings by their fields.
-func essence(c *config.Cluster) map[string]any {
+// fixedSettings returns those settings by their fields.
+func fixedSettings(c *config.Cluster) map[string]any {
 	var masters []string
 	for _, m := range c.Masters {
 		masters = append(masters, fmt.Sprint(m.Name, " ", m.Address, " ", m.Spare))

@@ -16,21 +16,21 @@ func TestStrainOutlivesPodmaster(t *testing.T) {
 	for name, c := range map[string]struct {
 		every      time.Duration
 		overloaded bool
-		end        func(*Strain)
+		end        func(*OverloadHistory)
 		slow       bool
 	}{
-		"podmaster is killed":   {time.Minute, true, func(*Strain) {}, true},
-		"the lease is lost":     {time.Minute, true, func(s *Strain) { s.ended(true) }, true},
-		"the work is moved":     {time.Minute, true, func(s *Strain) { s.ended(false) }, false},
-		"drills on a calm host": {time.Minute, false, func(*Strain) {}, false},
-		"now and then":          {40 * time.Minute, true, func(*Strain) {}, false},
+		"podmaster is killed":   {time.Minute, true, func(*OverloadHistory) {}, true},
+		"the lease is lost":     {time.Minute, true, func(s *OverloadHistory) { s.ended(true) }, true},
+		"the work is moved":     {time.Minute, true, func(s *OverloadHistory) { s.ended(false) }, false},
+		"drills on a calm host": {time.Minute, false, func(*OverloadHistory) {}, false},
+		"now and then":          {40 * time.Minute, true, func(*OverloadHistory) {}, false},
 	} {
 		file, clock := filepath.Join(t.TempDir(), "strain.json"), &setClock{}
 		if err := os.WriteFile(file, []byte(`{"Runn`), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		start := func() *Strain { return NewStrain(file, clock, func() bool { return c.overloaded }) }
-		for range strainKills {
+		start := func() *OverloadHistory { return NewOverloadHistory(file, clock, func() bool { return c.overloaded }) }
+		for range overloadKills {
 			s := start()
 			if s.Slow() {
 				t.Errorf("%s: slow too early", name)
@@ -40,13 +40,13 @@ func TestStrainOutlivesPodmaster(t *testing.T) {
 			c.end(s)
 		}
 		s := start()
-		if s.Slow() != c.slow || s.within(strainShown) != c.slow {
-			t.Errorf("%s: slow: %v, shown: %v", name, s.Slow(), s.within(strainShown))
+		if s.Slow() != c.slow || s.within(overloadShown) != c.slow {
+			t.Errorf("%s: slow: %v, shown: %v", name, s.Slow(), s.within(overloadShown))
 		}
-		if clock.now += strainShown; s.Slow() != c.slow || s.within(strainShown) {
-			t.Errorf("%s, later: slow: %v, shown: %v", name, s.Slow(), s.within(strainShown))
+		if clock.now += overloadShown; s.Slow() != c.slow || s.within(overloadShown) {
+			t.Errorf("%s, later: slow: %v, shown: %v", name, s.Slow(), s.within(overloadShown))
 		}
-		if clock.now += strainTTL; s.Slow() {
+		if clock.now += overloadTTL; s.Slow() {
 			t.Errorf("%s: slow for ever", name)
 		}
 	}

@@ -22,8 +22,8 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// tendEvery is the pause between two looks at the Node while all is well.
-const tendEvery = 15 * time.Second
+// reconcileEvery is how often the Node is checked while all is well.
+const reconcileEvery = 15 * time.Second
 
 const unvouched = "its witnesses do not answer"
 
@@ -32,14 +32,14 @@ var (
 	errNoProcesses = errors.New("none of its running pods has a process in a control group of its own")
 )
 
-// attend tends until ctx ends: every second while the node is fenced, or is about to be. After a signal on retire, it
+// reconcileLoop reconciles until ctx ends: every second while the node is fenced, or is about to be. After a signal on retire, it
 // also returns as soon as it has withdrawn the promise.
-func (f *fencer) attend(ctx context.Context, retire <-chan os.Signal) {
+func (f *fencer) reconcileLoop(ctx context.Context, retire <-chan os.Signal) {
 	var next time.Duration
 	last := ""
 	for ok := true; ok; ok = sleep.For(ctx, time.Second) {
 		if len(retire) > 0 {
-			if f.tend(ctx, failover.Stopped) == nil || !f.bound() {
+			if f.reconcile(ctx, failover.Stopped) == nil || !f.bound() {
 				return
 			}
 			continue
@@ -47,12 +47,12 @@ func (f *fencer) attend(ctx context.Context, retire <-chan os.Signal) {
 		f.mu.Lock()
 		fenced := f.state.Fenced
 		f.mu.Unlock()
-		if !fenced && !f.ailing() && f.now() < next {
+		if !fenced && !f.renewalOverdue() && f.now() < next {
 			continue
 		}
-		text, pause := "", tendEvery
-		if err := f.tend(ctx, ""); err != nil && ctx.Err() == nil {
-			text, pause = err.Error(), tendEvery/5
+		text, pause := "", reconcileEvery
+		if err := f.reconcile(ctx, ""); err != nil && ctx.Err() == nil {
+			text, pause = err.Error(), reconcileEvery/5
 			if text != last {
 				f.log.Warn("the Node's promise cannot be updated", "err", err)
 			}
@@ -61,16 +61,16 @@ func (f *fencer) attend(ctx context.Context, retire <-chan os.Signal) {
 	}
 }
 
-// ailing reports whether half of the lease has passed without a renewal.
-func (f *fencer) ailing() bool {
+// renewalOverdue reports whether half of the lease has passed without a renewal.
+func (f *fencer) renewalOverdue() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return len(f.state.Promises) > 0 && f.state.Until-f.now() < failover.Lease/2
 }
 
-// tend gives the Node the promise that this machine can keep, or withdraws it. It withdraws it in any case if a
+// reconcile gives the Node the promise that this machine can keep, or withdraws it. It withdraws it in any case if a
 // problem is given.
-func (f *fencer) tend(ctx context.Context, problem string) (err error) {
+func (f *fencer) reconcile(ctx context.Context, problem string) (err error) {
 	if f.api == nil {
 		if f.api, err = f.connect(); err != nil {
 			return err
@@ -97,7 +97,7 @@ func (f *fencer) tend(ctx context.Context, problem string) (err error) {
 		return errGivenUp
 	case problem != "":
 		return f.withdraw(ctx, &n, problem)
-	case f.ailing(): // this spares the pods if only the witnesses' ports are closed
+	case f.renewalOverdue(): // this spares the pods if only the witnesses' ports are closed
 		return f.withdraw(ctx, &n, unvouched)
 	}
 	p, problem := f.negotiate(ctx)

@@ -24,7 +24,7 @@ func TestNews(t *testing.T) {
 		{"ADDED:a@6 ADDED:b@8 DELETED:a@9", "nobody did that", false},
 		{"ADDED:a@6 ADDED:c@7 LIST:a@6,b@8", "written-c was told of", false},
 	} {
-		n := &news{known: map[string]int64{}, last: 5}
+		n := &informerEvents{known: map[string]int64{}, last: 5}
 		for one := range strings.FieldsSeq(c.news) {
 			kind, what, _ := strings.Cut(one, ":")
 			var all []*metav1.PartialObjectMetadata

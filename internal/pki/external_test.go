@@ -97,7 +97,7 @@ func TestACAWhoseKeyIsElsewhere(t *testing.T) {
 		t.Fatalf("%d requests, want %d", n, asked)
 	}
 	set, err := s.ReadCAs()
-	if err != nil || string(set["ca.key"]) != elsewhere {
+	if err != nil || string(set["ca.key"]) != externalKeyText {
 		t.Errorf("other masters do not learn of it: %q, %v", set["ca.key"], err)
 	}
 	changes, errs := ensureAsked(s, conf)
@@ -140,7 +140,7 @@ func TestAnOlderMasterNeedsNoNewSignature(t *testing.T) {
 	if LacksLeases(s.dir) {
 		t.Error("it does without the certificate although it can sign one")
 	}
-	put(t, s.file("etcd/ca.key"), elsewhere)
+	put(t, s.file("etcd/ca.key"), externalKeyText)
 	if changes, errs := ensureAsked(s, conf); errs[0] != nil || len(changes) > 0 || !LacksLeases(s.dir) {
 		t.Errorf("an older master: %v, %v", changes, errs)
 	}

@@ -20,7 +20,7 @@ func TestAnImportLeavesTheKubeletsReserveFree(t *testing.T) {
 		if err := f.Truncate(tc.size); err != nil {
 			t.Fatal(err)
 		}
-		if err := checkRoom([]*os.File{f}, dir, tc.reserve); (err == nil) != tc.fits {
+		if err := checkFreeSpace([]*os.File{f}, dir, tc.reserve); (err == nil) != tc.fits {
 			t.Errorf("%+v: %v", tc, err)
 		}
 	}

@@ -15,10 +15,10 @@ const (
 	maxReuse   = 5 * time.Second
 )
 
-// Costly returns a probe that calls an expensive one less often on a slow machine. The cost is the
+// Throttled returns a probe that calls an expensive one less often on a slow machine. The cost is the
 // shortest of the last five calls, which must all have succeeded, so that neither a hiccup nor a distant
 // server makes a fast machine find a hang later.
-func Costly(probe health.Check) health.Check {
+func Throttled(probe health.Check) health.Check {
 	var (
 		mu    sync.Mutex // a call for an old process may still hang
 		took  [5]time.Duration

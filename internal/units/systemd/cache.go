@@ -7,43 +7,43 @@ import (
 )
 
 // If the message bus fails, signals are lost, and that may be noticed late. So a remembered main process
-// is compared with systemd's after confirmAge, and the whole state is read again after memoryAge. That takes
+// is compared with systemd's after confirmAge, and the whole state is read again after maxCacheAge. That takes
 // hundreds of properties, and costs systemd, the bus and this process milliseconds each.
 const (
-	confirmAge = 10 * time.Second
-	memoryAge  = 2 * time.Minute
+	confirmAge  = 10 * time.Second
+	maxCacheAge = 2 * time.Minute
 )
 
-// memory remembers the state of running units with the help of systemd's signals. systemd may
+// stateCache remembers the state of running units with the help of systemd's signals. systemd may
 // unload other units, and then sends no signals for them. The zero value remembers nothing.
-type memory struct {
+type stateCache struct {
 	following bool // signals are received
-	units     map[string]remembered
+	units     map[string]cachedState
 	seen      map[string]int // unit → number of changes
 	epoch     int            // number of times that all units may have changed
 }
 
-type remembered struct {
+type cachedState struct {
 	state         units.State
 	at, confirmed time.Time
 }
 
-// recall returns the remembered state of unit. If there is none, pass seen to keep.
-func (m *memory) recall(unit string, now time.Time) (s units.State, seen int, ok bool) {
+// lookUp returns the remembered state of unit. If there is none, pass seen to keep.
+func (m *stateCache) lookUp(unit string, now time.Time) (s units.State, seen int, ok bool) {
 	r, ok := m.units[unit]
-	if !m.following || !ok || now.Sub(r.at) > memoryAge {
+	if !m.following || !ok || now.Sub(r.at) > maxCacheAge {
 		return s, m.epoch + m.seen[unit], false
 	}
 	return r.state, m.epoch + m.seen[unit], true
 }
 
 // unconfirmed reports whether the main process of a remembered unit should be compared with systemd's.
-func (m *memory) unconfirmed(unit string, now time.Time) bool {
+func (m *stateCache) unconfirmed(unit string, now time.Time) bool {
 	return now.Sub(m.units[unit].confirmed) > confirmAge
 }
 
 // confirm reports whether pid is the remembered main process of an active unit. If not, it forgets the unit.
-func (m *memory) confirm(unit string, pid int, now time.Time) bool {
+func (m *stateCache) confirm(unit string, pid int, now time.Time) bool {
 	r, ok := m.units[unit]
 	if !ok || r.state.MainPID != pid || r.state.Active != units.Active {
 		delete(m.units, unit)
@@ -54,16 +54,16 @@ func (m *memory) confirm(unit string, pid int, now time.Time) bool {
 	return true
 }
 
-// keep remembers s, unless the unit has changed since recall returned seen.
-func (m *memory) keep(s units.State, seen int, now time.Time) {
+// keep remembers s, unless the unit has changed since lookUp returned seen.
+func (m *stateCache) keep(s units.State, seen int, now time.Time) {
 	running := s.Active == units.Active || s.Active == units.Activating && s.MainPID != 0
 	if m.following && running && m.epoch+m.seen[s.Name] == seen {
-		m.units[s.Name] = remembered{s, now, now}
+		m.units[s.Name] = cachedState{s, now, now}
 	}
 }
 
 // forget drops the state of a changed unit.
-func (m *memory) forget(unit string) {
+func (m *stateCache) forget(unit string) {
 	if m.following {
 		delete(m.units, unit)
 		m.seen[unit]++
@@ -71,10 +71,10 @@ func (m *memory) forget(unit string) {
 }
 
 // follow starts or ends remembering, and drops everything.
-func (m *memory) follow(on bool) {
+func (m *stateCache) follow(on bool) {
 	epoch := m.epoch + 1
 	for _, n := range m.seen {
 		epoch += n
 	}
-	*m = memory{following: on, units: map[string]remembered{}, seen: map[string]int{}, epoch: epoch}
+	*m = stateCache{following: on, units: map[string]cachedState{}, seen: map[string]int{}, epoch: epoch}
 }

@@ -21,9 +21,9 @@ const podCheckEvery = 200 * time.Millisecond
 // probeName names the objects that a master creates for a test.
 func probeName(master string) string { return "hactl-upgrade-" + master }
 
-// proveWrite returns an error unless c's API server accepts a write. If a policy or a quota denies it,
+// verifyWrite returns an error unless c's API server accepts a write. If a policy or a quota denies it,
 // there is nothing to test; but a webhook that cannot be called may be the new version's fault.
-func proveWrite(ctx context.Context, c *apiclient.Client, master string) error {
+func verifyWrite(ctx context.Context, c *apiclient.Client, master string) error {
 	configMaps, name := apiclient.ConfigMaps.System(), probeName(master)
 	err := create(ctx, c, configMaps, name, apiclient.Named(name))
 	if err == nil {
@@ -43,10 +43,10 @@ func create(ctx context.Context, c *apiclient.Client, r apiclient.Resource, name
 	return c.Create(ctx, r, o, nil)
 }
 
-// proveScheduling returns an error unless the scheduler decides about a new pod. The pod never runs,
+// verifyScheduling returns an error unless the scheduler decides about a new pod. The pod never runs,
 // because its image does not exist. If there are no nodes, or admission keeps the pod from the
 // scheduler, there is nothing to test.
-func proveScheduling(ctx context.Context, c *apiclient.Client, master string) error {
+func verifyScheduling(ctx context.Context, c *apiclient.Client, master string) error {
 	var nodes corev1.NodeList
 	if err := c.Do(ctx, http.MethodGet, apiclient.Nodes.With("limit=1"), nil, &nodes); err != nil || len(nodes.Items) == 0 {
 		return err

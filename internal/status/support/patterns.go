@@ -37,7 +37,7 @@ func harmless(pattern string) *regexp.Regexp {
 
 var secretWords = []string{"pass", "pwd", "sig", "secret", "credential", "key", "token"}
 
-var looks = []secretPattern{
+var secretPatterns = []secretPattern{
 	{pattern: regexp.MustCompile(`(?s)()(-----BEGIN [A-Z ]*PRIVATE KEY-----.*?(?:-----END [A-Z ]*PRIVATE KEY-----|$))`)},
 	{pattern: regexp.MustCompile(`()(hactl(?:-worker)?1\.[A-Za-z0-9._-]+)`), words: []string{"hactl1.", "hactl-worker1."}},
 	{pattern: regexp.MustCompile(`()\b([a-z0-9]{6}\.[a-z0-9]{16})\b`)}, // a bootstrap token

@@ -10,20 +10,20 @@ type Overload struct {
 }
 
 const (
-	// strainAfter is how long the signs must go on. It is longer than the pause that all backends
+	// overloadAfter is how long the signs must go on. It is longer than the pause that all backends
 	// have when etcd's leader is lost, which is just when one of them really hangs.
-	strainAfter = 3 * time.Second
+	overloadAfter = 3 * time.Second
 	// overloadTTL is how long after the last sign the backends count as overloaded.
 	overloadTTL = 5 * time.Second
 )
 
-// Sign records something that overload would explain.
-func (s *Overload) Sign(now time.Time) {
+// NoteSymptom records something that overload would explain.
+func (s *Overload) NoteSymptom(now time.Time) {
 	if now.Sub(s.last) >= overloadTTL {
 		*s = Overload{first: now}
 	}
 	s.last = now
-	s.certain = s.certain || now.Sub(s.first) >= strainAfter
+	s.certain = s.certain || now.Sub(s.first) >= overloadAfter
 }
 
 // Assume makes the backends count as overloaded at once.

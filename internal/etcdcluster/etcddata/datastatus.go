@@ -28,16 +28,16 @@ type DataState string
 
 // The states.
 const (
-	DataWhole   DataState = "whole"   // as far as is known without reading all of it
+	DataIntact  DataState = "whole"   // as far as is known without reading all of it
 	DataLost    DataState = "lost"    // the master is a member, but its data is missing, or a part of it
 	DataDamaged DataState = "damaged" // the data cannot be read, or differs from the majority's
 	DataNone    DataState = "none"    // the master was never a member
 	DataRemoved DataState = "removed" // the cluster removed the master's member
 )
 
-// Holding describes the cluster's data on a master's disk. It is available whether or not the
+// DataStatus describes the cluster's data on a master's disk. It is available whether or not the
 // member runs, and without a quorum.
-type Holding struct {
+type DataStatus struct {
 	State     DataState `json:"data,omitempty"`
 	Why       string    `json:"why,omitempty"`     // if the data is not whole
 	Differs   bool      `json:"differs,omitempty"` // it is damaged, but can be read
@@ -61,7 +61,7 @@ type Holding struct {
 }
 
 // Newer reports whether h has entries that other does not have.
-func (h Holding) Newer(other Holding) bool {
+func (h DataStatus) Newer(other DataStatus) bool {
 	return h.Term > other.Term || h.Term == other.Term && h.Index > other.Index
 }
 
@@ -81,22 +81,22 @@ func InspectData(stateDir, dataDir string) (state DataState, why string) {
 	_, err = os.Stat(datadir.ToBackendFileName(dataDir))
 	switch there := wal.Exist(datadir.ToWALDir(dataDir)); {
 	case there && err == nil:
-		return DataWhole, ""
+		return DataIntact, ""
 	case in.State == Used || there || err == nil:
 		return DataLost, dataDir + " has no data, or only a part"
 	}
 	return DataNone, "there is no member data"
 }
 
-// ReadHolding returns what the member with the given directories holds. It changes nothing.
-func ReadHolding(stateDir, dataDir string) Holding {
-	var h Holding
+// ReadDataStatus returns what the member with the given directories holds. It changes nothing.
+func ReadDataStatus(stateDir, dataDir string) DataStatus {
+	var h DataStatus
 	if in, err := ReadIntent(stateDir); err == nil {
 		h.MemberID, h.ClusterID = in.MemberID, in.ClusterID
 	}
 	h.State, h.Why = InspectData(stateDir, dataDir)
 	h.Differs = h.State == DataDamaged && Differs(stateDir)
-	if h.State != DataWhole && !h.Differs {
+	if h.State != DataIntact && !h.Differs {
 		return h
 	}
 	end, err := readLogEnd(datadir.ToWALDir(dataDir))

@@ -14,9 +14,9 @@ import (
 	"github.com/hactl/hactl/internal/drill/history"
 )
 
-// news is what an informer was told of the ConfigMaps that were written. It must have been told of
+// informerEvents is what an informer was told of the ConfigMaps that were written. It must have been told of
 // each one once, in order.
-type news struct {
+type informerEvents struct {
 	mu    sync.Mutex
 	last  int64            // the newest revision that it has seen
 	known map[string]int64 // by name, the revision of each
@@ -24,7 +24,7 @@ type news struct {
 }
 
 // listed compares a list with what was told before it.
-func (n *news) listed(version string, objects []*metav1.PartialObjectMetadata) {
+func (n *informerEvents) listed(version string, objects []*metav1.PartialObjectMetadata) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	listed := map[string]int64{}
@@ -46,7 +46,7 @@ func (n *news) listed(version string, objects []*metav1.PartialObjectMetadata) {
 }
 
 // changed is told of a change.
-func (n *news) changed(kind watch.EventType, o *metav1.PartialObjectMetadata) {
+func (n *informerEvents) changed(kind watch.EventType, o *metav1.PartialObjectMetadata) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	name, at := n.read(o)
@@ -62,7 +62,7 @@ func (n *news) changed(kind watch.EventType, o *metav1.PartialObjectMetadata) {
 	}
 }
 
-func (n *news) read(o *metav1.PartialObjectMetadata) (name string, at int64) {
+func (n *informerEvents) read(o *metav1.PartialObjectMetadata) (name string, at int64) {
 	at, err := revision(o)
 	if err != nil {
 		n.wrong = append(n.wrong, fmt.Sprintf("%s: %v", o.Name, err))
@@ -72,7 +72,7 @@ func (n *news) read(o *metav1.PartialObjectMetadata) (name string, at int64) {
 
 // judge compares what the informer was told with a later read. late is an error until it has been told
 // of all of that.
-func (n *news) judge(seen history.Seen) (wrong, late error) {
+func (n *informerEvents) judge(seen history.Seen) (wrong, late error) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	all := slices.Clone(n.wrong)

@@ -53,26 +53,26 @@ const (
 type Conflict struct {
 	What     string // "the name m2", "the address 10.0.0.2"
 	One, Two string // IP:PORT of their rendezvous, and the first characters of their machine ids
-	// MayPass says that both have the same IP:PORT. Then one may have replaced the other, whose death
+	// Transient says that both have the same IP:PORT. Then one may have replaced the other, whose death
 	// has not been noticed yet.
-	MayPass bool
+	Transient bool
 }
 
 func (c Conflict) Error() string {
 	return fmt.Sprintf("%s is claimed by two machines, %s and %s", c.What, c.One, c.Two)
 }
 
-// MayPass reports whether that is true of all conflicts in err, which Node.Conflicts has returned.
-func MayPass(err error) bool {
+// Transient reports whether that is true of all conflicts in err, which Node.Conflicts has returned.
+func Transient(err error) bool {
 	var joined interface{ Unwrap() []error }
 	return errors.As(err, &joined) && !slices.ContainsFunc(joined.Unwrap(), func(err error) bool {
 		var c Conflict
-		return !errors.As(err, &c) || !c.MayPass
+		return !errors.As(err, &c) || !c.Transient
 	})
 }
 
-// picture is what this node knows about the others. The node's lock protects it.
-type picture struct {
+// peerTable is what this node knows about the others. The node's lock protects it.
+type peerTable struct {
 	self     entry
 	others   map[string]*entry
 	conflict map[Conflict]time.Time // when each was last seen
@@ -80,7 +80,7 @@ type picture struct {
 
 // get returns the entry of a node. It returns nil for our own node, for an invalid name, and if
 // there is no room.
-func (p *picture) get(node string, now time.Time) *entry {
+func (p *peerTable) get(node string, now time.Time) *entry {
 	if e := p.others[node]; e != nil {
 		return e
 	}
@@ -97,7 +97,7 @@ func (p *picture) get(node string, now time.Time) *entry {
 }
 
 // makeRoom forgets the node that left first.
-func (p *picture) makeRoom() bool {
+func (p *peerTable) makeRoom() bool {
 	var oldest string
 	for name, e := range p.others {
 		if !e.alive && (oldest == "" || e.at.Before(p.others[oldest].at)) {
@@ -109,7 +109,7 @@ func (p *picture) makeRoom() bool {
 }
 
 // setAlive records that a node takes part, or no longer does, and reports whether that is new.
-func (p *picture) setAlive(node, from string, alive bool, now time.Time) bool {
+func (p *peerTable) setAlive(node, from string, alive bool, now time.Time) bool {
 	e := p.get(node, now)
 	if e == nil || e.alive == alive && e.from == from {
 		return false
@@ -119,7 +119,7 @@ func (p *picture) setAlive(node, from string, alive bool, now time.Time) bool {
 }
 
 // setCard records a card, and reports whether it is new.
-func (p *picture) setCard(node string, c Card, seq uint64, now time.Time) bool {
+func (p *peerTable) setCard(node string, c Card, seq uint64, now time.Time) bool {
 	e := p.get(node, now)
 	if e == nil || seq <= e.seq || c.Name != e.node.name || c.Machine != e.node.machine {
 		return false
@@ -132,7 +132,7 @@ func (p *picture) setCard(node string, c Card, seq uint64, now time.Time) bool {
 
 // list returns what Cards returns: for each name all machines that take part or, if none does, the
 // last one that did.
-func (p *picture) list() []Seen {
+func (p *peerTable) list() []Seen {
 	byName := map[string][]*entry{}
 	for _, e := range p.others {
 		if e.card != nil {
@@ -191,7 +191,7 @@ func host(from string) string {
 
 // review looks for conflicts among the live nodes, forgets old ones, and reports whether anything
 // changed.
-func (p *picture) review(now time.Time) (fresh []Conflict, changed bool) {
+func (p *peerTable) review(now time.Time) (fresh []Conflict, changed bool) {
 	alive := []*entry{&p.self}
 	for _, name := range slices.Sorted(maps.Keys(p.others)) {
 		if e := p.others[name]; e.alive && e.from != "" {
@@ -239,7 +239,7 @@ func (e *entry) where() string {
 }
 
 // conflicts returns the current conflicts in a fixed order.
-func (p *picture) conflicts() []Conflict {
+func (p *peerTable) conflicts() []Conflict {
 	return slices.SortedFunc(maps.Keys(p.conflict), func(a, b Conflict) int {
 		return cmp.Or(cmp.Compare(a.What, b.What), cmp.Compare(a.One, b.One), cmp.Compare(a.Two, b.Two))
 	})
@@ -247,7 +247,7 @@ func (p *picture) conflicts() []Conflict {
 
 // find returns the node name of the process that currently has the name. It returns an error if
 // two machines do.
-func (p *picture) find(name string) (string, error) {
+func (p *peerTable) find(name string) (string, error) {
 	var found []*entry
 	for _, e := range p.others {
 		if e.node.name == name && e.alive {

@@ -22,7 +22,7 @@ func TestACostlyProbeIsRareOnlyOnASlowMachine(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			calls := 0
-			probe := Costly(func(context.Context) error {
+			probe := Throttled(func(context.Context) error {
 				<-time.After(c.takes[calls%len(c.takes)])
 				calls++
 				return c.err

@@ -25,20 +25,20 @@ import (
 //
 //	requests/apiserver.csr ──▶ the CA's owner ──▶ requests/apiserver.crt ──▶ apiserver.crt
 
-// elsewhere is the content of a CA's key file if the key is kept elsewhere.
-const elsewhere = "The key of this CA is kept elsewhere; see the requests in pki/requests.\n"
+// externalKeyText is the content of a CA's key file if the key is kept elsewhere.
+const externalKeyText = "The key of this CA is kept elsewhere; see the requests in pki/requests.\n"
 
-// errElsewhere is wrapped by errors about such a key.
-var errElsewhere = errors.New("the key is kept elsewhere")
+// errExternalKey is wrapped by errors about such a key.
+var errExternalKey = errors.New("the key is kept elsewhere")
 
-// Elsewhere reports whether the key in the given file of the PKI directory is kept elsewhere.
-func Elsewhere(dir, file string) bool {
+// HasExternalKey reports whether the key in the given file of the PKI directory is kept elsewhere.
+func HasExternalKey(dir, file string) bool {
 	_, err := readKey(filepath.Join(dir, filepath.FromSlash(file)))
-	return errors.Is(err, errElsewhere)
+	return errors.Is(err, errExternalKey)
 }
 
-// IsElsewhere is Elsewhere for the content of a key's file.
-func IsElsewhere(key []byte) bool { return string(key) == elsewhere }
+// IsExternalKey is HasExternalKey for the content of a key's file.
+func IsExternalKey(key []byte) bool { return string(key) == externalKeyText }
 
 // RequestsDir contains the requests for the CA's owner, below Config.Dir.
 const RequestsDir = "requests"
@@ -77,15 +77,15 @@ func (s *Store) unsignedHint(err error) error {
 		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)", s.file(RequestsDir))
 }
 
-// ask returns the certificate, in PEM, that the CA's owner has signed for key, or requests one.
+// signExternally returns the certificate, in PEM, that the CA's owner has signed for key, or requests one.
 // usable says whether the current one is still valid for a while.
-func (s *Store) ask(want leaf, key crypto.Signer, roots []*x509.Certificate, usable bool) ([]byte, error) {
+func (s *Store) signExternally(want leaf, key crypto.Signer, roots []*x509.Certificate, usable bool) ([]byte, error) {
 	stem := s.file(path.Join(RequestsDir, request(want.name)))
 	text, err := os.ReadFile(stem + ".crt")
 	if err == nil {
 		var certs []*x509.Certificate
 		if certs, err = parseCerts(text); err == nil {
-			if why := s.wrong(want, certs[0], key, roots); why != "" {
+			if why := s.reissueReason(want, certs[0], key, roots); why != "" {
 				err = errors.New(why)
 			}
 		}
@@ -103,8 +103,8 @@ func (s *Store) ask(want leaf, key crypto.Signer, roots []*x509.Certificate, usa
 	return nil, &unsigned{stem + ".csr", usable}
 }
 
-// answered removes the files of a request that has been answered.
-func (s *Store) answered(want leaf) {
+// removeRequest removes the files of a request that has been answered.
+func (s *Store) removeRequest(want leaf) {
 	stem := s.file(path.Join(RequestsDir, request(want.name)))
 	for _, end := range []string{".csr", ".crt", ".key"} {
 		_ = os.Remove(stem + end) // leftovers do no harm

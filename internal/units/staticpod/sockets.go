@@ -24,8 +24,8 @@ import (
 // maxMessage is more than a command line or an environment needs.
 const maxMessage = 128 << 10
 
-// door is a wrapper's sockets.
-type door struct {
+// sockets is a wrapper's sockets.
+type sockets struct {
 	entries  chan entry
 	env      []string
 	listener *net.UnixListener
@@ -43,7 +43,7 @@ func (e entry) asksFor(ticket string, command []string) bool {
 	return slices.Equal(e.args, append([]string{ticket}, command...))
 }
 
-func openDoor(dir string, env []string, notify func(string)) (*door, error) {
+func openSockets(dir string, env []string, notify func(string)) (*sockets, error) {
 	path, notifyPath := filepath.Join(dir, entrySocket), filepath.Join(dir, notifySocket)
 	if err := errors.Join(ondisk.Remove(path), ondisk.Remove(notifyPath)); err != nil {
 		return nil, err
@@ -52,7 +52,7 @@ func openDoor(dir string, env []string, notify func(string)) (*door, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &door{entries: make(chan entry), listener: l, closed: make(chan struct{}), held: []io.Closer{l}}
+	d := &sockets{entries: make(chan entry), listener: l, closed: make(chan struct{}), held: []io.Closer{l}}
 	d.env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return strings.HasPrefix(kv, "NOTIFY_SOCKET=") })
 	if notify != nil {
 		c, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: notifyPath})
@@ -80,7 +80,7 @@ func forwardReady(c net.Conn, notify func(string)) {
 	}
 }
 
-func (d *door) accept() {
+func (d *sockets) accept() {
 	for {
 		c, err := d.listener.AcceptUnix()
 		if err != nil {
@@ -106,7 +106,7 @@ type program struct {
 	ended chan error // gets nil, or why it could not start
 }
 
-func (d *door) admit(e entry) (*program, error) {
+func (d *sockets) admit(e entry) (*program, error) {
 	d.held = append(d.held, e.conn)
 	process, err := peer(e.conn)
 	if err != nil {
@@ -148,7 +148,7 @@ func peer(c *net.UnixConn) (*os.Process, error) {
 	return os.FindProcess(pid)
 }
 
-func (d *door) close() {
+func (d *sockets) close() {
 	close(d.closed)
 	for _, c := range d.held {
 		_ = c.Close()

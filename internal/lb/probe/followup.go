@@ -8,7 +8,7 @@ import (
 )
 
 // A healthy backend answers within milliseconds, so its silence says a lot long before
-// Config.Timeout is over. After half of its patience a Prober asks a second question, Alive. If
+// Config.Timeout is over. After half of its silence limit a Prober sends a second request, Alive. If
 // that is not answered, either, it calls Hangs, which knows more than one Prober.
 
 const (
@@ -17,40 +17,40 @@ const (
 	// followUpFactor is greater than slowFactor, because the first slow answers of a machine that
 	// is getting busy should not look like a hang.
 	followUpFactor = 8
-	doubtSteps     = 5 // in half of the patience
+	followUpSteps  = 5 // in half of the silence limit
 )
 
-// patience returns how long a backend may be silent before Hangs is called, if its slowest
+// silenceLimit returns how long a backend may be silent before Hangs is called, if its slowest
 // recent answer took that long; 0: Timeout is not longer.
-func patience(timeout, slowest time.Duration) time.Duration {
+func silenceLimit(timeout, slowest time.Duration) time.Duration {
 	if p := max(minFollowUpDelay, timeout/4, followUpFactor*slowest); p < timeout {
 		return p
 	}
 	return 0
 }
 
-// patience returns the patience for a probe that begins now; 0: Hangs is not called, because
+// silenceLimit returns the silence limit for a probe that begins now; 0: Hangs is not called, because
 // the backend has not been healthy for long enough. The refusals during a restart are fast, but say
 // nothing about how fast it answers.
-func (p *Prober) patience() time.Duration {
+func (p *Prober) silenceLimit() time.Duration {
 	if p.cfg.Hangs == nil || p.good < recentAnswers {
 		return 0
 	}
-	return patience(p.cfg.Timeout, p.slowest())
+	return silenceLimit(p.cfg.Timeout, p.slowest())
 }
 
-// doubt is called when half of a's patience is over. It asks Alive and, while neither that nor
+// followUp is called when half of a's silence limit is over. It asks Alive and, while neither that nor
 // a's probe is answered, calls Hangs again and again until it returns true. ctx ends with a.
-func (p *Prober) doubt(ctx context.Context, a *attempt) {
-	if !p.doubting.CompareAndSwap(false, true) {
+func (p *Prober) followUp(ctx context.Context, a *attempt) {
+	if !p.followingUp.CompareAndSwap(false, true) {
 		return // an earlier probe is not answered, either
 	}
-	defer p.doubting.Store(false)
+	defer p.followingUp.Store(false)
 	second := make(chan Result, 1)
 	go func() { second <- p.cfg.Alive(ctx, true) }()
 	var (
-		half    = a.patience / 2
-		step    = half / doubtSteps
+		half    = a.silenceLimit / 2
+		step    = half / followUpSteps
 		watched time.Duration
 	)
 	for {

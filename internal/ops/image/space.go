@@ -11,8 +11,8 @@ import (
 // growth estimates the room that an archive takes in containerd, which keeps each layer both packed and unpacked.
 const growth = 4
 
-// checkRoom refuses archives that would leave less than the kubelet's reserve free on dir's disk.
-func checkRoom(archives []*os.File, dir string, reserve int64) error {
+// checkFreeSpace refuses archives that would leave less than the kubelet's reserve free on dir's disk.
+func checkFreeSpace(archives []*os.File, dir string, reserve int64) error {
 	var size int64
 	for _, f := range archives {
 		if info, err := f.Stat(); err == nil {

@@ -9,13 +9,13 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
-// PathHolding returns what etcd data is on a master's disk, whether or not its member runs.
-const PathHolding = "/v1/etcd/holding"
+// PathDataStatus returns what etcd data is on a master's disk, whether or not its member runs.
+const PathDataStatus = "/v1/etcd/holding"
 
-// HoldingOf asks the agent of master m for its data. l has the certificates.
-func HoldingOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcddata.Holding, error) {
-	var h etcddata.Holding
-	err := askMaster(ctx, c, l, m, PathHolding, &h)
+// DataStatusOf asks the agent of master m for its data. l has the certificates.
+func DataStatusOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcddata.DataStatus, error) {
+	var h etcddata.DataStatus
+	err := askMaster(ctx, c, l, m, PathDataStatus, &h)
 	return h, err
 }
 

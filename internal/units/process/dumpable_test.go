@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// concealer prints whether its child can look into it, before and after Conceal.
+// concealer prints whether its child can look into it, before and after SetUndumpable.
 func concealer() error {
 	open := func() bool { return exec.Command("readlink", fmt.Sprintf("/proc/%d/root", os.Getpid())).Run() == nil }
 	before := open()
-	err := Conceal()
+	err := SetUndumpable()
 	_, own := os.Stat("/proc/self/fd/1")
 	fmt.Printf("before: %v, after: %v, to itself: %v", before, open(), own == nil)
 	return err

@@ -20,7 +20,7 @@ func TestPatience(t *testing.T) {
 		{4 * time.Second, 5 * ms, time.Second},
 		{250 * ms, 5 * ms, 0},
 	} {
-		if got := patience(tc.timeout, tc.slowest); got != tc.want {
+		if got := silenceLimit(tc.timeout, tc.slowest); got != tc.want {
 			t.Errorf("timeout %v, slowest answer after %v: %v, want %v", tc.timeout, tc.slowest, got, tc.want)
 		}
 	}
@@ -106,16 +106,16 @@ func TestRestartedBackendGetsTheWholeTimeout(t *testing.T) {
 		}
 	}
 	settle(pool.Gone, time.Millisecond, recentAnswers)
-	settle(pool.Red, 900*time.Millisecond, 2)
+	settle(pool.NotReady, 900*time.Millisecond, 2)
 	if got := p.timeout(); got != time.Second {
 		t.Errorf("slow answers of a server that starts change the timeout to %v", got)
 	}
 	settle(pool.OK, time.Millisecond, 1)
-	if got := p.patience(); got != 0 {
+	if got := p.silenceLimit(); got != 0 {
 		t.Errorf("after its first answer: %v", got)
 	}
 	settle(pool.OK, time.Millisecond, recentAnswers-1)
-	if got := p.patience(); got != minFollowUpDelay {
+	if got := p.silenceLimit(); got != minFollowUpDelay {
 		t.Errorf("after ten answers: %v, want %v", got, minFollowUpDelay)
 	}
 }

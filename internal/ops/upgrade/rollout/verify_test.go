@@ -81,27 +81,27 @@ func serve(t *testing.T, a *apiServer) *apiclient.Client {
 	return c
 }
 
-// proveWrite leaves nothing behind, and deletes what an interrupted run has left.
+// verifyWrite leaves nothing behind, and deletes what an interrupted run has left.
 func TestProofByAWrite(t *testing.T) {
 	a := &apiServer{}
 	c := serve(t, a)
 	a.objects["/api/v1/namespaces/kube-system/configmaps/hactl-upgrade-m1"] = 0
-	if err := proveWrite(t.Context(), c, "m1"); err != nil {
+	if err := verifyWrite(t.Context(), c, "m1"); err != nil {
 		t.Fatal(err)
 	}
 	if want := []string{"DELETE hactl-upgrade-m1", "POST configmaps", "DELETE hactl-upgrade-m1"}; !slices.Equal(a.calls, want) || len(a.objects) > 0 {
 		t.Errorf("calls %q, left behind %v", a.calls, a.objects)
 	}
 	a.refusal = "no space"
-	if err := proveWrite(t.Context(), c, "m1"); err == nil || !strings.Contains(err.Error(), "no space") {
+	if err := verifyWrite(t.Context(), c, "m1"); err == nil || !strings.Contains(err.Error(), "no space") {
 		t.Errorf("a refused write: %v", err)
 	}
 	a.refusal = deadWebhook
-	if err := proveWrite(t.Context(), c, "m1"); apiclient.ObstacleOf(err) == nil {
+	if err := verifyWrite(t.Context(), c, "m1"); apiclient.ObstacleOf(err) == nil {
 		t.Errorf("a dead webhook: %v", err)
 	}
 	a.refusal = "exceeded quota: few, requested: configmaps=1"
-	if err := proveWrite(t.Context(), c, "m1"); err != nil {
+	if err := verifyWrite(t.Context(), c, "m1"); err != nil {
 		t.Errorf("a quota stops the upgrade: %v", err)
 	}
 }
@@ -125,7 +125,7 @@ func TestProofByAPod(t *testing.T) {
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		c.server.giveUp = cancel
-		err := proveScheduling(ctx, serve(t, c.server), "m1")
+		err := verifyScheduling(ctx, serve(t, c.server), "m1")
 		cancel()
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.what, err, c.want)

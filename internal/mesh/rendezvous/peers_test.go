@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-func testPicture() *picture {
-	return &picture{
+func testPicture() *peerTable {
+	return &peerTable{
 		self:   entry{node: nodeName{"m1", "a", "1"}, from: "10.0.0.1:7947", alive: true},
 		others: map[string]*entry{}, conflict: map[Conflict]time.Time{},
 	}
@@ -39,7 +39,7 @@ func TestConflicts(t *testing.T) {
 			}
 			continue
 		}
-		if len(fresh) != 1 || fresh[0].What != c.want || fresh[0].MayPass != (c.from == "10.0.0.1:7947") || !changed {
+		if len(fresh) != 1 || fresh[0].What != c.want || fresh[0].Transient != (c.from == "10.0.0.1:7947") || !changed {
 			t.Errorf("%s: %v, want %s", name, fresh, c.want)
 		}
 		if again, changed := p.review(now.Add(time.Second)); len(again) > 0 || changed || len(p.conflicts()) != 1 {
@@ -55,7 +55,7 @@ func TestConflicts(t *testing.T) {
 	}
 }
 
-func (p *picture) add(node, from string, alive bool, at time.Time) {
+func (p *peerTable) add(node, from string, alive bool, at time.Time) {
 	p.setAlive(node, from, alive, at)
 	n, _ := parseNodeName(node)
 	p.setCard(node, Card{Name: n.name, Machine: n.machine, Release: n.process}, 1, at)
