@@ -8,6 +8,7 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
@@ -18,7 +19,7 @@ func (m *Member) handOver(s *etcdserver.EtcdServer) {
 		return
 	}
 	began := time.Now()
-	ctx, cancel := context.WithTimeout(context.Background(), m.cfg.MoveTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), etcdconf.MoveTimeout)
 	defer cancel()
 	to, err := election.HandOver(ctx, m.cfg, s)
 	switch {

@@ -201,10 +201,7 @@ func (s *Store) completeCA(name, commonName string) ([]Change, error) {
 		}
 		changes = append(changes, Change{keyFile, "the key is kept elsewhere"})
 	case errors.Is(err, fs.ErrNotExist):
-		if key, err = newKey(); err != nil {
-			return nil, err
-		}
-		if err := s.writeKey(keyFile, key); err != nil {
+		if key, err = s.createKey(keyFile); err != nil {
 			return nil, err
 		}
 		changes = append(changes, Change{keyFile, "missing"})
@@ -237,10 +234,7 @@ func (s *Store) completeServiceAccounts() ([]Change, error) {
 	key, err := readKey(keyFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		if key, err = newKey(); err != nil {
-			return nil, err
-		}
-		if err := s.writeKey(keyFile, key); err != nil {
+		if key, err = s.createKey(keyFile); err != nil {
 			return nil, err
 		}
 		changes = append(changes, Change{keyFile, "missing"})
@@ -320,6 +314,15 @@ func signer(certs []*x509.Certificate, key crypto.Signer) (*x509.Certificate, er
 		return c, nil
 	}
 	return nil, errors.New("it does not match its private key")
+}
+
+// createKey writes a new key to path, and returns it.
+func (s *Store) createKey(path string) (crypto.Signer, error) {
+	key, err := newKey()
+	if err != nil {
+		return nil, err
+	}
+	return key, s.writeKey(path, key)
 }
 
 func (s *Store) writeKey(path string, key crypto.Signer) error {

@@ -26,11 +26,7 @@ func (s *Store) ChangeServiceAccounts() (Stages, error) {
 	if err != nil {
 		return Stages{}, err
 	}
-	made, err := newKey()
-	if err != nil {
-		return Stages{}, err
-	}
-	key, err := encodeKey(made)
+	made, key, err := newKeyPEM()
 	if err != nil {
 		return Stages{}, err
 	}
@@ -63,11 +59,7 @@ func (s *Store) ChangeCA(file string) (Stages, error) {
 	} else if err != nil {
 		return Stages{}, broken(s.file(file+".key"), err)
 	}
-	made, err := newKey()
-	if err != nil {
-		return Stages{}, err
-	}
-	key, err := encodeKey(made)
+	made, key, err := newKeyPEM()
 	if err != nil {
 		return Stages{}, err
 	}

@@ -115,10 +115,7 @@ func (s *Store) issue(want leaf, key crypto.Signer, whyKey, why string) ([]Chang
 	usable := key != nil && s.usable(want, certFile, key)
 	var changes []Change
 	if key == nil {
-		if key, err = newKey(); err != nil {
-			return nil, err
-		}
-		if err := s.writeKey(keyFile, key); err != nil {
+		if key, err = s.createKey(keyFile); err != nil {
 			return nil, err
 		}
 		changes = append(changes, Change{keyFile, whyKey})

@@ -27,6 +27,16 @@ const (
 // uses it to sign tokens with ES256.
 func newKey() (*ecdsa.PrivateKey, error) { return ecdsa.GenerateKey(elliptic.P256(), rand.Reader) }
 
+// newKeyPEM returns a new key and its encoding.
+func newKeyPEM() (crypto.Signer, []byte, error) {
+	key, err := newKey()
+	if err != nil {
+		return nil, nil, err
+	}
+	text, err := encodeKey(key)
+	return key, text, err
+}
+
 func encodeKey(key crypto.Signer) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

@@ -45,17 +45,13 @@ func (s *Store) newPair(want leaf, lifetime time.Duration) (Pair, error) {
 	if err != nil {
 		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
 	}
-	signer, err := newKey()
+	signer, key, err := newKeyPEM()
 	if err != nil {
 		return Pair{}, err
 	}
 	der, err := s.signFor(lifetime, ca, want, signer)
 	if err != nil {
 		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
-	}
-	key, err := encodeKey(signer)
-	if err != nil {
-		return Pair{}, err
 	}
 	return Pair{encodeCert(der), key}, nil
 }

@@ -158,10 +158,7 @@ func (s *Store) pendingKey(want leaf) (crypto.Signer, error) {
 	if err == nil {
 		return key, nil
 	}
-	if key, err = newKey(); err != nil {
-		return nil, err
-	}
-	return key, s.writeKey(file, key)
+	return s.createKey(file)
 }
 
 // usableKubeconfig reports whether the kubeconfig at path still works, even if it is due.

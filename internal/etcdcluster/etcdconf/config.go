@@ -29,8 +29,10 @@ const (
 	DefaultElection     = time.Second            // etcd's own
 	DefaultQuota        = 8 << 30                // the most that etcd's documentation advises
 	DefaultCloseTimeout = 10 * time.Second
-	DefaultMoveTimeout  = 5 * time.Second
 )
+
+// MoveTimeout is how long a leader may take to hand its leadership over.
+const MoveTimeout = 5 * time.Second
 
 // PeerCertName is a name in every member's certificate. The etcd CA also signs the certificates
 // of clients (the API servers and this tool), which have no host names. So clients cannot speak
@@ -83,9 +85,6 @@ type Config struct {
 
 	// CloseTimeout is how long Run waits for the server to close. Default 10s.
 	CloseTimeout time.Duration
-	// MoveTimeout is how long a stopping leader may take to hand its leadership over. Default
-	// 5s.
-	MoveTimeout time.Duration
 
 	// Notify sends the service's state in the format of sd_notify (READY=1, STATUS=…); nil: to
 	// nobody.
@@ -159,7 +158,6 @@ func (c Config) WithDefaults() Config {
 	c.Heartbeat = cmp.Or(c.Heartbeat, DefaultHeartbeat)
 	c.Election = cmp.Or(c.Election, DefaultElection)
 	c.CloseTimeout = cmp.Or(c.CloseTimeout, DefaultCloseTimeout)
-	c.MoveTimeout = cmp.Or(c.MoveTimeout, DefaultMoveTimeout)
 	c.Quota = cmp.Or(c.Quota, DefaultQuota)
 	if c.Notify == nil {
 		c.Notify = func(string) {}

@@ -112,8 +112,8 @@ func (s *scheduler) start(kubeconfig []byte) (*exec.Cmd, error) {
 
 // propagateExit makes this process end as the scheduler has: with its exit status, or by a signal.
 func propagateExit(err error) error {
-	var exit *exec.ExitError
-	if !errors.As(err, &exit) {
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	if !ok {
 		return err
 	}
 	if !exit.Exited() {

@@ -16,6 +16,7 @@ import (
 
 const (
 	pushPullEvery = 10 * time.Second // between two full exchanges with one peer, over TCP
+	leaveTimeout  = 2 * time.Second  // for telling the others that this node leaves
 
 	// DefaultRejoinEvery is the mean time between two attempts to reach a configured peer that
 	// is not seen.
@@ -28,7 +29,7 @@ const (
 )
 
 // Config says who this node is and which peers it looks for. All but Peers, Accepted, Meta,
-// RejoinEvery, LeaveTimeout, Logger and Registerer are required.
+// RejoinEvery, Logger and Registerer are required.
 type Config struct {
 	Name    string // the master's name, unique in the cluster
 	Cluster string // the cluster's name; clusters with different names never mix
@@ -40,8 +41,7 @@ type Config struct {
 
 	Meta Meta // what the others are told about this node until SetMeta is called
 
-	RejoinEvery  time.Duration // default DefaultRejoinEvery; with jitter
-	LeaveTimeout time.Duration // how long it may take to tell the others that this node leaves; default 2s
+	RejoinEvery time.Duration // default DefaultRejoinEvery; with jitter
 
 	Logger     *slog.Logger          // nil: no logs
 	Registerer prometheus.Registerer // nil: no metrics
@@ -58,7 +58,6 @@ type Seed struct {
 
 func (c Config) withDefaults() Config {
 	c.RejoinEvery = cmp.Or(c.RejoinEvery, DefaultRejoinEvery)
-	c.LeaveTimeout = cmp.Or(c.LeaveTimeout, 2*time.Second)
 	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	return c
 }
@@ -77,8 +76,8 @@ func (c Config) validate() error {
 	if _, err := c.Meta.encode(); err != nil {
 		bad("Meta: %w", err)
 	}
-	if c.RejoinEvery < 0 || c.LeaveTimeout < 0 {
-		bad("RejoinEvery %v and LeaveTimeout %v must not be negative", c.RejoinEvery, c.LeaveTimeout)
+	if c.RejoinEvery < 0 {
+		bad("RejoinEvery %v must not be negative", c.RejoinEvery)
 	}
 	return errors.Join(errs...)
 }

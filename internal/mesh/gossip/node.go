@@ -117,7 +117,7 @@ func (n *Node) announceLeave(ml *memberlist.Memberlist) {
 		n.meta = text
 	}
 	n.mu.Unlock()
-	err := errors.Join(ml.UpdateNode(n.cfg.LeaveTimeout/2), ml.Leave(n.cfg.LeaveTimeout/2))
+	err := errors.Join(ml.UpdateNode(leaveTimeout/2), ml.Leave(leaveTimeout/2))
 	if err != nil {
 		n.cfg.Logger.Debug("gossip: goodbye was not sent", "master", n.cfg.Name, "err", err)
 	}

@@ -3,7 +3,7 @@
 //	cluster.yaml ──List──▶ names ──Bundle──▶ one OCI archive ──Import──▶ containerd, pinned
 //	                         └──Mirrored──▶ where images.mirror must have them
 //
-// Images keep their names in both cases, so manifests are the same with and without a mirror, and
+// Images always keep their names, so manifests are the same with and without a mirror, and
 // imported images match them.
 //
 // Bundle verifies every blob against its digest, and its file appears whole or not at all. Import reads

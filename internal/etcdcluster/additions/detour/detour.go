@@ -247,7 +247,7 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	defer d.busy.Store(false)
 	if s.Leader() == s.MemberID() {
 		// Otherwise no lease could be kept alive meanwhile.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.cfg.MoveTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), etcdconf.MoveTimeout)
 		_, err := election.HandOver(ctx, d.cfg, s)
 		cancel()
 		if err != nil && !errors.Is(err, election.ErrNoOtherVoter) {

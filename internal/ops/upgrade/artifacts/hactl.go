@@ -216,6 +216,10 @@ func copyFile(from, to string) error {
 		return err
 	}
 	defer in.Close()
+	return writeExecutable(to, in)
+}
+
+func writeExecutable(to string, in io.Reader) error {
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
 	if err != nil {
 		return err

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
@@ -101,10 +100,5 @@ func fetchFile(ctx context.Context, open func(context.Context, string) (io.ReadC
 		return err
 	}
 	defer from.Close()
-	f, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o755)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(atomicfile.NewPacedWriter(f), from)
-	return errors.Join(err, f.Close())
+	return writeExecutable(to, from)
 }

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -187,9 +188,4 @@ func (p *Plan) Table(w io.Writer) error {
 	return err
 }
 
-func orUnknown(version string) string {
-	if version == "" {
-		return "(not known)"
-	}
-	return plain.Text(version)
-}
+func orUnknown(version string) string { return plain.Text(cmp.Or(version, "(not known)")) }
