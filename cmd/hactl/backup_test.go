@@ -95,8 +95,9 @@ func TestPrune(t *testing.T) {
 			return out, talk
 		}
 		var saved struct { // as scripts read it
-			Name   string
-			Places []struct{ Place string }
+			Name     string
+			Places   []struct{ Place string }
+			Manifest backup.Manifest
 		}
 		if out, _ := run("save", "--name", "m1", "-o", "json"); json.Unmarshal([]byte(out), &saved) != nil || len(saved.Places) != 1 {
 			t.Fatalf("saved: %s", out)
