@@ -52,9 +52,7 @@ func TestANodeGetsANewCA(t *testing.T) {
 	}{{"m1", nil}, {"m2", []string{"--at-once"}}} {
 		// They have the current admin.conf, as the documentation says. Faster ones would overload two slow cores.
 		users := m.clients(t, "m3", 300*time.Millisecond)
-		began := time.Now()
-		o := m.must(t, call.on, append([]string{"cert", "rotate-ca", "kubernetes", "--yes"}, call.more...)...)
-		t.Logf("measure: %.0fs: %v", time.Since(began).Seconds(), o)
+		m.must(t, call.on, append([]string{"cert", "rotate-ca", "kubernetes", "--yes"}, call.more...)...)
 		users.unharmed(t, "the call on "+call.on)
 	}
 	m.kubectlOn(t, "m1", "delete", "pods", "--all", "--namespace", "kube-system", "--timeout", patience.String()) // as the documentation says

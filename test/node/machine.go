@@ -51,7 +51,7 @@ func Adapt(ctx context.Context, h *hosts.Host) error {
 		runtime, kubelet = "", ""
 		files = append(files, text("/usr/local/sbin/lab-cgroups", cgroupsScript, 0o755),
 			text("/etc/systemd/system/"+Kubelet+".d/zz-lab.conf", cgroupsDropIn, 0o644),
-			text("/etc/systemd/system/"+Runtime+".d/zz-lab.conf", cgroupsDropIn, 0o644))
+			text("/etc/systemd/system/"+Runtime+".d/zz-lab.conf", cgroupsDropIn+belowControlPlane, 0o644))
 	}
 	files = append(files,
 		text("/etc/containerd/config.toml", fmt.Sprintf(containerdConfig, runtime), 0o644),
@@ -67,6 +67,9 @@ func Adapt(ctx context.Context, h *hosts.Host) error {
 // measure or limit a pod's memory. There the kubelet and containerd see the v1 hierarchies instead,
 // and systemd keeps cgroup2. All their other mounts are shared with the host.
 const (
+	// The weight of hactl.slice has no effect either, so a burst of shims would starve the API server.
+	belowControlPlane = "Nice=7\n"
+
 	cgroupsDropIn = `[Service]
 ExecStart=
 ExecStart=/usr/bin/unshare --mount --propagation unchanged /usr/local/sbin/lab-cgroups %n
