@@ -80,8 +80,11 @@ func TestFencingHarmsNoData(t *testing.T) {
 		o.sh("w2", "systemctl stop kubelet; echo expired >/var/lib/kubelet/pki/kubelet-client-current.pem")
 		o.ok(o.host("w2").PowerOff(ctx))
 		o.says("fence", "get", "node", "w2", "-o", "jsonpath={.spec.taints[*].value}")
-		o.ok(o.host("w2").PowerOn(ctx))
+		w2, booted := o.host("w2"), make(chan error, 1)
+		go func() { booted <- w2.PowerOn(ctx) }() // the boot is not complete while the kubelet waits
+		o.prints("w2", "start-pre", "systemctl show -P SubState kubelet")
 		o.hactl("w2", "join", "--worker", o.hactl("m1", "token", "create", "--worker", "--node", "w2"))
+		o.ok(<-booted)
 		o.await()
 		o.sh("w2", "systemctl is-active kubelet")
 	})

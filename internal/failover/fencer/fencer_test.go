@@ -80,6 +80,9 @@ func newMachine(t *testing.T) *machine {
 	m.device, err = syscall.Open(l.Under("/dev/watchdog0"), syscall.O_RDWR|syscall.O_NONBLOCK, 0)
 	m.ok(err)
 	m.spawn(10, "kubelet", "/kube.slice", 0)
+	m.write(l.Under("/proc/10/cmdline"), "/usr/bin/kubelet\x00--config=a\x00")
+	m.spawn(13, "kubelet", "/user.slice", 0)
+	m.write(l.Under("/proc/13/cmdline"), "/usr/bin/kubelet\x00--version\x00")
 	m.spawn(11, "sh", "/system.slice/kubelet.service", 0)
 	m.spawn(12, "containerd", "/system.slice/containerd.service", 0)
 	m.spawn(20, "web", "/kubepods/besteffort/pod"+web+"/abc", 0)
@@ -244,6 +247,24 @@ func TestAPodThatSurvivesResetsTheMachine(t *testing.T) {
 	m.start()
 	if ondisk.Exists(gateFile(m.layout)) {
 		t.Error("after the boot the kubelet may start")
+	}
+}
+
+func TestWhichProcessIsTheKubelet(t *testing.T) {
+	for _, c := range []struct {
+		cgroup, cmdline string
+		want            bool
+	}{
+		{"/system.slice/kubelet.service", "", true},
+		{"/kube.slice", "kubelet\x00", true},
+		{"/kube.slice", "kubelet\x00--version\x00--version=false\x00", true},
+		{"/user.slice", "kubelet\x00--version\x00", false},
+		{"/user.slice", "", false},
+	} {
+		files := map[string]string{"comm": "kubelet\n", "cgroup": c.cgroup, "cmdline": c.cmdline}
+		if isKubelet(func(name string) string { return files[name] }) != c.want {
+			t.Errorf("%q in %s: want %v", c.cmdline, c.cgroup, c.want)
+		}
 	}
 }
 

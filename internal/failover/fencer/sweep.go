@@ -47,11 +47,25 @@ func (ps processes) scan() (all []process, err error) {
 		}
 		if m := podCgroup.FindStringSubmatch(read("cgroup")); m != nil {
 			all = append(all, process{pid, strings.ReplaceAll(m[1], "_", "-")})
-		} else if read("comm") == "kubelet\n" { // with kubeletCgroups, it leaves its unit's group
+		} else if isKubelet(read) {
 			all = append(all, process{pid: pid})
 		}
 	}
 	return all, err
+}
+
+// isKubelet reports whether the process with these files is a kubelet that could start pods. With kubeletCgroups, that
+// leaves its unit's group. The commands that bring a fenced node back run kubelet --version, which must not be killed.
+func isKubelet(read func(name string) string) bool {
+	if read("comm") != "kubelet\n" {
+		return false
+	}
+	if strings.Contains(read("cgroup"), "/kubelet.service") { // a read of cmdline can wait for the process's disk
+		return true
+	}
+	command := read("cmdline") // empty while the program is loaded, and once it has ended
+	_, args, _ := strings.Cut(command, "\x00")
+	return command != "" && args != "--version\x00"
 }
 
 // sweep kills the kubelet, which would start pods again, and all pods that are not spared. It reports whether
