@@ -36,7 +36,7 @@ func judgeSystemd(f *Facts, v *verdict) {
 			"systemd %d is older than %d: the units run with less protection", s.Version, oldestSystemd)
 	}
 	if s.Proxy && f.Master.Name != "" && !f.Cluster.Proxy.APIServer { // that setting overrides systemd's variables
-		v.Add(Warning, "remove it from systemd's DefaultEnvironment, and set proxy in cluster.yaml",
+		v.Add(Warning, "remove it from systemd's DefaultEnvironment, and set proxy in cluster.yaml, with apiServer: true if the API server needs it",
 			"systemd gives every unit HTTPS_PROXY: the API server uses it for all kubelets and webhooks that NO_PROXY lacks")
 	}
 }

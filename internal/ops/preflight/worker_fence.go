@@ -22,7 +22,7 @@ var softNobootOption = regexp.MustCompile(`(?m)^[^#\n]*\bsoftdog\b.*\bsoft[_-]no
 
 // lookSoftNoboot returns the file that tells softdog not to reset the machine, if any. sysfs does not show that option.
 func lookSoftNoboot(root files) string {
-	for _, file := range root.glob("/proc/cmdline", "/etc/modprobe.d/*.conf") {
+	for _, file := range root.glob("/proc/cmdline", "/etc/modprobe.d/*.conf", "/run/modprobe.d/*.conf", "/usr/local/lib/modprobe.d/*.conf", "/lib/modprobe.d/*.conf") {
 		if softNobootOption.MatchString(root.text(file)) {
 			return file
 		}

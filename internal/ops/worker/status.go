@@ -128,7 +128,7 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joini
 // rejoinHint says how to replace the node's certificate. A join keeps one that is still valid.
 func rejoinHint(l layout.Layout) string {
 	_, err := asNode(l)
-	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+	if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired && time.Now().After(invalid.Cert.NotAfter) {
 		return "it has expired: hactl join --worker TOKEN; or, on your own machine, hactl apply --rejoin NAME"
 	}
 	return "hactl reset, then hactl join --worker TOKEN"
