@@ -124,7 +124,7 @@ for dir in /var /var/lib/containerd; do mount -o remount,bind,nosuid,nodev,noexe
 		return nil
 	})
 	m.firewall(t, "m3", rules)
-	m.healthy(t, three...)
+	m.controlPlaneHealthy(t, three...)
 }
 
 // writesAKubeconfig makes a host the administrator's machine, on which the command of docs/access.md

@@ -172,11 +172,22 @@ func (m *masters) bootstrap(t *testing.T, names []string, args ...string) {
 	t.Logf("measure: bootstrap of %s: %.1fs", strings.Join(names, ", "), time.Since(began).Seconds())
 }
 
-// healthy waits until `hactl status` reports a healthy cluster of exactly these masters on each of
-// them, exactly one process of each singleton runs, and the masters' nodes are ready.
+// healthy is controlPlaneHealthy, and also waits for the next heartbeat of the masters' nodes.
 func (m *masters) healthy(t *testing.T, names ...string) {
 	t.Helper()
 	began := time.Now()
+	m.controlPlaneHealthy(t, names...)
+	if m.whole != nil {
+		for _, n := range names {
+			m.nodeReady(t, n, began)
+		}
+	}
+}
+
+// controlPlaneHealthy waits until `hactl status` reports a healthy cluster of exactly these masters on each of
+// them, and exactly one process of each singleton runs.
+func (m *masters) controlPlaneHealthy(t *testing.T, names ...string) {
+	t.Helper()
 	for _, n := range names {
 		testwait.For(t, "a healthy cluster, as seen from "+n, patience, func() error {
 			r, err := m.Report(t.Context(), n)
@@ -190,12 +201,6 @@ func (m *masters) healthy(t *testing.T, names ...string) {
 		})
 	}
 	m.oneOfEach(t)
-	if m.whole != nil {
-		for _, n := range names {
-			m.nodeReady(t, n, began)
-		}
-	}
-	t.Logf("measure: healthy after %.1fs more", time.Since(began).Seconds())
 }
 
 // addonsReady waits until all nodes and all pods of the add-ons are ready. On a single host their second

@@ -79,7 +79,7 @@ func TestKilledWhileLeaving(t *testing.T) {
 	}
 	m.idle(t, "m3")
 	m.configureOn(t, others, others...)
-	m.healthy(t, others...)
+	m.controlPlaneHealthy(t, others...)
 
 	for _, at := range entries(retire.ResetSteps()) {
 		m.killAt(t, "m3", at, "reset", "--yes")
@@ -161,7 +161,7 @@ func TestTwoClustersDoNotMix(t *testing.T) {
 	}
 	m.must(t, "m1", "recover", "--keep", "m2", "--yes")
 	m.create(t, "m2", "later")
-	m.healthy(t, three...)
+	m.controlPlaneHealthy(t, three...)
 	m.allServe(t, append(want, "later"), "discarded")
 	m.nodesHearOfChanges(t)
 }

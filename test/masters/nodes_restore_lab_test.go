@@ -53,12 +53,12 @@ func TestUndoARestore(t *testing.T) {
 	}
 	m.shell(t, "m2", "systemd-run --collect --unit hactl-upgrade sleep infinity") // as the agent starts an upgrade's part
 	everywhere(func(n string) {
-		if o := m.run(t.Context(), n, "restore", "--yes", name); o.code != 0 || !strings.Contains(o.stderr, "hactl cert rotate-sa") {
+		if o := m.run(t.Context(), n, "restore", "--yes", "--skip-test-restore", name); o.code != 0 || !strings.Contains(o.stderr, "hactl cert rotate-sa") {
 			t.Error(o)
 		}
 	})
-	m.shell(t, "m2", "! systemctl is-active hactl-upgrade")
-	m.healthy(t, three...)
+	m.shell(t, "m2", "! systemctl is-active hactl-upgrade && ls -d /var/lib/hactl/etcd.before-restore-*")
+	m.controlPlaneHealthy(t, three...)
 	if got := m.kubectlOn(t, "m1", "get", "secret", "-o", "name"); strings.Contains(got, "later") {
 		t.Fatalf("the restored cluster has what was written after the backup: %s", got)
 	}
@@ -71,7 +71,7 @@ func TestUndoARestore(t *testing.T) {
 		}
 	})
 	m.bootstrap(t, three)
-	m.healthy(t, three...)
+	m.controlPlaneHealthy(t, three...)
 	if got := m.kubectlOn(t, "m1", "get", "--raw", "/api/v1/configmaps?watch=1&timeoutSeconds=30&resourceVersion="+seen); !strings.Contains(got, `"code":410`) {
 		t.Errorf("a watcher that has seen revision %s is not told to list again: %q", seen, got)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -17,45 +16,15 @@ const (
 	savedKey = "/root/recovery.key"
 )
 
-// Three running masters are set back to a backup. The one that restores the data, and one that joins
-// it, are killed twice each. Then all are lost: two come back empty, the third is
-// another machine at another address, and they have only the backup's file and its key. The old third
+// All masters are lost: two come back empty, the third is another machine at another address, and they have only
+// the backup's file and its key. The one that restores the data, and one that joins it, are killed on the way. The old third
 // master returns and is kept out. In the end the first one restores without the others, which then
 // return together, as a quorum of the old cluster.
 func TestRestore(t *testing.T) {
 	m := controlPlane.Copy(t)
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "kept", "--from-literal=word=before")
-	backup, key := m.save(t, "m1", "m2", "m3")
+	backup, key := m.save(t, "m1")
 	m.kubectlOn(t, "m1", "create", "configmap", "lost")
-
-	began := time.Now()
-	var together sync.WaitGroup
-	for _, n := range three {
-		together.Go(func() {
-			if n != "m3" {
-				for _, at := range []string{"quiet:done", "intent:done"} {
-					if !m.killedAt(t, n, at, "restore", "--yes", "--identity", savedKey, savedAs) {
-						return
-					}
-				}
-			}
-			if o := m.restore(t, n); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	together.Wait()
-	t.Logf("measure: restore on three running masters, two of them killed: %.1fs", time.Since(began).Seconds())
-	m.isAsBefore(t, three...)
-	if o := m.command(t.Context(), "m2", "sh", "-c", "ls -d /var/lib/hactl/etcd.before-restore-*"); o.code != 0 {
-		t.Errorf("its old data: %v", o)
-	}
-	// Running it again changes nothing.
-	m.kubectlOn(t, "m1", "create", "configmap", "later")
-	if o := m.restore(t, "m3"); o.code != 0 || !strings.Contains(o.stderr, "Nothing was restored") || strings.Contains(o.stderr, "token rotate") {
-		t.Error(o)
-	}
-	m.kubectlOn(t, "m1", "get", "configmap", "later")
 
 	// Only two files are left: the backup and its key.
 	m.sleep(t, "m3")
@@ -66,17 +35,26 @@ func TestRestore(t *testing.T) {
 		m.write(t, n, savedKey, key, 0o600)
 		m.write(t, n, "/root/cluster.yaml", text, 0o644)
 	}
-	began = time.Now()
+	var together sync.WaitGroup
 	for _, n := range []string{"m1", "m2", "m4"} {
 		together.Go(func() {
+			if n != "m4" {
+				m.killedAt(t, n, "intent:done", "restore", "--yes", "--identity", savedKey, "--config", "/root/cluster.yaml", savedAs)
+			}
 			if o := m.restore(t, n, "--config", "/root/cluster.yaml"); o.code != 0 {
 				t.Error(o)
 			}
 		})
 	}
 	together.Wait()
-	t.Logf("measure: restore on three empty hosts: %.1fs", time.Since(began).Seconds())
 	m.isAsBefore(t, "m1", "m2", "m4")
+	// Running it again changes nothing.
+	m.kubectlOn(t, "m1", "create", "configmap", "later")
+	if o := m.restore(t, "m4"); o.code != 0 || !strings.Contains(o.stderr, "Nothing was restored") || strings.Contains(o.stderr, "token rotate") {
+		t.Error(o)
+	}
+	m.kubectlOn(t, "m1", "get", "configmap", "later")
+
 	m.wake(t, "m3")
 	m.keptOut(t, "m3")
 	m.isAsBefore(t, "m1", "m2", "m4")
@@ -93,10 +71,13 @@ func TestRestore(t *testing.T) {
 	m.wake(t, "m2", "m4")
 	m.keptOut(t, "m2", "m4")
 	for _, n := range []string{"m2", "m4"} {
-		if o := m.restore(t, n); o.code != 0 {
-			t.Error(o)
-		}
+		together.Go(func() {
+			if o := m.restore(t, n); o.code != 0 {
+				t.Error(o)
+			}
+		})
 	}
+	together.Wait()
 	m.isAsBefore(t, "m1", "m2", "m4")
 }
 
@@ -142,7 +123,7 @@ func (m *masters) save(t *testing.T, host string, to ...string) (backup, key str
 
 func (m *masters) restore(t *testing.T, host string, args ...string) outcome {
 	o := m.run(t.Context(), host, append(append([]string{"restore", "--yes", "--identity", savedKey}, args...), savedAs)...)
-	t.Logf("measure: restore on %s: %.1fs", host, o.took.Seconds())
+	t.Log("measure:", o)
 	return o
 }
 

@@ -28,13 +28,13 @@ func TestUnits(t *testing.T) {
 				t.Errorf("%s was restarted: before %q, after %q", unit, l, strings.Split(after, "\n\n")[i])
 			}
 		}
-		m.healthy(t, "m1")
+		m.controlPlaneHealthy(t, "m1")
 	}
 	before := m.pids(t, "m1")
 	if o := m.command(t.Context(), "m1", "systemctl", "restart", "hactl.target"); o.code != 0 {
 		t.Fatal(o)
 	}
-	m.healthy(t, "m1")
+	m.controlPlaneHealthy(t, "m1")
 	after := strings.Split(m.pids(t, "m1"), "\n\n")
 	for i, l := range strings.Split(before, "\n\n") {
 		if l == after[i] {

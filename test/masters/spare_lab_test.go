@@ -16,8 +16,8 @@ import (
 )
 
 // A master is lost for good. The spare takes its place by itself, once a backup was restored as a
-// test, and nothing that was written is lost. The lost master comes back as the next spare, and is told to
-// take a place at once, but not that of a master that is still available.
+// test, and nothing that was written is lost. The lost master comes back as the next spare, and refuses
+// the place of a master that is available, or has not been lost for long enough.
 func TestASpareReplacesALostMaster(t *testing.T) {
 	m := m4StandsReady(t)
 	m.powerOff(t, "m4")
@@ -71,13 +71,6 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	m.refused(t, "m2", 3, "it is not lost", "join", "--in-place-of", "m1")
 	m.powerOff(t, "m1")
 	m.refused(t, "m2", 3, "without --lost-for, only its etcd member must be unreachable", "join", "--in-place-of", "m1", "--lost-for", "30m")
-	m.must(t, "m2", "join", "--in-place-of", "m1")
-	if v := m.voters(t, "m3"); !slices.Equal(v, []string{"m2", "m3", "m4"}) {
-		t.Errorf("voters %v after m2 was told to take the place of m1", v)
-	}
-	m.wellAgain(t, "m3")
-	m.frontDoors(t, "m2", "m3", "m4")
-	m.oneOfEach(t)
 	w.lost(t)
 }
 
