@@ -19,6 +19,10 @@ const (
 	sparedSilent = 3 * time.Second
 )
 
+// stampede is how long the clients of a backend that has shut down may stall the others, with all their
+// handshakes and lists at once.
+const stampede = 5 * time.Second
+
 // longOutage is longer than the pause that all backends have when etcd's leader is lost.
 const longOutage = 3 * time.Second
 
@@ -32,8 +36,11 @@ func (b *Balancer) noteOutage(now time.Time) {
 }
 
 // noteOverload looks for signs of overload in a result that has not been counted yet: a good answer
-// that was slow, or that follows bad ones of the same process.
+// that was slow, or that follows bad ones of the same process. It also notes the end of a graceful shutdown.
 func (b *Balancer) noteOverload(m *member, r probe.Result, now time.Time) {
+	if r.Answer == pool.Gone && m.health.State == pool.Draining {
+		b.shutDown = now
+	}
 	if r.Answer != pool.OK {
 		return
 	}
@@ -54,7 +61,8 @@ func (b *Balancer) postponesCut(m *member, now time.Time) bool {
 		most = sparedStuck
 	}
 	hung := min(now.Sub(m.hangsSince()), now.Sub(b.turned)) // while there was an alternative
-	return b.overload.Overloaded(now) && b.reaches(m, now) && hung < most
+	busy := b.overload.Overloaded(now) || now.Sub(b.shutDown) < stampede
+	return busy && b.reaches(m, now) && hung < most
 }
 
 // mayBeQuiet returns how long a backend that answers no new connection may send nothing on the old ones.

@@ -24,6 +24,7 @@ var answers = map[rune]probe.Result{
 	'e': {Answer: pool.NotReady, Verified: true, Stuck: true},
 	't': {Answer: pool.NotReady, Took: time.Second}, // alive, but /readyz timed out
 	'_': {Answer: pool.Silent, Took: time.Second},
+	'd': {Answer: pool.NotReady, Verified: true}, // it shuts down
 	'x': {Answer: pool.Gone},
 }
 
@@ -153,6 +154,21 @@ func TestOverloadedBackendsAreNotCutInTurn(t *testing.T) {
 			"...............__...",
 			"....................",
 		}, "ab........", "abc"},
+		"one shuts down, and its clients stall the next": {story{
+			"ddddxxxxxx",
+			".....___..",
+			"..........",
+		}, "", "bc"},
+		"one shuts down, and the next freezes": {story{
+			"ddddxxxxxxxxxx",
+			"....._________",
+			"..............",
+		}, "b....", "c"},
+		"one shuts down, and the next freezes much later": {story{
+			"ddxxxxxxxxxxxxxx",
+			"..............__",
+			"................",
+		}, "b.......", "c"},
 		"the pause of an election is no overload": {story{
 			"..eeeeeeee",
 			"..ss......",
