@@ -80,6 +80,7 @@ func TestFencingHarmsNoData(t *testing.T) {
 		o.sh("w2", "systemctl stop kubelet; echo expired >/var/lib/kubelet/pki/kubelet-client-current.pem")
 		o.ok(o.host("w2").PowerOff(ctx))
 		o.says("fence", "get", "node", "w2", "-o", "jsonpath={.spec.taints[*].value}")
+		o.says("Unknown", "get", "node", "w2", "-o", `jsonpath={.status.conditions[?(@.type=="Ready")].status}`) // a ready node's name is taken
 		w2, booted := o.host("w2"), make(chan error, 1)
 		go func() { booted <- w2.PowerOn(ctx) }() // the boot is not complete while the kubelet waits
 		o.prints("w2", "start-pre", "systemctl show -P SubState kubelet")
