@@ -21,7 +21,7 @@ var limits = []limit{
 	{"a learner is silent", 10 * time.Minute, defrag, "internal/agent/member/learners.go", "learnerDeadline"},
 	{"`hactl backup`", time.Hour, testRestore, "cmd/hactl/backup.go", `"timeout"`},
 	{"etcd's snapshot", 30 * time.Minute, backupSave, "internal/etcdcluster/etcdadmin/snapshot.go", "SnapshotTimeout"},
-	{"a test restore's API server", 5 * time.Minute, testRestore, "internal/master/testrestore/examine.go", "patience"},
+	{"a test restore's API server", 5 * time.Minute, testRestore, "internal/master/testrestore/examine.go", "apiServerTimeout"},
 	{"a member's defragmentation", 10 * time.Minute, defrag, "internal/etcdcluster/etcdadmin/upkeep.go", "defragTimeout"},
 	{"a member's hash", 2 * time.Minute, defrag, "internal/etcdcluster/internal/tally/tally.go", "HashTimeout"},
 	{"watchdog: a member starts", 10 * time.Minute, defrag, "internal/agent/repair/targets.go", "etcdGrace"},
