@@ -120,11 +120,11 @@ kubeadm reset --config /root/reset.yaml 2>&1; test ! -e /etc/kubernetes/pki/ca.k
 }
 
 func (s *story) grow(t *testing.T) {
-	more := ""
+	first, more := fmt.Sprintf("    address: %s\n", s.Host(1).Address()), ""
 	for _, h := range s.Hosts()[2:] {
 		more += fmt.Sprintf("  - {name: %s, address: %s}\n", h.Name(), h.Address())
 	}
-	s.join(t, strings.Replace(s.sh(t, "m1", "cat "+whole.ConfigFile), "frontDoor:", more+"frontDoor:", 1), "m2", "m3")
+	s.join(t, strings.Replace(s.sh(t, "m1", "cat "+whole.ConfigFile), first, first+more, 1), "m2", "m3")
 }
 
 // join follows docs/masters.md, with a new cluster.yaml of three masters.

@@ -155,7 +155,7 @@ func (s *story) kubeadmsFiles(t *testing.T) (all string) {
 func (s *story) staticPods(t *testing.T, want int) {
 	t.Helper()
 	testwait.For(t, "the static pods", 2*time.Minute, func() error {
-		out, err := s.tryKubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app", "--no-headers")
+		out, err := s.tryKubectl(t, "get", "pods", "-n", "kube-system", "-l", "!k8s-app,!job-name", "--no-headers")
 		if err == nil && (strings.Count(out, "\n") != want || strings.Count(out, " 1/1 ") != want) {
 			return errors.New(out)
 		}
