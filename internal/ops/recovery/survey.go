@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
+	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
@@ -61,7 +62,11 @@ func ask(ctx context.Context, c *config.Cluster, l layout.Layout, locals map[str
 		}()
 	}
 	served := make(chan etcdadmin.MemberStatus, 1)
-	go func() { served <- etcdadmin.Observe(ctx, []string{m.EtcdClientURL()}, conf)[0] }()
+	limit := etcdadmin.ObserveTimeout
+	if pressure.Overloaded() { // a slow member would count as stopped
+		limit = askTimeout
+	}
+	go func() { served <- etcdadmin.ObserveWithin(ctx, []string{m.EtcdClientURL()}, conf, limit)[0] }()
 	out := Master{Name: m.Name}
 	if at, here := locals[m.Name]; here {
 		out.Answers, out.DataStatus = true, etcddata.ReadDataStatus(at.State(), at.EtcdData())
