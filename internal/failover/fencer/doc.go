@@ -5,6 +5,6 @@
 //
 // A tick waits for neither the network nor a disk, and needs neither the kubelet nor the container runtime. The gate is
 // a file without which the kubelet does not start (unit.go), so a fenced node starts no pod, even after a reboot.
-// Only a kubelet outside its unit's group can hold up a sweep, if its disk hangs; then the watchdog resets the machine.
+// Only a kubelet that systemd has not started can hold up a sweep, if its disk hangs; then the watchdog resets the machine.
 // The fencer is also a witness for other nodes.
 package fencer

@@ -251,19 +251,27 @@ func TestAPodThatSurvivesResetsTheMachine(t *testing.T) {
 }
 
 func TestWhichProcessIsTheKubelet(t *testing.T) {
+	const hangs = "on a hung disk"
 	for _, c := range []struct {
-		cgroup, cmdline string
-		want            bool
+		cgroup, parent, cmdline string
+		want                    bool
 	}{
-		{"/system.slice/kubelet.service", "", true},
-		{"/kube.slice", "kubelet\x00", true},
-		{"/kube.slice", "kubelet\x00--version\x00--version=false\x00", true},
-		{"/user.slice", "kubelet\x00--version\x00", false},
-		{"/user.slice", "", false},
+		{"/system.slice/kubelet.service", "12", hangs, true},
+		{"/kube.slice", "1", hangs, true},
+		{"/kube.slice", "12", "kubelet\x00", true},
+		{"/kube.slice", "12", "kubelet\x00--version\x00--version=false\x00", true},
+		{"/user.slice", "12", "kubelet\x00--version\x00", false},
+		{"/user.slice", "12", "", false},
 	} {
-		files := map[string]string{"comm": "kubelet\n", "cgroup": c.cgroup, "cmdline": c.cmdline}
-		if isKubelet(func(name string) string { return files[name] }) != c.want {
-			t.Errorf("%q in %s: want %v", c.cmdline, c.cgroup, c.want)
+		files := map[string]string{"comm": "kubelet\n", "cgroup": c.cgroup, "status": "Pid:\t20\nPPid:\t" + c.parent + "\n", "cmdline": c.cmdline}
+		got := isKubelet(func(name string) string {
+			if files[name] == hangs {
+				t.Errorf("%+v: the sweep waits for %s", c, name)
+			}
+			return files[name]
+		})
+		if got != c.want {
+			t.Errorf("%+v: got %v", c, got)
 		}
 	}
 }

@@ -60,7 +60,8 @@ func isKubelet(read func(name string) string) bool {
 	if read("comm") != "kubelet\n" {
 		return false
 	}
-	if strings.Contains(read("cgroup"), "/kubelet.service") { // a read of cmdline can wait for the process's disk
+	// A read of cmdline can wait for the process's disk, so the kubelet that systemd has started is known without it.
+	if strings.Contains(read("cgroup"), "/kubelet.service") || strings.Contains(read("status"), "\nPPid:\t1\n") {
 		return true
 	}
 	command := read("cmdline") // empty while the program is loaded, and once it has ended
