@@ -45,12 +45,13 @@ func TestChangesThatHarmApplicationsAreNoted(t *testing.T) {
 	}
 }
 
-func TestKeepingVolumesForLessTimeIsAWarning(t *testing.T) {
+// Only a user at a terminal is asked, so scripts work as before.
+func TestKeepingVolumesForLessTimeNeedsConsent(t *testing.T) {
 	for keep, want := range map[time.Duration]int{0: 1, time.Minute: 1, time.Hour: 0, 2 * time.Hour: 0} {
 		w := running(t)
 		w.change(func(f *Facts) { f.Config.Addons.Storage.KeepDeleted = time.Hour }, "m1", "m2", "m3")
 		w.Cluster.Addons.Storage.KeepDeleted = keep
-		if p, err := Make(*w); err != nil || len(p.Warnings) != want || p.Question != "" {
+		if p, err := Make(*w); err != nil || len(p.Warnings) != want || (p.Caution != "") != (want > 0) || p.Question != "" {
 			t.Errorf("from 1h to %v: %+v, %v", keep, p, err)
 		}
 	}
