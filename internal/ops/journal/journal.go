@@ -130,6 +130,16 @@ func ReadSpare(l layout.Layout) *SpareRecord {
 	return last.Spare
 }
 
+// ForgetMoment makes the next restore work out its moment anew. The caller holds the machine's lock.
+func ForgetMoment(l layout.Layout) error {
+	last, _ := Read(l) // an unreadable journal ends a restore before its first step
+	if last.Restore == nil || last.Restore.Moment == "" {
+		return nil
+	}
+	last.Restore.Asked, last.Restore.Moment = "", ""
+	return (&Journal{path: File(l), Record: last}).Write()
+}
+
 func parseJournal(text []byte) (Record, error) {
 	var r Record
 	if err := json.Unmarshal(text, &r); err != nil {

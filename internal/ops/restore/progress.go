@@ -39,9 +39,6 @@ func readInterrupted(l layout.Layout) (progress, error) {
 	}
 	change, _ := checkpoint.Pending(l) // up to 0.4.0, only this shows that an earlier run came further
 	p.Changed = p.Changed || !p.checking() || change.Stage == checkpoint.Restoring && change.Backup == p.Backup
-	if change.Stage == checkpoint.Undone { // an undo leaves the journal alone
-		p.Changed = false
-	}
 	return p, nil
 }
 

@@ -77,8 +77,25 @@ func TestAMomentSurvivesASecondInterruption(t *testing.T) {
 			t.Errorf("%+v: got %q, %v", c, got, err)
 		}
 	}
-	put(t, filepath.Join(m.Layout.State(), "restore.json"), `{"stage": "undone", "backup": "prod-1"}`)
-	if got := continuedMoment(m.Layout, src.from); got != "" {
-		t.Errorf("after an undo: got %q", got)
+}
+
+// The same words mean a later moment once the interrupted restore has been given up.
+func TestAnUndoForgetsTheMoment(t *testing.T) {
+	t.Parallel()
+	database, ms := databaseOf(t, 1), newMachines(t, 1)
+	m := ms[0]
+	src := sourceOf("prod-2", database, newSecrets(t, m))
+	src.from.To, src.fixed = "10m ago", "noon"
+	restoreOn(t, "prod-1", database, src.Secrets, ms, 0)
+	for _, offline := range []bool{false, true} {
+		if err := m.restore(t.Context(), src, journal.StepFiles+":done"); err != nil || continuedMoment(m.Layout, src.from) != "noon" {
+			t.Fatalf("the interrupted restore has no moment: %v", err)
+		}
+		o := Options{Machine: m.Config(nil), Confirm: func(string) (bool, error) { return true, nil }}
+		o.Machine.Offline = offline
+		err := Undo(t.Context(), o)
+		if got := continuedMoment(m.Layout, src.from); err != nil || got != "" {
+			t.Errorf("after an undo, offline %v: got %q, %v", offline, got, err)
+		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
@@ -116,6 +117,9 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 	}
 	_, pending := checkpoint.Pending(l)
 	if err := checkpoint.BeginUndo(l, u.current, u.back); err != nil {
+		return false, err
+	}
+	if err := journal.ForgetMoment(l); err != nil {
 		return false, err
 	}
 	if err := s.putBackAll(u, member); err != nil {
