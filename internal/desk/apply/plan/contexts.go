@@ -57,10 +57,5 @@ func (p *planner) warnOfOtherCluster() {
 	} else {
 		p.note("%s", doubt)
 	}
-	warning := strings.ToUpper(doubt[:1]) + doubt[1:] + ". "
-	if p.Question != "" {
-		p.Question = warning + p.Question
-	} else {
-		p.Caution = warning + cmp.Or(p.Caution, "Go ahead?")
-	}
+	p.caution(strings.ToUpper(doubt[:1]) + doubt[1:])
 }

@@ -116,6 +116,15 @@ func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
+// caution puts a sentence before the plan's question. Without one, only a user at a terminal is asked.
+func (p *Plan) caution(sentence string) {
+	if p.Question != "" {
+		p.Question = sentence + ". " + p.Question
+	} else {
+		p.Caution = sentence + ". " + cmp.Or(p.Caution, "Go ahead?")
+	}
+}
+
 // planner is a plan being made.
 type planner struct {
 	Input

@@ -56,7 +56,7 @@ func (p *planner) noteForApplications() {
 	was := p.installed()
 	if was != nil && p.Cluster.Addons.Storage.KeepDeleted < was.Addons.Storage.KeepDeleted {
 		p.warn("the file shortens or removes addons.storage.keepDeleted, which deletes the kept volumes that it no longer covers")
-		p.Caution = "Delete the kept volumes that addons.storage.keepDeleted no longer covers?"
+		p.caution("This deletes the kept volumes that addons.storage.keepDeleted no longer covers")
 	}
 	if was != nil && !was.Addons.LoadBalancer.On() && p.Cluster.Addons.LoadBalancer.On() {
 		p.note("addons.loadBalancer needs port %d, TCP and UDP, between the nodes: open it if they have a firewall", config.SpeakerPort)

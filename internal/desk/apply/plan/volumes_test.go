@@ -54,5 +54,9 @@ func TestKeepingVolumesForLessTimeNeedsConsent(t *testing.T) {
 		if p, err := Make(*w); err != nil || len(p.Warnings) != want || (p.Caution != "") != (want > 0) || p.Question != "" {
 			t.Errorf("from 1h to %v: %+v, %v", keep, p, err)
 		}
+		w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
+		if p, err := Make(*w); err != nil || strings.Count(p.Question, "kept volumes") != want {
+			t.Errorf("from 1h to %v, while a worker is removed: %+v, %v", keep, p, err)
+		}
 	}
 }
