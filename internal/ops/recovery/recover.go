@@ -128,8 +128,9 @@ func Find(ctx context.Context, cfg Config) ([]Master, Finding, error) {
 }
 
 func (r *run) find(ctx context.Context) (ms []Master, f Finding, err error) {
-	// A leader that has lost its followers notices that within one to two election timeouts.
-	settled := steps.Wait{Every: servesEvery, Patience: 3 * r.Cluster.Etcd.Election}.For(ctx, func(ctx context.Context) bool {
+	// A leader that has lost its followers notices that within one to two election timeouts. The answers
+	// of a survey can be as old as askTimeout.
+	settled := steps.Wait{Every: servesEvery, Patience: 3*r.Cluster.Etcd.Election + askTimeout}.For(ctx, func(ctx context.Context) bool {
 		ms, err = Survey(ctx, r.Cluster, r.Layout, r.Locals)
 		return err != nil || !leadsWithoutQuorum(ms)
 	})
