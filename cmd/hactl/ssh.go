@@ -54,7 +54,8 @@ func readPassword(e *env, file string, index int) (string, error) {
 		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: %w", err)
 	}
 	line := strings.Split(lenient.Text(data)+"\n", "\n")[index]
-	switch line = strings.TrimSuffix(line, "\r"); {
+	line = strings.TrimSuffix(line, "\r")
+	switch {
 	case line == "":
 		return "", exitcode.Errorf(exitcode.Usage, "--sudo-password-file: the %s line of %s is empty", []string{"first", "second (the workers')"}[index], file)
 	case line != strings.TrimSpace(line):

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// An if may begin with a declaration, or with an assignment that ends in an error or in ok.
+// An if or a switch may begin with a declaration, or with an assignment that ends in an error or in ok.
 func TestNoSideEffectHidesInAnIf(t *testing.T) {
 	eachFile(t, func(path string, text []byte) {
 		positions := token.NewFileSet()
@@ -18,8 +18,15 @@ func TestNoSideEffectHidesInAnIf(t *testing.T) {
 			t.Fatal(err)
 		}
 		for node := range ast.Preorder(file) {
-			if s, ok := node.(*ast.IfStmt); ok && s.Init != nil && !isUsual(s.Init) {
-				t.Errorf("%s: move this statement before the if", positions.Position(s.Init.Pos()))
+			var first ast.Stmt
+			switch s := node.(type) {
+			case *ast.IfStmt:
+				first = s.Init
+			case *ast.SwitchStmt:
+				first = s.Init
+			}
+			if first != nil && !isUsual(first) {
+				t.Errorf("%s: give this statement a line of its own", positions.Position(first.Pos()))
 			}
 		}
 	})

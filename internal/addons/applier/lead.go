@@ -244,7 +244,8 @@ func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verifie
 		defer func() { _ = recover() }() // the next pass reports it
 		p.awaitReady(ctx, items, deadline)
 	}
-	switch s = after(addon.Status, s, time.Now()); {
+	s = after(addon.Status, s, time.Now())
+	switch {
 	case s.State == addons.Disabled && p.Removed:
 		return s, await, p.record(ctx, p.fenced().Delete)
 	case reflect.DeepEqual(s, addon.Status):

@@ -85,7 +85,8 @@ func parseCorefile(text string) []directive {
 		inLine := false
 		for len(tokens) > 0 {
 			token, last := tokens[0], len(all)-1
-			switch tokens = tokens[1:]; {
+			tokens = tokens[1:]
+			switch {
 			case token[0] == '#':
 			case token == "\n":
 				inLine = inLine && strings.HasSuffix(all[last].words[len(all[last].words)-1], ",") && all[last].block == nil

@@ -159,7 +159,8 @@ func join(lines []line) string {
 func (l line) pattern() string {
 	pattern := `(?s)^`
 	for i, p := range l.parts {
-		switch pattern += regexp.QuoteMeta(l.fixed[i]); {
+		pattern += regexp.QuoteMeta(l.fixed[i])
+		switch {
 		case pemBlock.MatchString(p.fresh):
 			pattern += `(-----BEGIN .+?-----END [A-Z0-9 ]+-----)`
 		case p.sameSize && len(p.fresh) <= 1000 && !strings.Contains(p.fresh, "\n"): // regexp repeats no more

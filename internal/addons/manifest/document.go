@@ -117,7 +117,8 @@ func explain(text []byte, err error) (line int, message string) {
 	lines := strings.Split(strings.TrimRight(string(text), "\n"), "\n")
 	line = min(max(line, 1), len(lines))
 	for i, l := range lines[:line] {
-		switch l = strings.TrimLeft(l, " "); {
+		l = strings.TrimLeft(l, " ")
+		switch {
 		case hasOddIndent(l), strings.Contains(l, ":\u00a0"):
 			return i + 1, oddIndent
 		case strings.HasPrefix(l, "```") && (i == 0 || i == line-1):

@@ -98,7 +98,8 @@ func (a *Approver) Run(ctx context.Context) error {
 		last = text
 		a.report(err)
 		rest := watchPause
-		switch lasting = idleWatch; {
+		lasting = idleWatch
+		switch {
 		case a.failures > toleratedFailures && !a.waited: // a watch is cheap, and the status is degraded meanwhile
 			rest, lasting = minRetry, minRetry
 		case err != nil:

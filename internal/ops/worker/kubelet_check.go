@@ -110,7 +110,8 @@ func namesBelow(prefix string) (names []string) {
 // withPastingMistake adds a cause to an error of the YAML parser, whose own words do not lead to it.
 func withPastingMistake(text string, err error) error {
 	for i, line := range strings.Split(text, "\n") {
-		switch line, _, _ = strings.Cut(strings.TrimLeft(line, " "), "#"); {
+		line, _, _ = strings.Cut(strings.TrimLeft(line, " "), "#")
+		switch {
 		case err == nil:
 			return nil
 		case strings.HasPrefix(line, "\t"), strings.Contains(line, "\u00a0"):
