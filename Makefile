@@ -5,7 +5,8 @@ SHELL := /bin/bash
 
 GO       ?= go
 GOLANGCI ?= v2.15.0
-TOOLS    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl/tools
+CACHE    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl
+TOOLS    := $(CACHE)/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)
 KUBEBIN  := $(GO) run ./tools/kubebin
 TAGS     := e2e,upgrade,alerts,lab,matrix,vm,cilium,faults,systemd,browser,prometheus
@@ -93,11 +94,12 @@ e2e-kube: build kube ## those that need no further program compiled
 	@deploy/vagrant/lxc/packages prometheus
 	$(E2E) -skip '$(NEED_TOOLS)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby
 
+E2E_TOOLS := $(E2E) -run '$(NEED_TOOLS)' ./test/e2e; $(E2E) ./internal/ops/adopt/plan
+
 .PHONY: e2e-tools
 e2e-tools: build kube ## those that need KWOK, kubeadm or etcd's tools
 	@for set in kwok peers kubeadm; do $(KUBEBIN) $$set >/dev/null; done
-	$(E2E) -run '$(NEED_TOOLS)' ./test/e2e
-	$(E2E) ./internal/ops/adopt/plan
+	$(E2E_TOOLS)
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
@@ -198,9 +200,13 @@ journey: ## one cluster's life on systemd hosts, from the packages to a restore 
 
 LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...
 
+# unless_tools_passed runs a command if e2e-tools is due, unless LAB selects tests. The file $$pass records its pass.
+unless_tools_passed = $(if $(LAB),:,pass=$(CACHE)/suite/e2e-tools/$$($(GO) run ./test/suite -key -tag e2e ./test/e2e ./internal/ops/adopt/plan); test -e "$$pass" || { $(1); })
+
 .PHONY: lab
-lab: build kube $(if $(LAB),,e2e-tools) ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
+lab: build kube ## for a change to what runs on hosts: the tests on systemd hosts that are due (hours; root); LAB='-run Restore -again'
 	@for set in peers kwok node cni addons optional collector victorialogs s3 kubeadm oldetcd next; do $(KUBEBIN) $$set >/dev/null; done
+	@$(call unless_tools_passed,echo "due  make e2e-tools"; $(E2E_TOOLS); install -D -m 644 /dev/null "$$pass")
 	$(GO) run ./test/suite $(LAB) $(LAB_TESTS)
 
 .PHONY: matrix
@@ -210,6 +216,7 @@ matrix: build kube ## the lab's tests with other releases of Kubernetes, hactl a
 
 .PHONY: due
 due: kube ## list what make lab would run, with the time that each test took last
+	@$(call unless_tools_passed,echo "due  make e2e-tools")
 	@$(GO) run ./test/suite -list $(LAB) $(LAB_TESTS)
 
 .PHONY: vm
