@@ -204,6 +204,9 @@ func (a applications) disabling() {
 
 // The addresses stay without the only master, and even move when their node is lost as well.
 func (a applications) outage() {
+	for _, w := range a.Workers { // they fetch the settings once a minute, and reset needs the volumes' path
+		a.prints(w, "/srv/volumes", `! grep '"pending"' /var/lib/hactl/worker.json && cat /var/lib/hactl/worker.json`)
+	}
 	var announcer string
 	a.until("one node that announces", func() error {
 		if announcer = a.kubectl("-n", "metallb-system", "get", "servicel2statuses", "-o", "jsonpath={.items[*].status.node}"); !slices.Contains(a.Workers, announcer) {
