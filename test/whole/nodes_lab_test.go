@@ -59,6 +59,7 @@ func TestNodesArePrepared(t *testing.T) {
 	// The balancers get another port.
 	s.connect("w1", "m1")
 	s.edit("$a frontDoor: {port: 7443}")
+	s.prints("w1", "ok", "curl -sSf --cacert /etc/kubernetes/pki/ca.crt https://127.0.0.1:7443/livez") // it follows within a minute
 	s.hactl("w1", "join", "--worker", "--timeout", "5m")
 	s.sh("w1", "systemctl stop hactl-lb.service; curl -sSf --cacert /etc/kubernetes/pki/ca.crt https://127.0.0.1:7443/livez") // its socket starts it
 	s.await()

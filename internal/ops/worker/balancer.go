@@ -44,7 +44,27 @@ func (r *run) endpoint() string {
 	if m := r.cfg.master; m != nil {
 		return m.cluster.BalancerAddress(m.self)
 	}
-	return net.JoinHostPort("127.0.0.1", strconv.Itoa(r.cluster.FrontDoor.Port))
+	return workerEndpoint(r.cluster)
+}
+
+func workerEndpoint(c *config.Cluster) string {
+	return net.JoinHostPort("127.0.0.1", strconv.Itoa(c.FrontDoor.Port))
+}
+
+// listensElsewhere reports whether the machine has a balancer, and not at endpoint.
+func listensElsewhere(host units.Host, endpoint string) (bool, error) {
+	installed, err := host.Installed(balancerName + ".socket")
+	return len(installed) > 0 && !bytes.Contains(installed, []byte(endpoint+"\n")), err
+}
+
+// hasOldPort reports whether the masters have published another port than that of this worker's balancer.
+func hasOldPort(data map[string]string, host units.Host) bool {
+	cluster, err := parse(data)
+	if err != nil {
+		return false
+	}
+	moved, err := listensElsewhere(host, workerEndpoint(cluster))
+	return moved && err == nil
 }
 
 // balancer writes the list of masters, and starts a balancer in front of them.
@@ -106,8 +126,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 
 // closeOldPort stops the balancer if its port has changed: systemd does not move a socket that is open.
 func (r *run) closeOldPort(ctx context.Context) error {
-	installed, err := r.cfg.Host.Installed(balancerName + ".socket")
-	if err != nil || len(installed) == 0 || bytes.Contains(installed, []byte(r.endpoint()+"\n")) {
+	if moved, err := listensElsewhere(r.cfg.Host, r.endpoint()); err != nil || !moved {
 		return err
 	}
 	return errors.Join(units.StopInstalled(ctx, r.cfg.Host, balancerName+".socket"), units.StopInstalled(ctx, r.cfg.Host, balancerName+".service"))

@@ -174,6 +174,19 @@ func TestAWorkerFollowsTheSettings(t *testing.T) {
 	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
 }
 
+// The add-ons use the new port at once, also on a worker that joined just before the masters published it.
+func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
+	w := newWhole(t)
+	w.ok(w.join())
+	w.units[balancerName+".socket"] = []byte("127.0.0.1:1\n")
+	if !w.rejoins() {
+		t.Error("it keeps the old port")
+	}
+	if w.ok(w.join()); w.rejoins() {
+		t.Error("it joins again although it has the new port")
+	}
+}
+
 func TestAWorkerNeedsTheFilesThatTheSettingsName(t *testing.T) {
 	w := newWhole(t)
 	w.settings.Proxy.URL, w.settings.Proxy.CredentialsFile, w.settings.CredentialsFile = "http://proxy:3128", "/etc/login", "/etc/auth.json"

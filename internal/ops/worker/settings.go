@@ -134,8 +134,11 @@ func (cfg *Config) awaitRejoiner(ctx context.Context) {
 // never starts a kubelet that somebody has stopped.
 func followSettings(ctx context.Context, r Record, data map[string]string, host units.Host) error {
 	s, err := joining.ReadSettings(data)
-	if err != nil || s == nil || r.Master || r.Left || !r.Pending && reflect.DeepEqual(s.For(r.Node), r.Settings) && !lacksTunnel(data, host) {
+	if err != nil || s == nil || r.Master || r.Left {
 		return err
+	}
+	if !r.Pending && reflect.DeepEqual(s.For(r.Node), r.Settings) && !lacksTunnel(data, host) && !hasOldPort(data, host) {
+		return nil
 	}
 	if r.Settings == nil {
 		return exitcode.Errorf(exitcode.Refused, "the cluster now has settings for its nodes, but this one was prepared by hand").
