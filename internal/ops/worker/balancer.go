@@ -129,6 +129,10 @@ func (r *run) closeOldPort(ctx context.Context) error {
 	if moved, err := listensElsewhere(r.cfg.Host, r.endpoint()); err != nil || !moved {
 		return err
 	}
+	r.record.Pending = true // the timer tries again until the kubelet has followed
+	if err := r.record.write(r.cfg.Layout); err != nil {
+		return err
+	}
 	return errors.Join(units.StopInstalled(ctx, r.cfg.Host, balancerName+".socket"), units.StopInstalled(ctx, r.cfg.Host, balancerName+".service"))
 }
 

@@ -228,9 +228,6 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	if err := r.repointKubelet(ctx); err != nil {
-		return "", err
-	}
 	if err := r.placeDropIn(); err != nil {
 		return "", err
 	}
@@ -247,6 +244,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if err := r.installEnabled(ctx, all, kubeletUnit); err != nil { // also makes systemd read the drop-in
+		return "", err
+	}
+	if err := r.repointKubelet(ctx); err != nil { // last, because it stops the kubelet
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)

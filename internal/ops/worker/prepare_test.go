@@ -174,6 +174,16 @@ func TestAWorkerFollowsTheSettings(t *testing.T) {
 	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
 }
 
+// portTaken is a machine on which the balancer's socket does not start.
+type portTaken struct{ *world }
+
+func (h portTaken) Start(ctx context.Context, name string) error {
+	if name == balancerName+".socket" {
+		return errors.New("address already in use")
+	}
+	return h.world.Start(ctx, name)
+}
+
 // The add-ons use the new port at once, also on a worker that joined just before the masters published it.
 func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 	w := newWhole(t)
@@ -182,6 +192,11 @@ func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 	if !w.rejoins() {
 		t.Error("it keeps the old port")
 	}
+	w.cfg.Host = portTaken{w.world}
+	if err := w.join(); err == nil || !w.rejoins() {
+		t.Errorf("it does not try again after %v", err)
+	}
+	w.cfg.Host = w.world
 	if w.ok(w.join()); w.rejoins() {
 		t.Error("it joins again although it has the new port")
 	}
