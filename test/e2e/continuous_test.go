@@ -28,6 +28,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -131,7 +132,7 @@ func (c *cluster) rotateSecrets(t *testing.T) {
 type acknowledged struct {
 	name     string
 	revision int64
-	at       time.Time
+	sent, at time.Time
 }
 
 // writes creates ConfigMaps of 2 KB with so many clients, until ctx ends. It returns them by revision.
@@ -152,6 +153,7 @@ func (c *cluster) writes(ctx context.Context, tb testing.TB, clients int, pause 
 					Metadata struct{ Name, ResourceVersion string }
 				}
 				body := `{"metadata": {"generateName": "w-"}, "data": {"text": "` + strings.Repeat("text ", 400) + `"}}`
+				sent := time.Now()
 				resp, err := client.Post(admin.Server+"/api/v1/namespaces/default/configmaps", "application/json", strings.NewReader(body))
 				if err != nil {
 					continue
@@ -160,7 +162,7 @@ func (c *cluster) writes(ctx context.Context, tb testing.TB, clients int, pause 
 				if errors.Join(err, resp.Body.Close(), json.Unmarshal(answer, &made)) == nil && resp.StatusCode == http.StatusCreated {
 					revision, _ := strconv.ParseInt(made.Metadata.ResourceVersion, 10, 64)
 					mu.Lock()
-					all = append(all, acknowledged{made.Metadata.Name, revision, time.Now()})
+					all = append(all, acknowledged{made.Metadata.Name, revision, sent, time.Now()})
 					mu.Unlock()
 				}
 			}
@@ -197,22 +199,38 @@ func TestContinuousBackup(t *testing.T) {
 	old.waitHealthy(t)
 	old.streams(t, "")
 	t.Log(old.must(t, "dev", "status").stdout)
-	moment := time.Now()
+	stored := func() int64 {
+		var latest struct{ To struct{ Revision int64 } }
+		if err := json.Unmarshal([]byte(old.must(t, "backup", "verify", "-o", "json", "--identity", key, "--to", "latest", first).stdout), &latest); err != nil {
+			t.Fatal(err)
+		}
+		return latest.To.Revision
+	}
+	// mark makes a write, and returns its revision once the bucket has it.
+	mark := func(name string) int64 {
+		revision := must.Get(strconv.ParseInt(k.must(t, "", "create", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}"), 10, 64))(t)
+		testwait.For(t, "the write "+name+" to reach the bucket", time.Minute, func() error {
+			if has := stored(); has < revision {
+				return fmt.Errorf("it has revision %d of %d", has, revision)
+			}
+			return nil
+		})
+		return revision
+	}
+	before, moment := mark("before"), time.Now()
 	k.must(t, "", "delete", "secret", "kept")
+	after := mark("after")
 	t.Log(old.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", filepath.Join(old.Dir, "m2")).stdout)
 
 	old.lose(t, old.Dir)
 	stop()
 	all := <-written
 	old.must(t, "dev", "down", "--purge", "--yes")
-	var latest struct{ To struct{ Revision int64 } }
-	if err := json.Unmarshal([]byte(old.must(t, "backup", "verify", "-o", "json", "--identity", key, "--to", "latest", first).stdout), &latest); err != nil {
-		t.Fatal(err)
-	}
-	gone := slices.DeleteFunc(slices.Clone(all), func(w acknowledged) bool { return w.revision <= latest.To.Revision })
+	latest := stored()
+	gone := slices.DeleteFunc(slices.Clone(all), func(w acknowledged) bool { return w.revision <= latest })
 	t.Logf("measure: %d of %d acknowledged writes are gone", len(gone), len(all))
-	if len(gone) > 0 && gone[len(gone)-1].at.Sub(gone[0].at) > 5*time.Second {
-		t.Errorf("the writes since %v are gone", gone[0].at)
+	if latest < after {
+		t.Errorf("the bucket had revision %d, and now ends at %d", after, latest)
 	}
 
 	// The restored cluster writes to the same bucket.
@@ -220,12 +238,11 @@ func TestContinuousBackup(t *testing.T) {
 	k = kubectl{c.kubectl, c.Kubeconfig()}
 	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
 	there := strings.Fields(k.must(t, "", "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
-	const slack = 3 * time.Second // a change's time is when the writer saw it
-	if len(all) == 0 || !all[0].at.Before(moment.Add(-slack)) {
-		t.Errorf("none of %d writes was before the moment", len(all))
+	if len(all) == 0 || all[0].revision > before || all[len(all)-1].sent.Before(moment) {
+		t.Errorf("the %d writes were not on both sides of the moment", len(all))
 	}
-	for _, w := range all {
-		if has := slices.Contains(there, w.name); has && w.at.After(moment.Add(slack)) || !has && w.at.Before(moment.Add(-slack)) {
+	for _, w := range all { // a change's time is when the writer saw it, so those in between can go either way
+		if has := slices.Contains(there, w.name); has && w.sent.After(moment) || !has && w.revision <= before {
 			t.Errorf("%s was written %v after the moment; restored: %v", w.name, w.at.Sub(moment), has)
 		}
 	}
