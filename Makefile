@@ -116,10 +116,14 @@ rotate: build kube ## each key and CA that can be changed, under load, and CAs t
 year: build kube ## the clock of a cluster moves by more than a year, and certificates are renewed by themselves (3 min)
 	$(GO) test -tags e2e,upgrade -count=1 -timeout 40m -run '^TestAYear$$' ./test/e2e
 
+# These compare the latencies of two balancers, so no other test runs beside them.
+ATTACKS := ^Test(Attacks|Liars|OneByteThenStall)$$
+
 .PHONY: faults
 faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
+	$(GO) test -tags faults -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
+	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
 .PHONY: faults-volumes
@@ -147,14 +151,15 @@ faults-mutants: bin/faults-random ## versions of hactl that lose writes or answe
 faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
 	@deploy/vagrant/lxc/packages nftables
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 ./test/faults/... # most of them wait
+	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... # most of them wait
+	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 
 # By one command, which runs several at once: each waits most of the time. The attacks on the balancer are left to
 # `make faults` and the nightly; internal/lb has a quick test for each.
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus restic
-	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '^Test(Attacks|Liars)$$' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
 	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
 .PHONY: browser

@@ -17,10 +17,9 @@ const calmAddr = "127.0.5.3:6443"
 
 const (
 	window = 2 * time.Second
-	// mostSlower is how much slower the 99th percentile of other clients may become. It is usually
-	// about the same, and up to three times as slow if other tests use the processors. Clients that
-	// wait for attackers are slower by far.
-	mostSlower = 10.0
+	// mostSlower is how much slower the 99th percentile of other clients may become. It only holds
+	// while no other test uses the processors.
+	mostSlower = 2.0
 	// leastP99 is the lowest 99th percentile that is compared. On a small machine, lower ones only
 	// depend on the scheduler.
 	leastP99 = 5 * time.Millisecond
