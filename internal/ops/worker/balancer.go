@@ -6,10 +6,12 @@ import (
 	"errors"
 	"net"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -124,9 +126,27 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 	return "this machine's own at " + r.endpoint(), r.follow(ctx)
 }
 
+// checkNewPort refuses to move the balancer to a port that another program has, which would cut the kubelet off.
+func (r *run) checkNewPort() error {
+	port := strconv.Itoa(r.cluster.FrontDoor.Port)
+	installed, err := r.cfg.Host.Installed(balancerName + ".socket")
+	if err != nil || regexp.MustCompile(`[:=]`+port+`\n`).Match(installed) { // it has the port itself, at another address
+		return err
+	}
+	listener, err := net.Listen("tcp", r.endpoint())
+	if err != nil {
+		return exitcode.Errorf(exitcode.Refused, "the balancer keeps its old port, because it cannot have the new frontDoor.port: %w", err).
+			WithHint("ss -tlnp sport = :%s shows who has it; stop that program, or choose another port", port)
+	}
+	return listener.Close()
+}
+
 // closeOldPort stops the balancer if its port has changed: systemd does not move a socket that is open.
 func (r *run) closeOldPort(ctx context.Context) error {
 	if moved, err := listensElsewhere(r.cfg.Host, r.endpoint()); err != nil || !moved {
+		return err
+	}
+	if err := r.checkNewPort(); err != nil {
 		return err
 	}
 	r.record.Pending = true // the timer tries again until the kubelet has followed

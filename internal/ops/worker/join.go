@@ -246,7 +246,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err := r.installEnabled(ctx, all, kubeletUnit); err != nil { // also makes systemd read the drop-in
 		return "", err
 	}
-	if err := r.repointKubelet(ctx); err != nil { // last, because it stops the kubelet
+	if err := r.repointKubelet(); err != nil {
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)
@@ -263,9 +263,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	return note, r.record.write(l)
 }
 
-// repointKubelet makes the kubelet follow its balancer to a new address or port. It stops the kubelet
-// first, so that an interrupted run does not leave it running with the old one.
-func (r *run) repointKubelet(ctx context.Context) error {
+// repointKubelet makes the kubelet follow its balancer to a new address or port. It first gives the kubelet's
+// configuration a new time, so that the next run restarts the kubelet if this one is interrupted.
+func (r *run) repointKubelet() error {
 	file, want := r.cfg.Layout.Kubeconfig("kubelet"), "https://"+r.endpoint()
 	k, err := pki.ReadKubeconfig(file)
 	if err != nil || k.Server == want {
@@ -278,7 +278,8 @@ func (r *run) repointKubelet(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := units.StopInstalled(ctx, r.cfg.Host, kubeletUnit); err != nil {
+	r.restart = true // also if systemd starts it between the two writes
+	if err := os.Chtimes(kubeletConfigFile(r.cfg.Layout), time.Time{}, time.Now()); err != nil {
 		return err
 	}
 	return atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600)

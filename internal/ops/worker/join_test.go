@@ -31,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const token = "abcdef.0123456789abcdef"
@@ -334,15 +335,23 @@ func TestAllMastersHaveNewAddresses(t *testing.T) {
 	}
 }
 
+// publishNewPort gives the balancers another port, and returns a listener that has it. No balancer runs here, so
+// later joins do not wait.
+func (w *world) publishNewPort() net.Listener {
+	other := must.Get(net.Listen("tcp", "127.0.0.1:0"))(w)
+	w.serveAsAPIServer()
+	w.data[joining.KeyCluster] += fmt.Sprintf("frontDoor: {port: %d}\n", other.Addr().(*net.TCPAddr).Port)
+	w.cfg.NoWait = true
+	return other
+}
+
 func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
 	w.ok(w.join())
-	file := w.cfg.Layout.Kubeconfig("kubelet")
-	want, err := os.ReadFile(file)
-	w.ok(err)
-	w.ok(os.WriteFile(file, bytes.Replace(want, fmt.Appendf(nil, ":%d", w.port), []byte(":1"), 1), 0o600))
-	w.units["hactl-lb.socket"], w.cfg.NoWait = []byte("127.0.0.1:1\n"), true
+	file, port := w.cfg.Layout.Kubeconfig("kubelet"), w.publishNewPort()
+	want := bytes.Replace(must.Get(os.ReadFile(file))(t), fmt.Appendf(nil, "127.0.0.1:%d", w.port), []byte(port.Addr().String()), 1)
+	w.ok(port.Close())
 	w.ok(w.join())
 	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
 		t.Errorf("%v\n%s", err, have)

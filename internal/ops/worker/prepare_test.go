@@ -174,30 +174,51 @@ func TestAWorkerFollowsTheSettings(t *testing.T) {
 	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
 }
 
-// portTaken is a machine on which the balancer's socket does not start.
-type portTaken struct{ *world }
+// failing is a machine on which one unit does not start.
+type failing struct {
+	*world
+	unit string
+}
 
-func (h portTaken) Start(ctx context.Context, name string) error {
-	if name == balancerName+".socket" {
-		return errors.New("address already in use")
+func (h failing) Start(ctx context.Context, name string) error {
+	if name == h.unit {
+		return errors.New("interrupted")
 	}
 	return h.world.Start(ctx, name)
+}
+
+func (h failing) Restart(ctx context.Context, name string, force bool) error {
+	if name == h.unit {
+		return errors.New("interrupted")
+	}
+	return h.world.Restart(ctx, name, force)
 }
 
 // The add-ons use the new port at once, also on a worker that joined just before the masters published it.
 func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 	w := newWhole(t)
 	w.ok(w.join())
-	w.units[balancerName+".socket"] = []byte("127.0.0.1:1\n")
+	other := w.publishNewPort()
 	if !w.rejoins() {
 		t.Error("it keeps the old port")
 	}
-	w.cfg.Host = portTaken{w.world}
-	if err := w.join(); err == nil || !w.rejoins() {
-		t.Errorf("it does not try again after %v", err)
+	if err := w.join(); exitcode.Of(err) != exitcode.Refused || slices.Contains(w.calls, "stop hactl-lb.socket") || !w.rejoins() {
+		t.Errorf("while another program has the port: %v, after %q", err, w.calls)
+	}
+	w.ok(other.Close())
+	for _, unit := range []string{balancerName + ".socket", kubeletUnit} {
+		w.cfg.Host = failing{w.world, unit}
+		if err := w.join(); err == nil || !w.rejoins() {
+			t.Errorf("it does not try again after %s: %v", unit, err)
+		}
 	}
 	w.cfg.Host = w.world
-	if w.ok(w.join()); w.rejoins() {
+	w.ok(w.join())
+	if !slices.Contains(w.calls, "stop "+kubeletUnit) {
+		t.Errorf("the kubelet runs with the old port: %q", w.calls)
+	}
+	w.has("/etc/kubernetes/kubelet.conf", other.Addr().String())
+	if w.rejoins() {
 		t.Error("it joins again although it has the new port")
 	}
 }
