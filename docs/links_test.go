@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var (
@@ -59,10 +61,7 @@ func read(t *testing.T, names string) map[string]string {
 
 func TestLinksLeadSomewhere(t *testing.T) {
 	pages := read(t, `\.md$`)
-	makefile, err := os.ReadFile(filepath.Join(root, "Makefile"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	makefile := must.Get(os.ReadFile(filepath.Join(root, "Makefile")))(t)
 	seen := 0
 	for path, text := range pages {
 		for _, m := range link.FindAllStringSubmatch(text, -1) {

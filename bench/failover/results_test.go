@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // some returns n samples in which the person's pause rises from first by step.
@@ -87,13 +89,8 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 func TestARunGoesOnWhereItWas(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "results")
 	other := sample{Stack: tuned, Failure: powerCut, setting: setting{Rate: 100}}
-	if err := slices.Concat(some(tuned, control, 2, figure{}, 0), some(tuned, powerCut, 1, figure{}, 0), some(ours, powerCut, 3, figure{}, 0), samples{other}).keep(file); err != nil {
-		t.Fatal(err)
-	}
-	had, err := readSamples(file, usual())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, slices.Concat(some(tuned, control, 2, figure{}, 0), some(tuned, powerCut, 1, figure{}, 0), some(ours, powerCut, 3, figure{}, 0), samples{other}).keep(file))
+	had := must.Get(readSamples(file, usual()))(t)
 	two := []failure{{name: control}, {name: powerCut}}
 	if got, want := had.lacking(tuned, two, 3), []failure{two[1], two[0], two[1]}; !slices.Equal(got, want) {
 		t.Errorf("still to do: %v, want %v", got, want)
@@ -101,9 +98,7 @@ func TestARunGoesOnWhereItWas(t *testing.T) {
 	if got := had.lacking(ours, []failure{{name: powerCut, skips: 2}}, 20); len(got) != 7-3 {
 		t.Errorf("a failure of every third round is still to do %d times", len(got))
 	}
-	if err := forget(file, []string{tuned}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, forget(file, []string{tuned}))
 	if left, err := readAll(file); err != nil || len(left) != 3 || len(left.of(ours, powerCut)) != 3 {
 		t.Errorf("without tuned's, these are left: %v, %v", left, err)
 	}
@@ -169,9 +164,7 @@ func TestOnlyACleanRunIsWritten(t *testing.T) {
 			for _, page := range []string{"docs/benchmarks.md", recordPage, recorded} {
 				errs = append(errs, os.MkdirAll(filepath.Dir(page), 0o755), os.WriteFile(page, []byte(tableBegins+"old\n"+tableEnds+restBegins+tableEnds), 0o644))
 			}
-			if err := errors.Join(append(errs, c.all.keep("results"))...); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(append(errs, c.all.keep("results"))...))
 			if err := report(io.Discard, options{setting: usual(), repeats: c.repeats, results: "results", write: true}); (err != nil) != c.fails {
 				t.Errorf("the error is %v", err)
 			}

@@ -5,15 +5,14 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func planeOf(t *testing.T, name string) *plane {
 	t.Helper()
 	c, err := config.Parse("cluster.yaml", []byte("apiVersion: hactl/v1\nkind: Cluster\nname: bench\nmastersAsNodes: none\n"+
 		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}]\n"+clusterSettings(name, noWorkload)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return &plane{name: name, config: c, options: options{workload: noWorkload}}
 }
 
@@ -22,10 +21,7 @@ func TestEachClustersSettingsAreValid(t *testing.T) {
 		"masters: [{name: m1, address: 10.245.1.11}, {name: m2, address: 10.245.1.12}, {name: m3, address: 10.245.1.13}]\n"
 	for _, name := range stacks() {
 		for w := range defaultTimers + 1 {
-			c, err := config.Parse("cluster.yaml", []byte(head+clusterSettings(name, w)))
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := must.Get(config.Parse("cluster.yaml", []byte(head+clusterSettings(name, w))))(t)
 			p := plane{name: name, options: options{workload: w}}
 			if p.fences() != (c.Failover() == config.FailoverFence) || len(c.Etcd.Backup.To) == 0 {
 				t.Errorf("%s, workload %d: failover %v, backups %+v", name, w, c.Failover(), c.Etcd.Backup)
@@ -64,9 +60,7 @@ func TestStockFiles(t *testing.T) {
 	} {
 		for _, name := range []string{guide, tuned} {
 			files, _, err := stock{planeOf(t, name)}.files("m2")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			if want := strings.Contains(c.in, name); files[c.file] == "" || strings.Contains(files[c.file], c.text) != want {
 				t.Errorf("%s: is %s in %s? Want %v:\n%s", name, c.text, c.file, want, files[c.file])
 			}

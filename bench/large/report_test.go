@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLimitsAreThoseOfTheCode(t *testing.T) {
@@ -32,16 +34,11 @@ func saved(t *testing.T, values map[size]map[string][]float64) *results {
 	for at, named := range values {
 		for name, all := range named {
 			for _, v := range all {
-				if err := errors.Join(first.add(at, name, v), cold.add(at, name, 99)); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, errors.Join(first.add(at, name, v), cold.add(at, name, 99)))
 			}
 		}
 	}
-	r, err := openResults(first.file, first.standby)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(openResults(first.file, first.standby))(t)
 	return r
 }
 

@@ -8,17 +8,14 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAnEntryIsStoredAndShownAsText(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "entries")
-	if err := os.WriteFile(file, []byte("first\nhalf a li"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	s, err := openStore(file, "secret")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte("first\nhalf a li"), 0o600))
+	s := must.Get(openStore(file, "secret"))(t)
 	server := httptest.NewServer(s)
 	defer server.Close()
 	sign := func(password string) *httptest.ResponseRecorder {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // fake returns a kubectl that is replaced by a script.
@@ -14,9 +16,7 @@ func fake(t *testing.T, script string) kubectl {
 	t.Helper()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "kubectl")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	return kubectl{program: path, kubeconfig: filepath.Join(dir, "kubeconfig"), cache: dir}
 }
 
@@ -70,9 +70,7 @@ func TestNames(t *testing.T) {
 
 func TestABACFiles(t *testing.T) {
 	policy, tokens, err := ABACFiles(t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	eve := 0
 	for _, path := range []string{policy, tokens} {
 		fi, err := os.Stat(path)
@@ -80,9 +78,7 @@ func TestABACFiles(t *testing.T) {
 			t.Errorf("%s: %v, %v", path, fi, err)
 		}
 		data, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for line := range strings.Lines(string(data)) {
 			if strings.Contains(line, "eve") {
 				eve++

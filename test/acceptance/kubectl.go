@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -31,14 +32,9 @@ type kubectl struct {
 // copied returns a kubectl with its own copy of the kubeconfig, whose contexts it can change.
 func (k kubectl) copied(t *testing.T) kubectl {
 	t.Helper()
-	data, err := os.ReadFile(k.kubeconfig)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(k.kubeconfig))(t)
 	k.kubeconfig = filepath.Join(t.TempDir(), "kubeconfig")
-	if err := os.WriteFile(k.kubeconfig, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(k.kubeconfig, data, 0o600))
 	return k
 }
 
@@ -67,19 +63,14 @@ func (k kubectl) do(t *testing.T, args ...string) string {
 // apply is like do, with input for "-f -".
 func (k kubectl) apply(t *testing.T, stdin string, args ...string) string {
 	t.Helper()
-	out, err := k.run(context.WithoutCancel(t.Context()), stdin, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(k.run(context.WithoutCancel(t.Context()), stdin, args...))(t)
 	return strings.TrimSuffix(out, "\n")
 }
 
 // refused runs a command that must fail with an error that contains want.
 func (k kubectl) refused(t *testing.T, want, stdin string, args ...string) {
 	t.Helper()
-	if err := k.refusal(t, want, stdin, args...); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, k.refusal(t, want, stdin, args...))
 }
 
 // refusal returns an error unless the command fails with an error that contains want.
@@ -122,9 +113,7 @@ func (k kubectl) as(t *testing.T, user, token string) kubectl {
 	other := kubectl{program: k.program, kubeconfig: filepath.Join(dir, "kubeconfig"), cache: filepath.Join(dir, "cache")}
 	ca := filepath.Join(dir, "ca.crt")
 	data := k.do(t, "config", "view", "--raw", "--minify", "--flatten", "-o=go-template={{index (index .clusters 0).cluster \"certificate-authority-data\" | base64decode}}")
-	if err := os.WriteFile(ca, []byte(data), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(ca, []byte(data), 0o600))
 	server := k.do(t, "config", "view", "--minify", jsonpath(".clusters[0].cluster.server"))
 	other.do(t, "config", "set-cluster", "front-door", "--server="+server, "--certificate-authority="+ca, "--embed-certs")
 	other.do(t, "config", "set-credentials", user, "--token="+token)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -37,13 +38,9 @@ func simulate(tb testing.TB, kwok, stages, kubeconfig, nodes string) {
 		tb.Fatalf("stages of kwok: %v", err)
 	}
 	stageFile := filepath.Join(dir, "stages.yaml")
-	if err := os.WriteFile(stageFile, config, 0o644); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, os.WriteFile(stageFile, config, 0o644))
 	log, err := os.Create(filepath.Join(dir, "kwok.log"))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	p, err := process.Start(process.Config{
 		Path: kwok,
 		Args: []string{

@@ -36,13 +36,9 @@ func Start(t *testing.T, flags ...string) Server {
 	l, c := layout.Layout{Root: t.TempDir()}, config.Default()
 	c.Name, c.Masters = "test", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
 	bin, _, err := programs.Find(t.Context(), programs.Kube)
-	if err := errors.Join(err, l.MkdirAll()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, l.MkdirAll()))
 	must.Get(master.EnsureSecrets(l, c))(t)
-	if err := must.Get(master.New(c, "m1", l, master.Binaries{}))(t).WriteFiles(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, must.Get(master.New(c, "m1", l, master.Binaries{}))(t).WriteFiles())
 	s := Server{Bin: bin, Kubeconfig: l.Kubeconfig("super-admin"), Etcd: etcdtest.Start(t, 1, etcdtest.Options{})}
 	at := must.Get(url.Parse(must.Get(pki.ReadKubeconfig(s.Kubeconfig))(t).Server))(t)
 	if at.Hostname() != c.Masters[0].Address {
@@ -69,9 +65,7 @@ func (s Server) Run(t *testing.T, program string, args ...string) {
 	log := must.Get(os.Create(filepath.Join(t.TempDir(), "log")))(t)
 	cmd := exec.Command(filepath.Join(s.Bin, program), args...)
 	cmd.Stderr, cmd.SysProcAttr = log, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := errors.Join(cmd.Start(), log.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(cmd.Start(), log.Close()))
 	t.Cleanup(func() {
 		_, _ = cmd.Process.Kill(), cmd.Wait()
 		if t.Failed() {

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -27,7 +28,7 @@ const secret, region = "a secret/with+signs==", "eu-lab-1"
 func Program(t *testing.T) hosts.Bind {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), programs.S3)
-	must(t, err)
+	must.Do(t, err)
 	return hosts.Bind{Source: dir, Target: "/opt/s3"}
 }
 
@@ -58,15 +59,15 @@ func (s Server) serve(t *testing.T, lab *hosts.Lab, h *hosts.Host, bucket, port 
 	address, keys, data := h.Address().String()+":"+port, "/root/"+s.name, "/srv/"+s.name
 	s.endpoint, s.ca = "https://"+address, issue(t, h, keys)
 	_, err := h.Exec(t.Context(), "mkdir", "-p", data+"/"+bucket, "/srv/sidecar")
-	must(t, err)
+	must.Do(t, err)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(stop)
 	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+s.key, "ROOT_SECRET_KEY="+secret, "HOME=/root",
 		"/opt/s3/versitygw", "--port", address, "--cert", keys+"/apiserver.crt", "--key", keys+"/apiserver.key", "--region", region, "--quiet",
 		"posix", "--sidecar", "/srv/sidecar", data)
-	must(t, err)
+	must.Do(t, err)
 	server.Stdout, server.Stderr = t.Output(), t.Output()
-	must(t, server.Start())
+	must.Do(t, server.Start())
 	t.Cleanup(func() {
 		stop()
 		_ = server.Wait() // always reports that it was killed
@@ -86,18 +87,18 @@ func issue(t *testing.T, h *hosts.Host, into string) (ca []byte) {
 	t.Helper()
 	dir := layout.Layout{Root: t.TempDir()}.PKI()
 	keys, err := pki.New(pki.Config{Dir: dir, Cluster: "s3"})
-	must(t, err)
+	must.Do(t, err)
 	_, err = keys.EnsureCAs()
-	must(t, err)
+	must.Do(t, err)
 	_, err = keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: h.Name(), Address: h.Address().String()}, ServiceIP: "10.96.0.1"})
-	must(t, err)
+	must.Do(t, err)
 	read := func(name string) []byte {
 		text, err := os.ReadFile(filepath.Join(dir, name))
-		must(t, err)
+		must.Do(t, err)
 		return text
 	}
 	for _, name := range []string{"apiserver.crt", "apiserver.key"} {
-		must(t, h.WriteFile(t.Context(), into+"/"+name, read(name), 0o600))
+		must.Do(t, h.WriteFile(t.Context(), into+"/"+name, read(name), 0o600))
 	}
 	return read("ca.crt")
 }
@@ -115,24 +116,17 @@ func (s Server) Access() string {
 // Equip gives a master the files that Setting names.
 func (s Server) Equip(t *testing.T, h *hosts.Host) {
 	t.Helper()
-	must(t, h.WriteFile(t.Context(), s.caFile(), s.ca, 0o644))
-	must(t, h.WriteFile(t.Context(), s.credentialsFile(), []byte("[default]\naws_access_key_id = "+s.key+"\naws_secret_access_key = "+secret+"\n"), 0o600))
+	must.Do(t, h.WriteFile(t.Context(), s.caFile(), s.ca, 0o644))
+	must.Do(t, h.WriteFile(t.Context(), s.credentialsFile(), []byte("[default]\naws_access_key_id = "+s.key+"\naws_secret_access_key = "+secret+"\n"), 0o600))
 }
 
 // Environment returns the variables with which h reaches the server without those files.
 func (s Server) Environment(t *testing.T, h *hosts.Host) []string {
 	t.Helper()
 	const bundle = "/root/s3-ca.crt"
-	must(t, h.WriteFile(t.Context(), bundle, s.ca, 0o644))
+	must.Do(t, h.WriteFile(t.Context(), bundle, s.ca, 0o644))
 	return []string{
 		"AWS_ENDPOINT_URL_S3=" + s.endpoint, "AWS_REGION=" + region, "AWS_CA_BUNDLE=" + bundle,
 		"AWS_ACCESS_KEY_ID=" + s.key, "AWS_SECRET_ACCESS_KEY=" + secret,
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const child = "HACTL_TEST_CLOCK"
@@ -26,34 +28,21 @@ func TestMain(m *testing.M) {
 func TestMove(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), child+"=1")
-	ask, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	ask := must.Get(cmd.StdinPipe())(t)
+	out := must.Get(cmd.StdoutPipe())(t)
+	must.Do(t, cmd.Start())
 	answers := bufio.NewScanner(out)
 	now := func() time.Time {
 		if _, err := ask.Write([]byte("\n")); err != nil || !answers.Scan() {
 			t.Fatal(err, answers.Err())
 		}
-		at, err := time.Parse(time.RFC3339, answers.Text())
-		if err != nil {
-			t.Fatal(err)
-		}
+		at := must.Get(time.Parse(time.RFC3339, answers.Text()))(t)
 		return at
 	}
 	now() // it has started
 	var clocks Clocks
 	for _, ahead := range []time.Duration{370 * 24 * time.Hour, -time.Hour, 0} {
-		if err := clocks.Move(cmd.Process.Pid, ahead); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, clocks.Move(cmd.Process.Pid, ahead))
 		before := time.Now().Truncate(time.Second)
 		if at := now().Add(-ahead); at.Before(before) || at.After(time.Now()) {
 			t.Errorf("%v ahead: it is off by %v", ahead, at.Sub(before))

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheTableHidesNoFailure(t *testing.T) {
@@ -16,19 +18,14 @@ func TestTheTableHidesNoFailure(t *testing.T) {
 		if err == nil {
 			err = rec.add(calm, s, verdict{Hactl: "abc", Failure: failure}, "output")
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	add(good, "")
 	add(flaky, "failed: a | b\nc")
 	add(flaky, "")
 	add(bad, "")
 	add(bad, "failed: why")
-	rec, err := openRecord(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	rec := must.Get(openRecord(dir))(t)
 	text := table("v1", []spec{good, flaky, bad, open}, rec)
 	for _, want := range []string{"all specs | 1 | 1 | 1 | 0 | 1 |", `passed after a failure | [sig-node] flaky | failed: a \| b c`, "| failed | [sig-node] bad | failed: why"} {
 		if !strings.Contains(text, want) {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/acceptance"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -24,14 +25,10 @@ func TestOneMaster(t *testing.T) {
 	c := newCluster(t, "127.0.24.0")
 	files := t.TempDir()
 	policy, tokens, err := acceptance.ABACFiles(files)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	dropIn := filepath.Join(files, "abac.yaml")
 	text := fmt.Sprintf("apiServer:\n  authorizationModes: [Node, ABAC]\n  abacPolicyFile: %s\n  tokenAuthFile: %s\netcd: {backup: {continuous: true}}\n", policy, tokens)
-	if err := os.WriteFile(dropIn, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(dropIn, []byte(text), 0o600))
 	c.up(t, "--masters", "1", "--drop-in", dropIn)
 	t.Run("ABAC", func(t *testing.T) { acceptance.RunABAC(t, c.acceptance(t)) })
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
@@ -58,9 +55,7 @@ func kwokPrograms(t *testing.T) string { return folder(t, programs.KWOK) }
 func folder(t *testing.T, of func(root string) (programs.Set, error)) string {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), of)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return dir
 }
 
@@ -71,13 +66,9 @@ func (c *cluster) etcd(t *testing.T) *clientv3.Client {
 	tlsConfig, err := pki.ClientTLS(pki.Files{
 		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + c.first() + ":2379"}, TLS: tlsConfig, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/ops/addon"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -44,9 +45,7 @@ func (c *cluster) addonCommands(t *testing.T) {
 	dir, root := t.TempDir(), filepath.Join(c.Dir, "m1")
 	write := func(name, text string) {
 		t.Helper()
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	hactl := func(code int, words string, want ...string) result {
 		t.Helper()

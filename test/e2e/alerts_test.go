@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -20,9 +21,7 @@ func TestAlerts(t *testing.T) {
 	c := newCluster(t, "127.0.62.0")
 	dropIn := filepath.Join(t.TempDir(), "drop-in.yaml")
 	// A test restore would fail while the backups are gone, and keep its alert for ten more minutes.
-	if err := os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi, backup: {rehearse: never}}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi, backup: {rehearse: never}}\n"), 0o600))
 	c.up(t, "--drop-in", dropIn)
 	c.waitHealthy(t)
 	began := time.Now()
@@ -112,9 +111,7 @@ var allAlerts = []string{
 
 func rename(t *testing.T, from, to string) {
 	t.Helper()
-	if err := os.Rename(from, to); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(from, to))
 }
 
 // restarted kills a process and waits until Prometheus has seen its successor. A restart between two
@@ -131,10 +128,7 @@ func (c *cluster) restarted(t *testing.T, p *prometheus, master, process string)
 		}
 		return fmt.Sprint(got[0].Value[1]), nil
 	}
-	before, err := started()
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := must.Get(started())(t)
 	c.must(t, "dev", "kill", master, process)
 	testwait.For(t, "Prometheus to see the new "+process, time.Minute, func() error {
 		now, err := started()
@@ -150,18 +144,14 @@ func (c *cluster) places(t *testing.T, do func(string) error) {
 	t.Helper()
 	for _, m := range c.masters(t) {
 		place := filepath.Join(c.Dir, m, "var/backups/hactl")
-		if err := errors.Join(os.MkdirAll(filepath.Dir(place), 0o755), do(place)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(place), 0o755), do(place)))
 	}
 }
 
 // fill writes to etcd until the alert fires, because it varies how much space a write takes.
 func (c *cluster) fill(t *testing.T, p *prometheus) {
 	file := filepath.Join(t.TempDir(), "filling")
-	if err := os.WriteFile(file, bytes.Repeat([]byte("x"), 1000<<10), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, bytes.Repeat([]byte("x"), 1000<<10), 0o600))
 	for i := range 64 {
 		c.answer(t, admin, "create", "configmap", fmt.Sprintf("filling-%d", i), "--from-file="+file)
 		if firing, err := p.query(t.Context(), `ALERTS{alertname="HactlEtcdFull",alertstate="firing"}`); err == nil && len(firing) > 0 {

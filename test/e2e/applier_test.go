@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -22,9 +23,7 @@ func (c *cluster) applySecret(t *testing.T, master, addon, secret string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "secret.yaml")
 	text := fmt.Sprintf("apiVersion: v1\nkind: Secret\nmetadata: {name: %s}\nstringData: {word: kept}\n", secret)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
 	c.must(t, "addon", "apply", addon, file, "--yes", "--root", filepath.Join(c.Dir, master))
 }
 

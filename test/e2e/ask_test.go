@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/test/must"
 )
 
 // TestKubernetesJudgesAConfiguration checks configurations with the real programs, without running
@@ -19,9 +20,7 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	six := func() *config.Cluster {
@@ -36,9 +35,7 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	right := six()
 	right.APIServer.AuthenticationFile = file("authentication.yaml", head+"AuthenticationConfiguration\n")
 	right.APIServer.AuthorizationFile = file("authorization.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Node, name: node}, {type: RBAC, name: rbac}]\n")
-	if err := right.Validate(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, right.Validate())
 	refusals, err := kube.Ask(t.Context(), right, "m1")
 	if err != nil || len(refusals) > 0 {
 		t.Errorf("refused: %+v, %v", refusals, err)
@@ -49,9 +46,7 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	wrong.Singletons[0].ExtraArgs = map[string]string{"nosuch": "1"}
 	wrong.Singletons[1].ExtraArgs = map[string]string{"controllers": "nosuch"}
 	refusals, err = kube.Ask(t.Context(), wrong, "m1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for program, why := range map[string]string{
 		"kube-apiserver": "Oracle", config.KubeScheduler: "--nosuch", config.KubeControllerManager: "nosuch",
 	} {

@@ -300,10 +300,7 @@ func (s *stream) checkWrites(t *testing.T) {
 	if s.list == nil {
 		return
 	}
-	there, err := s.list()
-	if err != nil {
-		t.Fatal(err)
-	}
+	there := must.Get(s.list())(t)
 	for _, name := range s.written() {
 		if !there[name] {
 			t.Errorf("%s: the acknowledged write of %s is lost", s.cfg.Name, name)

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,9 +35,7 @@ func (c *cluster) takesNewCertificates(t *testing.T) {
 		return err
 	})
 	const added = "api.example.com"
-	if err := atomicfile.MkdirWrite(filepath.Join(root, "etc", "hactl", "cluster.yaml.d", "name.yaml"), []byte("frontDoor: {sans: ["+added+"]}\n"), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(filepath.Join(root, "etc", "hactl", "cluster.yaml.d", "name.yaml"), []byte("frontDoor: {sans: ["+added+"]}\n"), 0o644, 0o755))
 	testwait.For(t, "a certificate with the new name", 2*time.Minute, func() error {
 		shown, err := shownBy(t.Context(), net.JoinHostPort(c.first(), "6444"))
 		if err == nil {
@@ -48,18 +47,12 @@ func (c *cluster) takesNewCertificates(t *testing.T) {
 	c.must(t, "cert", "renew", "--new-keys", "--root", root)
 
 	pki := func(name string) *x509.Certificate {
-		data, err := os.ReadFile(filepath.Join(root, "etc", "kubernetes", "pki", name+".crt"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := must.Get(os.ReadFile(filepath.Join(root, "etc", "kubernetes", "pki", name+".crt")))(t)
 		block, _ := pem.Decode(data)
 		if block == nil {
 			t.Fatalf("%s: not PEM", name)
 		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			t.Fatal(err)
-		}
+		cert := must.Get(x509.ParseCertificate(block.Bytes))(t)
 		return cert
 	}
 	for port, name := range map[string]string{"6444": "apiserver", "2379": "etcd/server", "2380": "etcd/peer", "9443": "hactl/agent"} {

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/devcluster"
+	"github.com/hactl/hactl/test/must"
 )
 
 // cluster adds assertions to a dev cluster. Tests control it only with the commands that users have.
@@ -28,10 +29,7 @@ type cluster struct {
 // repo returns the repository's root.
 func repo(tb testing.TB) string {
 	tb.Helper()
-	dir, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	dir := must.Get(filepath.Abs(filepath.Join("..", "..")))(tb)
 	return dir
 }
 
@@ -45,10 +43,7 @@ func newCluster(tb testing.TB, network string) *cluster {
 			tb.Fatalf("%v: run these tests by `make test`, or after `make build kube`", err)
 		}
 	}
-	dir, err := os.MkdirTemp("", "hactl-e2e-")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	dir := must.Get(os.MkdirTemp("", "hactl-e2e-"))(tb)
 	c := &cluster{devcluster.New(bin, dir, network), filepath.Join(bin, "kube", "kubectl")}
 	tb.Cleanup(func() {
 		if tb.Failed() {
@@ -107,9 +102,7 @@ func (c *cluster) up(tb testing.TB, more ...string) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), 5*time.Minute)
 	defer cancel()
-	if _, err := c.Up(ctx, more...); err != nil {
-		tb.Fatal(err)
-	}
+	must.Get(c.Up(ctx, more...))(tb)
 }
 
 // first returns the first master's address.
@@ -119,13 +112,8 @@ func (c *cluster) first() string { return c.Address(1) }
 func (c *cluster) masters(tb testing.TB) []string {
 	tb.Helper()
 	var info struct{ Masters int }
-	data, err := os.ReadFile(filepath.Join(c.Dir, "dev.json"))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	if err := json.Unmarshal(data, &info); err != nil {
-		tb.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(filepath.Join(c.Dir, "dev.json")))(tb)
+	must.Do(tb, json.Unmarshal(data, &info))
 	var names []string
 	for i := range info.Masters {
 		names = append(names, fmt.Sprintf("m%d", i+1))
@@ -136,10 +124,7 @@ func (c *cluster) masters(tb testing.TB) []string {
 // client returns the server and the administrator's credentials from the kubeconfig.
 func (c *cluster) client(tb testing.TB) (server string, cfg *tls.Config) {
 	tb.Helper()
-	admin, err := c.Client()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	admin := must.Get(c.Client())(tb)
 	return admin.Server, admin.TLS
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -67,18 +68,13 @@ func TestClusterContents(t *testing.T) {
 // send sends an object in YAML.
 func send(t *testing.T, api *apiclient.Client, method, path, format string, args ...any) error {
 	t.Helper()
-	text, err := yaml.YAMLToJSON(fmt.Appendf(nil, format, args...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(yaml.YAMLToJSON(fmt.Appendf(nil, format, args...)))(t)
 	return api.Write(t.Context(), method, path, json.RawMessage(text), nil)
 }
 
 func (c contents) create(t *testing.T, path, format string, args ...any) {
 	t.Helper()
-	if err := send(t, c.api, http.MethodPost, path, format, args...); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, send(t, c.api, http.MethodPost, path, format, args...))
 }
 
 func (c contents) has(t *testing.T, path string) bool {
@@ -106,17 +102,12 @@ func (c contents) pod(t *testing.T, name, node, volumes string) {
 // askToServe requests a serving certificate as the node, under the node's name.
 func (c contents) askToServe(t *testing.T, node, address string) error {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
 		Subject:  pkix.Name{CommonName: "system:node:" + node, Organization: []string{"system:nodes"}},
 		DNSNames: []string{node}, IPAddresses: []net.IP{net.ParseIP(address)},
 	}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return c.asNode(node).Do(t.Context(), http.MethodPost, requestsPath, map[string]any{
 		"metadata": map[string]string{"name": node},
 		"spec": map[string]any{
@@ -157,9 +148,7 @@ func (c contents) taintStays(t *testing.T) {
 	c.create(t, nodesPath, `{metadata: {name: untrusted, labels: {node-restriction.kubernetes.io/trust: low}}}`)
 	c.create(t, nodesPath, `{metadata: {name: usual, labels: {kubernetes.io/os: linux}}}`)
 	for _, name := range []string{"tainted", "untrusted", "usual"} { // the agent decides in this order
-		if err := send(t, c.asNode(name), http.MethodPatch, nodesPath+"/"+name, `{metadata: {labels: {hactl/left: "true"}}}`); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, send(t, c.asNode(name), http.MethodPatch, nodesPath+"/"+name, `{metadata: {labels: {hactl/left: "true"}}}`))
 	}
 	testwait.For(t, "the usual node to go", time.Minute, func() error {
 		if c.has(t, nodesPath+"/usual") {
@@ -178,9 +167,7 @@ func (c contents) revokedNodeStaysOut(t *testing.T) {
 	const secret, register = "/api/v1/namespaces/default/secrets/db", `{metadata: {name: %s}}`
 	thief := c.asNode("stolen")
 	reads := func() error { return thief.Do(t.Context(), http.MethodGet, secret, nil, nil) }
-	if err := send(t, thief, http.MethodPost, nodesPath, register, "stolen"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, send(t, thief, http.MethodPost, nodesPath, register, "stolen"))
 	c.create(t, filepath.Dir(secret), `{metadata: {name: db}}`)
 	c.pod(t, "shop", "stolen", `{name: a, secret: {secretName: db}}`)
 	testwait.For(t, "the node to read its pod's Secret", time.Minute, reads)
@@ -215,9 +202,7 @@ func (c contents) servingCertificates(t *testing.T) {
 		c.create(t, nodesPath, `{metadata: {name: gpu-%d, annotations: {large: %s}}}`, i, strings.Repeat("x", 43<<10))
 	}
 	c.pod(t, "vault", "honest", "")
-	if err := send(t, c.api, http.MethodPatch, "/api/v1/namespaces/default/pods/vault/status", `{status: {podIP: 192.0.2.13}}`); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, send(t, c.api, http.MethodPatch, "/api/v1/namespaces/default/pods/vault/status", `{status: {podIP: 192.0.2.13}}`))
 	c.policy(t, "no-approval", "certificatesigningrequests/approval", `object.metadata.name == 'denied' || request.dryRun`)
 	testwait.For(t, "the pod's address in the API server's cache", time.Minute, func() error {
 		var pods struct{ Items []any }
@@ -229,9 +214,7 @@ func (c contents) servingCertificates(t *testing.T) {
 	})
 	ask := func(node, address string) {
 		c.create(t, nodesPath, `{metadata: {name: %s}, status: {addresses: [{type: InternalIP, address: %s}]}}`, node, address)
-		if err := c.askToServe(t, node, address); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, c.askToServe(t, node, address))
 	}
 	// The agent decides in the order of the names, which is also that of their creation.
 	refused := [][2]string{{"a.kube-system", "192.0.2.11"}, {"b", "10.244.9.9"}, {"c", "192.0.2.13"}}
@@ -286,10 +269,7 @@ func (c contents) obstaclesAreNamed(t *testing.T) {
 		fmt.Fprintf(w, `{"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": {"uid": %q, "allowed": false}}`, review.Request.UID)
 	}))
 	defer hooks.Close()
-	ca, err := json.Marshal(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: hooks.Certificate().Raw}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	ca := must.Get(json.Marshal(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: hooks.Certificate().Raw})))(t)
 	c.webhook(t, "strict", "endpoints", fmt.Sprintf(`{url: %q, caBundle: %s}`, hooks.URL+"/denies", ca))
 	c.webhook(t, "slow", "limitranges", fmt.Sprintf(`{url: %q, caBundle: %s}`, hooks.URL+"/hangs", ca))
 	c.policy(t, "naming", "secrets", `object.metadata.name == 'a'`)
@@ -340,9 +320,7 @@ func (c contents) startsWithDeadWebhook(t *testing.T) {
 	c.must(t, "dev", "down")
 	// Before v1.37, webhooks also get the access reviews with which a start checks its role bindings.
 	const before137 = "apiServer: {extraArgs: {feature-gates: ExcludeAdmissionWebhookVirtualResources=false}}\n"
-	if err := atomicfile.MkdirWrite(filepath.Join(c.Dir, "m1/etc/hactl/cluster.yaml.d/reviews.yaml"), []byte(before137), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(filepath.Join(c.Dir, "m1/etc/hactl/cluster.yaml.d/reviews.yaml"), []byte(before137), 0o644, 0o755))
 	if r := c.must(t, "dev", "up"); !strings.Contains(r.stdout+r.stderr, wayOut) {
 		t.Errorf("it does not say how to go on: %v", r)
 	}

@@ -39,17 +39,13 @@ const inBucket = "s3://backups/prod"
 func serveBucket(tb testing.TB) string {
 	dir, _, err := programs.Find(tb.Context(), programs.S3)
 	port, err2 := net.Listen("tcp", "127.0.0.1:0")
-	if err := errors.Join(err, err2); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, errors.Join(err, err2))
 	address, data, credentials := port.Addr().String(), tb.TempDir(), filepath.Join(tb.TempDir(), "credentials")
 	server := exec.CommandContext(tb.Context(), filepath.Join(dir, "versitygw"), "--port", address, "--quiet", "posix", "--sidecar", tb.TempDir(), data)
 	server.Env = []string{"ROOT_ACCESS_KEY=key", "ROOT_SECRET_KEY=secret"}
 	err = errors.Join(port.Close(), os.Mkdir(filepath.Join(data, "backups"), 0o700),
 		os.WriteFile(credentials, []byte("[default]\naws_access_key_id = key\naws_secret_access_key = secret\n"), 0o600), server.Start())
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	tb.Cleanup(func() { _ = server.Wait() }) // it was killed
 	for name, value := range map[string]string{"AWS_ENDPOINT_URL_S3": "http://" + address, "AWS_REGION": "us-east-1", "AWS_ACCESS_KEY_ID": "key", "AWS_SECRET_ACCESS_KEY": "secret"} {
 		tb.Setenv(name, value)
@@ -58,9 +54,7 @@ func serveBucket(tb testing.TB) string {
 }
 
 func writeText(tb testing.TB, file, text string) string {
-	if err := atomicfile.MkdirWrite(file, []byte(text), 0o600, 0o700); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, atomicfile.MkdirWrite(file, []byte(text), 0o600, 0o700))
 	return file
 }
 
@@ -85,10 +79,7 @@ func (c *cluster) streams(tb testing.TB, not string) (writer string) {
 
 // lose kills the cluster's processes that work in dir, at once.
 func (c *cluster) lose(t *testing.T, dir string) {
-	processes, err := c.Processes()
-	if err != nil {
-		t.Fatal(err)
-	}
+	processes := must.Get(c.Processes())(t)
 	for _, p := range processes {
 		if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", p.PID)); strings.Contains(string(args), dir) {
 			_ = syscall.Kill(p.PID, syscall.SIGKILL) // it may have ended with its parent
@@ -116,9 +107,7 @@ func (c *cluster) rotateSecrets(t *testing.T) {
 	}
 	rotate := c.Command(ctx, "secrets", "rotate", "--yes", "--root", filepath.Join(c.Dir, "m1"))
 	said, err := rotate.StderrPipe()
-	if err := errors.Join(err, rotate.Start()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, rotate.Start()))
 	defer func() { cancel(); _ = rotate.Wait() }() // it was killed
 	for lines := bufio.NewScanner(said); lines.Scan(); {
 		if strings.Contains(lines.Text(), "Secrets were rewritten") {
@@ -201,9 +190,7 @@ func TestContinuousBackup(t *testing.T) {
 	t.Log(old.must(t, "dev", "status").stdout)
 	stored := func() int64 {
 		var latest struct{ To struct{ Revision int64 } }
-		if err := json.Unmarshal([]byte(old.must(t, "backup", "verify", "-o", "json", "--identity", key, "--to", "latest", first).stdout), &latest); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, json.Unmarshal([]byte(old.must(t, "backup", "verify", "-o", "json", "--identity", key, "--to", "latest", first).stdout), &latest))
 		return latest.To.Revision
 	}
 	// mark makes a write, and returns its revision once the bucket has it.
@@ -261,9 +248,7 @@ func BenchmarkContinuousBackup(b *testing.B) {
 	c.up(b, "--drop-in", writeText(b, filepath.Join(b.TempDir(), "backup.yaml"), "etcd: {backup: {to: ['"+inBucket+"'], "+serveBucket(b)+"}}\n"))
 	var saved struct{ Manifest backup.Manifest }
 	bucket, err := backup.NewTarget(inBucket, backup.Options{})
-	if err := errors.Join(err, json.Unmarshal([]byte(c.must(b, "backup", "save", "-o", "json", "--root", filepath.Join(c.Dir, "m1")).stdout), &saved)); err != nil {
-		b.Fatal(err)
-	}
+	must.Do(b, errors.Join(err, json.Unmarshal([]byte(c.must(b, "backup", "save", "-o", "json", "--root", filepath.Join(c.Dir, "m1")).stdout), &saved)))
 	for _, m := range c.masters(b) {
 		writeText(b, filepath.Join(layout.Layout{Root: filepath.Join(c.Dir, m)}.ConfigDropIns(), "zz.yaml"), "etcd: {backup: {continuous: true}}\n")
 	}

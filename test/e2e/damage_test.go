@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -33,15 +34,9 @@ func TestDamageIsRepaired(t *testing.T) {
 	member := func(n int) (*clientv3.Client, layout.Layout) {
 		l := layout.Layout{Root: filepath.Join(c.Dir, fmt.Sprint("m", n))}
 		files := etcdconf.ClientFiles(l)
-		conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-		if err != nil {
-			t.Fatal(err)
-		}
+		conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
 		endpoint := fmt.Sprintf("https://%s%d:2379", strings.TrimSuffix(c.Network, "0"), n)
-		client, err := clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: conf, Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		client := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{endpoint}, TLS: conf, Logger: zap.NewNop()}))(t)
 		t.Cleanup(func() { _ = client.Close() })
 		return client, l
 	}
@@ -62,18 +57,14 @@ func TestDamageIsRepaired(t *testing.T) {
 	}
 
 	m2, l2 := member(2)
-	if _, err := m2.Put(t.Context(), key, good); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(m2.Put(t.Context(), key, good))(t)
 	c.must(t, "dev", "stop", "m2")
 	db := filepath.Join(l2.EtcdData(), "member/snap/db")
 	data, err := os.ReadFile(db)
 	if err == nil {
 		err = os.WriteFile(db, bytes.ReplaceAll(data, []byte(good), []byte(evil)), 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	c.must(t, "dev", "start", "m2")
 	repaired(m2, l2)
 

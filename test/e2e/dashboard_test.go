@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -20,18 +21,11 @@ import (
 func (c *cluster) showsElsewhere(t *testing.T) {
 	dir := t.TempDir()
 	file := c.must(t, "kubeconfig", "--user", "dashboard", "--root", filepath.Join(c.Dir, "m1")).stdout
-	if err := os.WriteFile(filepath.Join(dir, "dashboard.conf"), []byte(file), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, "dashboard.conf"), []byte(file), 0o600))
 	cmd := c.Command(t.Context(), "dashboard", "--kubeconfig", "dashboard.conf", "--listen", "127.0.0.1:0")
 	cmd.Dir = dir
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(cmd.StdoutPipe())(t)
+	must.Do(t, cmd.Start())
 	defer func() {
 		_ = cmd.Process.Signal(os.Interrupt)
 		_ = cmd.Wait()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/acceptance"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -29,18 +30,14 @@ func TestThreeMasters(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute) // if it were killed, its processes would remain
 		defer cancel()
 		cmd := c.Command(ctx, "dev", "up", "--network", c.Network, "--front-door", c.Endpoint)
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Start())
 		testwait.For(t, "the first process of a master", time.Minute, func() error {
 			if len(processes(c.Dir, "kube-apiserver")) == 0 {
 				return fmt.Errorf("no kube-apiserver yet")
 			}
 			return nil
 		})
-		if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Process.Signal(syscall.SIGINT))
 		if err := cmd.Wait(); err == nil {
 			t.Error("an interrupted up exits 0")
 		}
@@ -255,9 +252,7 @@ func keysArePrivate(t *testing.T, dir string) {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if seen < 20 {
 		t.Errorf("only %d secret files seen", seen)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -28,9 +29,7 @@ import (
 func TestEmulation(t *testing.T) {
 	oldDir, old, err1 := programs.Find(t.Context(), programs.Between)
 	youngDir, young, err2 := programs.Find(t.Context(), programs.Kube)
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2))
 	c := newCluster(t, "127.0.37.0")
 	c.Masters = 1
 	m1 := layout.Layout{Root: filepath.Join(c.Dir, "m1")}

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -20,12 +21,8 @@ func TestFullOfHistory(t *testing.T) {
 	c := newCluster(t, "127.0.63.0")
 	files := t.TempDir()
 	dropIn, large := filepath.Join(files, "drop-in.yaml"), filepath.Join(files, "large")
-	if err := os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(large, bytes.Repeat([]byte("x"), 1000<<10), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi}\n"), 0o600))
+	must.Do(t, os.WriteFile(large, bytes.Repeat([]byte("x"), 1000<<10), 0o600))
 	c.up(t, "--drop-in", dropIn)
 	c.waitHealthy(t)
 	k := kubectl{c.kubectl, c.Kubeconfig()}

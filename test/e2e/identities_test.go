@@ -25,14 +25,12 @@ import (
 	"github.com/hactl/hactl/internal/kube/protect"
 	"github.com/hactl/hactl/internal/kube/revoke"
 	"github.com/hactl/hactl/test/identities"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func (c contents) whoCanDoWhat(t *testing.T) {
-	cfg, err := clientcmd.BuildConfigFromFlags("", filepath.Join(c.Dir, superAdmin))
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := must.Get(clientcmd.BuildConfigFromFlags("", filepath.Join(c.Dir, superAdmin)))(t)
 	root := filepath.Join(c.Dir, "m1")
 	identities.Run(t, cfg, identities.Master{Root: root, Read: os.ReadFile, Hactl: func(args ...string) (string, error) {
 		r := c.run(t.Context(), append(args, "--root", root)...)
@@ -100,12 +98,6 @@ func (c contents) tunnelNodes(t *testing.T) {
 			return err
 		})
 	}
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	start := func() (stop func()) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
@@ -119,20 +111,20 @@ func (c contents) tunnelNodes(t *testing.T) {
 	c.create(t, nodesPath, `{metadata: {name: t2, finalizers: [example.org/stay]}}`)
 	c.create(t, nodesPath, `{metadata: {name: t3}}`)
 	listed("after two joins", "t1", "t2", "t3")
-	must(c.api.Delete(t.Context(), apiclient.Nodes, "t2"))
+	must.Do(t, c.api.Delete(t.Context(), apiclient.Nodes, "t2"))
 	listed("while a finalizer keeps a node", "t1", "t3")
-	must(revoke.Node(t.Context(), c.api, nil, "t3"))
+	must.Do(t, revoke.Node(t.Context(), c.api, nil, "t3"))
 	listed("after a revocation", "t1")
 	c.create(t, nodesPath, `{metadata: {name: t3}}`) // as a restored Node, or an interrupted revocation
 	c.create(t, nodesPath, `{metadata: {name: t4}}`)
 	listed("with the Node of a revoked machine", "t1", "t4")
 
 	stop()
-	must(c.api.Delete(t.Context(), apiclient.Nodes, "t1"))
+	must.Do(t, c.api.Delete(t.Context(), apiclient.Nodes, "t1"))
 	stop = start()
 	listed("after a deletion that the agent has missed", "t4")
-	must(send(t, c.api, http.MethodPatch, apiclient.Nodes.Named("t2"), `{metadata: {finalizers: null}}`))
-	must(c.api.Delete(t.Context(), apiclient.Nodes, "t3"))
-	must(c.api.Delete(t.Context(), apiclient.Nodes, "t4"))
+	must.Do(t, send(t, c.api, http.MethodPatch, apiclient.Nodes.Named("t2"), `{metadata: {finalizers: null}}`))
+	must.Do(t, c.api.Delete(t.Context(), apiclient.Nodes, "t3"))
+	must.Do(t, c.api.Delete(t.Context(), apiclient.Nodes, "t4"))
 	listed("without nodes")
 }

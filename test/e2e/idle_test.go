@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -28,9 +29,7 @@ func (c *cluster) rests(t *testing.T) {
 	opened := watchOpens(t, files)
 
 	for _, file := range files {
-		if _, err := os.ReadFile(file); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(os.ReadFile(file))(t)
 	}
 	last := opened()
 	if len(last) != len(files) {
@@ -50,10 +49,7 @@ func (c *cluster) rests(t *testing.T) {
 
 // watchOpens returns a function that says which of the files were opened since its last call.
 func watchOpens(t *testing.T, files []string) func() map[string]bool {
-	fd, err := unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(unix.InotifyInit1(unix.IN_NONBLOCK | unix.IN_CLOEXEC))(t)
 	t.Cleanup(func() { unix.Close(fd) })
 	watched := map[uint32]string{}
 	for _, file := range files {

@@ -22,6 +22,7 @@ import (
 	"google.golang.org/grpc"
 	kmsv2 "k8s.io/kms/apis/v2"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -39,17 +40,13 @@ func startKMS(t *testing.T, socket string) *kmsPlugin {
 	secret := make([]byte, 32)
 	_, _ = rand.Read(secret)
 	block, err := aes.NewCipher(secret)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	p := &kmsPlugin{}
 	if p.key, err = cipher.NewGCMWithRandomNonce(block); err != nil {
 		t.Fatal(err)
 	}
 	ln, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	server := grpc.NewServer()
 	kmsv2.RegisterKeyManagementServiceServer(server, p)
 	ended := make(chan error, 1)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -71,24 +72,17 @@ func (p *prometheus) noticeEarly(t *testing.T) {
 func (p *prometheus) change(t *testing.T, old, with string) {
 	t.Helper()
 	edit(t, filepath.Join(p.dir, "hactl-alerts.yml"), old, with)
-	if err := p.process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.process.Signal(syscall.SIGHUP))
 }
 
 func edit(t *testing.T, path, old, with string) {
 	t.Helper()
-	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(path))(t)
 	changed := regexp.MustCompile(old).ReplaceAll(text, []byte(with))
 	if string(changed) == string(text) {
 		t.Fatalf("%s: no %s in it", path, old)
 	}
-	if err := os.WriteFile(path, changed, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, changed, 0o600))
 }
 
 type sample struct {
@@ -143,10 +137,7 @@ func (c *cluster) prometheusSees(t *testing.T) {
 		}
 		return err
 	})
-	text, err := os.ReadFile(filepath.Join(p.dir, "hactl-board.json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(filepath.Join(p.dir, "hactl-board.json")))(t)
 	var board struct {
 		Panels []struct {
 			Title   string

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/compat"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -42,10 +43,7 @@ func TestRecordIsTrue(t *testing.T) {
 	}
 	var options, exits []string
 	for _, program := range []string{"hactl", "podmaster"} {
-		all, err := compat.Help(program, func(args ...string) (string, error) { return run(program, args...) })
-		if err != nil {
-			t.Fatal(err)
-		}
+		all := must.Get(compat.Help(program, func(args ...string) (string, error) { return run(program, args...) }))(t)
 		for _, o := range all {
 			options = append(options, o.Line())
 		}
@@ -65,9 +63,7 @@ func TestRecordIsTrue(t *testing.T) {
 		text := strings.Join(lines, "\n") + "\n"
 		switch {
 		case *record:
-			if err := os.WriteFile(filepath.Join(repo(t), "test/compat/recorded", name), []byte(text), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(repo(t), "test/compat/recorded", name), []byte(text), 0o644))
 		case compat.Recorded(name) != text:
 			t.Errorf("test/compat/recorded/%s is not what the first release says; -record writes it", name)
 		}

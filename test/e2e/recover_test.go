@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -29,9 +30,7 @@ func (c *cluster) recover(t *testing.T, k kubectl) {
 		return nil
 	})
 	for _, m := range []string{"m1", "m2"} {
-		if err := os.RemoveAll(filepath.Join(c.Dir, m, "var/lib/hactl/etcd")); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.RemoveAll(filepath.Join(c.Dir, m, "var/lib/hactl/etcd")))
 		c.must(t, "dev", "start", m)
 	}
 	testwait.For(t, "status to name the command", 2*time.Minute, func() error {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -55,9 +56,7 @@ func TestBadDays(t *testing.T) {
 	if err == nil {
 		err = os.WriteFile(kubeconfig, text, 0o600)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	k := kubectl{old.kubectl, kubeconfig}
 	acceptance.StartKWOK(t, filepath.Join(programs, "kwok"), filepath.Join(programs, "kwok-stages"), kubeconfig)
 	watches := informer.Start(t, exec.Command(filepath.Join(programs, "informer"), kubeconfig))
@@ -67,9 +66,7 @@ func TestBadDays(t *testing.T) {
 	root := filepath.Join(old.Dir, "m1")
 	old.applySecret(t, "m1", "backed-up", "of-an-add-on")
 	old.must(t, "backup", "save", file, "--root", root, "--name", "m1")
-	if err := os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600))
 	k.must(t, "", "create", "configmap", "lost")
 	revision := k.must(t, "", "get", "configmap", "lost", "-o", "jsonpath={.metadata.resourceVersion}")
 	if known := k.isKnown(t, watches); !strings.Contains(known, "default/lost@") {
@@ -130,10 +127,7 @@ func (c *cluster) watchIsExpired(t *testing.T, revision string) {
 	server, conf := c.client(t)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf, TLSNextProto: map[string]func(string, *tls.Conn) http.RoundTripper{}}, Timeout: time.Minute}
 	defer client.CloseIdleConnections()
-	resp, err := client.Get(server + "/api/v1/configmaps?watch=1&timeoutSeconds=20&resourceVersion=" + revision)
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(client.Get(server + "/api/v1/configmaps?watch=1&timeoutSeconds=20&resourceVersion=" + revision))(t)
 	defer resp.Body.Close()
 	if body, err := io.ReadAll(resp.Body); err != nil || !strings.Contains(string(body), `"code":410`) {
 		t.Errorf("a watch from revision %s: %s, %v, %.300s; want 410", revision, resp.Status, err, body)

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -37,10 +38,7 @@ func (c *cluster) ask(t *testing.T, kubeconfig, stdin string, args ...string) (s
 
 func (c *cluster) answer(t *testing.T, kubeconfig string, args ...string) string {
 	t.Helper()
-	out, err := c.ask(t, kubeconfig, "", args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(c.ask(t, kubeconfig, "", args...))(t)
 	return out
 }
 
@@ -62,10 +60,7 @@ func (c *cluster) rights(t *testing.T) {
 	})
 	t.Run("an API server may talk to kubelets, the agent read metrics by its certificate, and no more", func(t *testing.T) {
 		for _, m := range c.masters(t) {
-			text, err := os.ReadFile(filepath.Join(c.Dir, m, "etc/kubernetes/pki/apiserver-kubelet-client.crt"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			text := must.Get(os.ReadFile(filepath.Join(c.Dir, m, "etc/kubernetes/pki/apiserver-kubelet-client.crt")))(t)
 			block, _ := pem.Decode(text)
 			cert, err := x509.ParseCertificate(block.Bytes)
 			if err != nil || cert.Subject.String() != "CN=kube-apiserver-kubelet-client" {
@@ -106,21 +101,13 @@ func (c *cluster) rights(t *testing.T) {
 // nodeAsks sends a signing request like a kubelet, and waits for the certificate.
 func (c *cluster) nodeAsks(t *testing.T, name string, as []string) {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	subject := pkix.Name{CommonName: "system:node:n1", Organization: []string{"system:nodes"}}
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subject}, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subject}, key))(t)
 	request := base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
 	text := fmt.Sprintf(`{"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": %q},
 		"spec": {"request": %q, "signerName": "kubernetes.io/kube-apiserver-client-kubelet", "usages": ["digital signature", "client auth"]}}`, name, request)
-	if _, err := c.ask(t, superAdmin, text, append([]string{"create", "--validate=false", "-f", "-"}, as...)...); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.ask(t, superAdmin, text, append([]string{"create", "--validate=false", "-f", "-"}, as...)...))(t)
 	testwait.For(t, "the "+name+" certificate of a node", time.Minute, func() error {
 		out, err := c.ask(t, admin, "", "get", "csr", name, "-o=jsonpath={.status.certificate}")
 		if err == nil && out == "" {

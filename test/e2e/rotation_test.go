@@ -23,6 +23,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -33,9 +34,7 @@ func rotated(t *testing.T, network string, more ...string) *cluster {
 	// A change of the Secrets' key waits until etcd's history no longer has the old ones: by
 	// default five minutes.
 	dropIn := filepath.Join(t.TempDir(), "short.yaml")
-	if err := os.WriteFile(dropIn, []byte("apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(dropIn, []byte("apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\n"), 0o600))
 	c.up(t, append([]string{"--drop-in", dropIn}, more...)...)
 	c.waitHealthy(t)
 	return c
@@ -211,9 +210,7 @@ func TestRotateServiceAccounts(t *testing.T) {
 		}
 		c.tokenIs(t, old, http.StatusOK)
 		c.tokenIs(t, oldForever, http.StatusOK)
-		if _, err := c.ask(t, admin, "", "patch", "secret", "forever", "--type=json", "-p", `[{"op":"remove","path":"/data/token"}]`); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.ask(t, admin, "", "patch", "secret", "forever", "--type=json", "-p", `[{"op":"remove","path":"/data/token"}]`))(t)
 		young, youngForever := c.answer(t, admin, "create", "token", "default"), inSecret(oldForever)
 		if keyOf(young) == keyOf(old) {
 			t.Error("the old key still signs")
@@ -240,15 +237,9 @@ func (c *cluster) tokenIs(t *testing.T, token string, want int) {
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
 		// Every authenticated user may ask for the API's groups.
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1), nil))(t)
 		req.Header.Set("Authorization", "Bearer "+token)
-		resp, err := client.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		resp := must.Get(client.Do(req))(t)
 		resp.Body.Close()
 		if resp.StatusCode != want {
 			t.Errorf("m%d answers %s, want %d", i+1, resp.Status, want)
@@ -307,9 +298,7 @@ func TestRotateWithoutALostMaster(t *testing.T) {
 	c.must(t, "etcd", "member", "remove", "m3", "--yes", "--root", c.root("m1"))
 	for _, m := range []string{"m1", "m2"} {
 		const two = "masters: [{name: m1, address: 127.0.39.1}, {name: m2, address: 127.0.39.2}]\n"
-		if err := os.WriteFile(filepath.Join(c.root(m), "etc/hactl/cluster.yaml.d/90-two.yaml"), []byte(two), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(c.root(m), "etc/hactl/cluster.yaml.d/90-two.yaml"), []byte(two), 0o600))
 	}
 	before := c.certificate(t, "m1", "front-proxy-ca")
 	t.Log(c.change(t, "cert", "rotate-ca", "front-proxy", "--at-once", "--yes", "--root", c.root("m2")))
@@ -363,10 +352,7 @@ func (c *cluster) apiKnows(t *testing.T, conf *tls.Config, want bool) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: 20 * time.Second}
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
-		resp, err := client.Get(fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1))
-		if err != nil {
-			t.Fatal(err)
-		}
+		resp := must.Get(client.Get(fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1)))(t)
 		resp.Body.Close()
 		if (resp.StatusCode == http.StatusOK) != want {
 			t.Errorf("m%d answers a client of the old CA %s", i+1, resp.Status)
@@ -377,17 +363,11 @@ func (c *cluster) apiKnows(t *testing.T, conf *tls.Config, want bool) {
 // certificate returns the only certificate in a file in a master's folder of keys.
 func (c *cluster) certificate(t *testing.T, m, name string) *x509.Certificate {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(c.root(m), "etc/kubernetes/pki", name+".crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(filepath.Join(c.root(m), "etc/kubernetes/pki", name+".crt")))(t)
 	block, rest := pem.Decode(text)
 	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
 		t.Fatalf("%s's %s has not one certificate:\n%s", m, name, text)
 	}
-	cert, err := x509.ParseCertificate(block.Bytes)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := must.Get(x509.ParseCertificate(block.Bytes))(t)
 	return cert
 }

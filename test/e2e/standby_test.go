@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -25,17 +26,12 @@ func TestWarmScheduler(t *testing.T) {
 	c := newCluster(t, "127.0.58.0")
 	file := func(text string) string {
 		path := filepath.Join(t.TempDir(), "file.yaml")
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	c.Masters, c.DropIn = 1, file("kubernetes: {schedulerStandby: warm}")
 	c.up(t)
-	api, err := c.Client()
-	if err != nil {
-		t.Fatal(err)
-	}
+	api := must.Get(c.Client())(t)
 	api.TLS.InsecureSkipVerify = true // schedulers serve with their client certificate
 	l := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
 	key := func(name string) string { return filepath.Join(l.PKI(), name) }
@@ -43,9 +39,7 @@ func TestWarmScheduler(t *testing.T) {
 		c.must(t, slices.Concat([]string{"singleton"}, args, []string{"kube-scheduler", "--yes", "--root", l.Root})...)
 	}
 	signal := func(pid int, sig syscall.Signal) {
-		if err := syscall.Kill(pid, sig); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, syscall.Kill(pid, sig))
 	}
 	addresses := map[string]string{"m1": c.first(), "b": c.Address(2)}
 	startB := func(env ...string) *exec.Cmd {
@@ -55,9 +49,7 @@ func TestWarmScheduler(t *testing.T) {
 			"--tls-cert-file="+key("scheduler.crt"), "--tls-private-key-file="+key("scheduler.key"), "--authorization-always-allow-paths=/readyz,/metrics",
 			"--config="+file("---\n{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, clientConnection: {kubeconfig: "+l.Kubeconfig("scheduler")+"}}"))
 		b.Env, b.Stderr, b.WaitDelay = env, t.Output(), time.Second
-		if err := b.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, b.Start())
 		t.Cleanup(func() { _ = b.Process.Kill(); _ = b.Wait() })
 		return b
 	}
@@ -86,9 +78,7 @@ func TestWarmScheduler(t *testing.T) {
 	// binds lets a pod be bound by a process that was running before.
 	binds := func(who string, pid int) {
 		t.Helper()
-		if _, err := api.BindPod(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(api.BindPod(t.Context()))(t)
 		if got := shows(who, "/metrics", `result="scheduled"`); got != pid {
 			t.Fatalf("%s schedules with pid %d, not with its standby %d", who, got, pid)
 		}
@@ -111,9 +101,7 @@ func TestWarmScheduler(t *testing.T) {
 	signal(b.Process.Pid, syscall.SIGSTOP)
 	const pods = "/api/v1/namespaces/default/pods"
 	const pod = `{"metadata":{"name":"waits"},"spec":{"tolerations":[{"operator":"Exists"}],"containers":[{"name":"c","image":"none"}]}}`
-	if err := api.Do(t.Context(), "POST", pods, pod, nil); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, api.Do(t.Context(), "POST", pods, pod, nil))
 	shows("b", "/metrics", queued)
 	signal(b.Process.Pid, syscall.SIGKILL)
 	gone("b")

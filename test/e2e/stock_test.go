@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/history/once"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -26,10 +27,7 @@ func (c *cluster) appends(t *testing.T, name string) (clients *once.Clients, jud
 	server, conf := c.client(t)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf, ForceAttemptHTTP2: true}}
 	t.Cleanup(client.CloseIdleConnections)
-	lists, err := once.KubeLists(patiently(t), client, name, server)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lists := must.Get(once.KubeLists(patiently(t), client, name, server))(t)
 	clients = once.Begin(t.Context(), 200*time.Millisecond, lists...)
 	t.Cleanup(clients.End)
 	return clients, func() {
@@ -50,9 +48,7 @@ func patiently(t *testing.T) context.Context {
 // foundsStock creates a cluster of one master without the additions to etcd.
 func (c *cluster) foundsStock(t *testing.T) {
 	dropIn := filepath.Join(t.TempDir(), "stock.yaml")
-	if err := os.WriteFile(dropIn, []byte("etcd: {stock: true}\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(dropIn, []byte("etcd: {stock: true}\n"), 0o644))
 	c.up(t, "--masters", "1", "--drop-in", dropIn)
 	if log := c.must(t, "dev", "logs", "m1", "etcd", "-n", "0").stdout; !strings.Contains(log, fmt.Sprint(config.Additions())) {
 		t.Errorf("m1 has not started without the additions:\n%s", log)
@@ -70,15 +66,11 @@ func (c *cluster) runsStock(t *testing.T) {
 	work := func() {
 		t.Helper()
 		c.waitHealthy(t)
-		if err := clients.Progress(patiently(t), 3); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, clients.Progress(patiently(t), 3))
 	}
 	for _, m := range c.masters(t) {
 		dir := filepath.Join(c.Dir, m, "etc/hactl/cluster.yaml.d")
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "90-stock.yaml"), []byte("etcd: {stock: true}\n"), 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, "90-stock.yaml"), []byte("etcd: {stock: true}\n"), 0o644)))
 	}
 	testwait.For(t, "the agent to stop standing in", time.Minute, func() error {
 		if c.standsIn() == nil {

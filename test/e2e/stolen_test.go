@@ -47,9 +47,7 @@ import (
 
 func tempFile(t *testing.T, name, text string) string {
 	file := filepath.Join(t.TempDir(), name)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
 }
 
@@ -58,9 +56,7 @@ func (c *cluster) killedAt(t *testing.T, last string, at map[string]func(), args
 	t.Helper()
 	cmd := c.Command(t.Context(), args...)
 	lines := bufio.NewScanner(must.Get(cmd.StderrPipe())(t))
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
 	for lines.Scan() {
 		t.Log(lines.Text())
@@ -103,9 +99,7 @@ func (c *cluster) copyOf(t *testing.T, m string) formerMaster {
 		"another bootstrap token": "abcdef.0123456789abcdef",
 	}, tempFile(t, "key", c.must(t, "backup", "key", "--root", from.Root).stdout)}
 	err := os.CopyFS(f.disk.PKI(), os.DirFS(from.PKI()))
-	if err := errors.Join(err, os.WriteFile(kube.EncryptionFile(f.disk), must.Get(os.ReadFile(kube.EncryptionFile(from)))(t), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, os.WriteFile(kube.EncryptionFile(f.disk), must.Get(os.ReadFile(kube.EncryptionFile(from)))(t), 0o600)))
 	return f
 }
 
@@ -145,9 +139,7 @@ func (f formerMaster) can(t *testing.T, c *cluster, base string) (can, cannot []
 	}
 	m1 := layout.Layout{Root: c.root("m1")}
 	cluster, etcd, err := connect.Cluster(m1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer etcd.Close()
 	// It trusts the present CAs, so that only the servers' decisions count.
 	get := func(url, cert, ca string, header ...string) error {
@@ -356,18 +348,14 @@ func (c *cluster) shortenCAs(t *testing.T, end time.Time) {
 		text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must.Get(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t)})
 		for _, m := range c.masters(t) {
 			file := filepath.Join(c.root(m), "etc/kubernetes/pki", name+".crt")
-			if err := errors.Join(os.WriteFile(file, text, 0o644), os.RemoveAll(file+pki.BeforeRenewal)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(os.WriteFile(file, text, 0o644), os.RemoveAll(file+pki.BeforeRenewal)))
 		}
 	}
 	for _, m := range c.masters(t) {
 		c.must(t, "cert", "renew", "--root", c.root(m))
 	}
 	up := c.Command(t.Context(), "dev", "up") // it waits in vain while the CAs are about to expire
-	if err := up.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, up.Start())
 	defer func() { _ = up.Process.Kill(); _ = up.Wait() }()
 	for _, m := range c.masters(t) {
 		testwait.For(t, "the API of "+m, 5*time.Minute, func() error {

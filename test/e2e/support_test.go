@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // supports checks that the archive of `hactl support` contains no secrets, and everything that it
@@ -19,23 +21,15 @@ import (
 func (c *cluster) supports(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "support.tar.gz")
 	r := c.must(t, "support", "--root", filepath.Join(c.Dir, "m1"), file)
-	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	unpacked, err := gzip.NewReader(bytes.NewReader(text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(file))(t)
+	unpacked := must.Get(gzip.NewReader(bytes.NewReader(text)))(t)
 	files := map[string][]byte{}
 	for in := tar.NewReader(unpacked); ; {
 		head, err := in.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		_, name, _ := strings.Cut(head.Name, "/")
 		if files[name], err = io.ReadAll(in); err != nil {
 			t.Fatal(err)
@@ -55,10 +49,7 @@ func (c *cluster) supports(t *testing.T) {
 	secrets := map[string]string{}
 	for _, m := range c.masters(t) {
 		for _, name := range []string{"etc/hactl/token", "etc/kubernetes/pki/ca.key", "etc/kubernetes/pki/apiserver.key", "etc/kubernetes/pki/hactl/gossip.key", "etc/kubernetes/encryption.yaml", "etc/kubernetes/admin.conf"} {
-			text, err := os.ReadFile(filepath.Join(c.Dir, m, name))
-			if err != nil {
-				t.Fatal(err)
-			}
+			text := must.Get(os.ReadFile(filepath.Join(c.Dir, m, name)))(t)
 			for line := range strings.Lines(string(text)) {
 				line = strings.TrimSpace(line)
 				if key, value, ok := strings.Cut(line, ": "); ok && (key == "secret" || key == "client-key-data") {

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // ownFiles is a configuration whose flags name files, one of them through another. KEY stands for a key,
@@ -53,9 +54,7 @@ func TestTestRestore(t *testing.T) {
 		for name, text := range ownFiles {
 			err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte("---\n"+fill.Replace(text)), 0o600))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	write(files, "a")
 	c.up(t, "--masters", "1", "--drop-in", filepath.Join(files, "drop-in.yaml"))
@@ -66,9 +65,7 @@ func TestTestRestore(t *testing.T) {
 	root, file, lacking, snapshot := filepath.Join(c.Dir, "m1"), filepath.Join(work, "whole.age"), filepath.Join(work, "lacking.age"), filepath.Join(work, "snapshot.db")
 	c.must(t, "backup", "save", file, "--root", root)
 	c.must(t, "etcd", "snapshot", "save", snapshot, "--root", root)
-	if err := os.Remove(filepath.Join(files, "pods.yaml")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(files, "pods.yaml")))
 	if r := c.must(t, "backup", "save", lacking, "--root", root); !strings.Contains(r.stderr, "pods.yaml (named by "+files+"/admission.yaml) is not in the backup") {
 		t.Errorf("no warning: %v", r)
 	}
@@ -82,13 +79,8 @@ func TestTestRestore(t *testing.T) {
 
 	write(files, "a") // the machine's files do not make up for the backup's
 	refused("pods.yaml, which "+files+"/admission.yaml names, is not in the backup", "backup", "verify", "--restore", lacking, "--root", root)
-	if err := os.RemoveAll(files); err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", webhook)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.RemoveAll(files))
+	ln := must.Get(net.Listen("tcp", webhook))(t)
 	called := make(chan error)
 	go func() { _, err := ln.Accept(); called <- err }()
 	if r := c.must(t, "backup", "verify", "--restore", file, "--root", root); !strings.Contains(r.stdout, "served the data, and read all Secrets (1)") {
@@ -102,15 +94,11 @@ func TestTestRestore(t *testing.T) {
 	write(files, "b")
 	refused("another key than the one of that name", restore...)
 	write(files, "a")
-	if err := os.WriteFile(filepath.Join(files, "pods.yaml"), []byte("kind: Nonsense"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(files, "pods.yaml"), []byte("kind: Nonsense"), 0o600))
 	refused("kube-apiserver does not serve the restored data: it exits", restore...)
 	write(files, "a")
 	ranges := filepath.Join(root, "etc/hactl/cluster.yaml.d/ranges.yaml")
-	if err := os.WriteFile(ranges, []byte("kubernetes: {clusterCIDR: 10.233.64.0/18, serviceCIDR: 10.233.0.0/18}"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(ranges, []byte("kubernetes: {clusterCIDR: 10.233.64.0/18, serviceCIDR: 10.233.0.0/18}"), 0o600))
 	refused(`"w1" has "10.244.7.0/24"`, restore...)
 	refused(`pods reach the API at "10.96.0.1"`, restore...)
 	if moved, _ := filepath.Glob(filepath.Join(root, "var/lib/hactl/etcd.*restor*")); len(moved) > 0 {

@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/revoke"
 	"github.com/hactl/hactl/internal/ops/maintenance"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -39,14 +40,8 @@ type applicant struct {
 
 func (c *cluster) applicant(t *testing.T, flags ...string) applicant {
 	t.Helper()
-	ticket, err := joining.ParseTicket(c.must(t, append([]string{"token", "create", "--worker", "--root", filepath.Join(c.Dir, "m1")}, flags...)...).stdout)
-	if err != nil {
-		t.Fatal(err)
-	}
-	api, err := apiclient.New(apiclient.Config{Server: "https://" + ticket.Servers[0], CA: ticket.CA, Token: ticket.Token})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ticket := must.Get(joining.ParseTicket(c.must(t, append([]string{"token", "create", "--worker", "--root", filepath.Join(c.Dir, "m1")}, flags...)...).stdout))(t)
+	api := must.Get(apiclient.New(apiclient.Config{Server: "https://" + ticket.Servers[0], CA: ticket.CA, Token: ticket.Token}))(t)
 	t.Cleanup(api.Close)
 	return applicant{t, api, ticket.Token[:6]}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
+	"github.com/hactl/hactl/test/must"
 )
 
 // operatorsObjects are what an operator has made for the Widget with the UID OWNER.
@@ -122,10 +123,7 @@ func (c *cluster) undeleteApplications(t *testing.T) {
 		in(t, "red deployed", "get", "cm/settings", "secret/release", "-o", "jsonpath={.items[0].data.colour} {.items[1].metadata.labels.status}")
 	})
 	t.Run("a kind that is stored as beta", func(t *testing.T) {
-		ca, err := base64.StdEncoding.DecodeString(do(t, "config", "view", "--flatten", "-o", "jsonpath={.clusters[0].cluster.certificate-authority-data}"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		ca := must.Get(base64.StdEncoding.DecodeString(do(t, "config", "view", "--flatten", "-o", "jsonpath={.clusters[0].cluster.certificate-authority-data}")))(t)
 		k.must(t, fmt.Sprintf("---\n{apiVersion: certificates.k8s.io/v1, kind: ClusterTrustBundle, metadata: {name: ca}, spec: {trustBundle: %q}}", ca), "apply", "--server-side", "-f", "-")
 		do(t, "delete", "clustertrustbundle/ca")
 		c.must(t, "undelete", "clustertrustbundle/ca", "--yes")

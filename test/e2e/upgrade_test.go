@@ -21,6 +21,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/compat"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -38,9 +39,7 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 	c := newCluster(t, "127.0.31.0")
 	today := c.Bin
 	c.Bin = bin
-	if err := os.Symlink(filepath.Join(today, "kube"), filepath.Join(bin, "kube")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Symlink(filepath.Join(today, "kube"), filepath.Join(bin, "kube")))
 	install(t, old, bin)
 	c.up(t)
 	c.waitHealthy(t)
@@ -48,9 +47,7 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 	if release == programs.Releases()[0] {
 		areRecorded(t, fields)
 	}
-	if _, err := c.ask(t, admin, "", "create", "secret", "generic", "old", "--from-literal=word=kept"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.ask(t, admin, "", "create", "secret", "generic", "old", "--from-literal=word=kept"))(t)
 
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
@@ -142,10 +139,7 @@ func areRecorded(t *testing.T, fields map[string]compat.Fields) {
 // programsOf returns the folder with a release's programs.
 func programsOf(t *testing.T, r programs.Release) string {
 	t.Helper()
-	dir, err := r.Programs(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(r.Programs(t.Context()))(t)
 	return dir
 }
 
@@ -153,14 +147,9 @@ func programsOf(t *testing.T, r programs.Release) string {
 func install(t *testing.T, from, to string) {
 	t.Helper()
 	for _, name := range []string{"hactl", "podmaster"} {
-		data, err := os.ReadFile(filepath.Join(from, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := must.Get(os.ReadFile(filepath.Join(from, name)))(t)
 		fresh := filepath.Join(to, "."+name)
-		if err := errors.Join(os.WriteFile(fresh, data, 0o755), os.Rename(fresh, filepath.Join(to, name))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.WriteFile(fresh, data, 0o755), os.Rename(fresh, filepath.Join(to, name))))
 	}
 }
 
@@ -180,9 +169,7 @@ func (c *cluster) fields(t *testing.T) map[string]compat.Fields {
 	t.Helper()
 	root := filepath.Join(c.Dir, "m1")
 	wrong := filepath.Join(t.TempDir(), "wrong.yaml")
-	if err := os.WriteFile(wrong, []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nnonsense: 1\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(wrong, []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nnonsense: 1\n"), 0o644))
 	all := map[string]compat.Fields{}
 	for command, more := range map[string][]string{
 		"cert ls":            {"--root", root},
@@ -217,14 +204,10 @@ func (c *cluster) metrics(t *testing.T) []string {
 	var pages strings.Builder
 	for _, port := range []int{2381, 9445, 9446, 9450} {
 		resp, err := http.Get(fmt.Sprintf("http://%s1:%d/metrics", strings.TrimSuffix(c.Network, "0"), port))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		_, err = io.Copy(&pages, resp.Body)
 		_ = resp.Body.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	return compat.Metrics(pages.String(), "hactl_", "podmaster_")
 }
@@ -233,9 +216,7 @@ func (c *cluster) metrics(t *testing.T) []string {
 // each of hactl's keys in etcd.
 func (c *cluster) tableIsWhole(t *testing.T) {
 	doc, err := os.ReadFile(filepath.Join(repo(t), "docs/reference/state-files.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	var known []*regexp.Regexp
 	for line := range strings.Lines(string(doc)) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {
@@ -257,13 +238,9 @@ func (c *cluster) tableIsWhole(t *testing.T) {
 		}
 		return nil // it was temporary
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	resp, err := c.etcd(t).Get(t.Context(), "/hactl/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if len(resp.Kvs) < 5 {
 		t.Errorf("only %d keys of hactl's in etcd", len(resp.Kvs))
 	}

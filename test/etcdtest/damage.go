@@ -12,6 +12,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/storage/datadir"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -19,10 +20,7 @@ import (
 // must use only that member. from must occur nowhere else in the file, and be as long as to.
 func Rot(tb testing.TB, client *clientv3.Client, dataDir, key, from, to string) {
 	tb.Helper()
-	file, err := os.OpenFile(datadir.ToBackendFileName(dataDir), os.O_WRONLY, 0)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	file := must.Get(os.OpenFile(datadir.ToBackendFileName(dataDir), os.O_WRONLY, 0))(tb)
 	defer file.Close()
 	testwait.For(tb, "the damage to show", 2*time.Minute, func() error {
 		ctx, cancel := context.WithTimeout(tb.Context(), 10*time.Second)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/drill"
+	"github.com/hactl/hactl/test/must"
 )
 
 // homes has the packages for the abbreviations in front of the tests' names.
@@ -27,15 +28,10 @@ func source(t *testing.T, dir string) string {
 		t.Errorf("%s: no package (%v)", dir, err)
 	}
 	more, err := filepath.Glob(filepath.Join(dir, "testdata", "*.txt")) // a story's name is that of its file
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	var all strings.Builder
 	for _, f := range append(files, more...) {
-		text, err := os.ReadFile(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(os.ReadFile(f))(t)
 		all.WriteString(filepath.Base(f) + "\n")
 		all.Write(text)
 	}
@@ -44,10 +40,7 @@ func source(t *testing.T, dir string) string {
 
 // README.md must list every fault, and every test in it must exist.
 func TestThePageIsTrue(t *testing.T) {
-	text, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile("README.md"))(t)
 	_, page, _ := strings.Cut(string(text), "\n## ") // before that, the page explains the abbreviations
 	named := 0
 	next := 1

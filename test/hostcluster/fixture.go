@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Hosts is what a Fixture needs of a cluster.
@@ -86,10 +87,7 @@ func (f *Fixture[C]) save(t *testing.T) {
 	defer End(t, c)
 	f.Create(c, t)
 	f.Await(c, t)
-	s, err := c.Save(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(c.Save(t.Context()))(t)
 	f.snapshot, snapshots = s, append(snapshots, s)
 }
 

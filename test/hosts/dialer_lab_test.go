@@ -5,24 +5,17 @@ package hosts
 import (
 	"net"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestDialerConnectsFromAHost(t *testing.T) {
 	t.Parallel()
 	lab := up(t, Config{Hosts: 2})
-	listener, err := lab.Listen(t.Context(), "tcp4", "10.245.1.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := must.Get(lab.Listen(t.Context(), "tcp4", "10.245.1.1:0"))(t)
 	defer listener.Close()
-	dial, err := lab.Host(2).Dialer(t.Context(), 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := dial(t.Context(), "tcp", listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	dial := must.Get(lab.Host(2).Dialer(t.Context(), 1))(t)
+	conn := must.Get(dial(t.Context(), "tcp", listener.Addr().String()))(t)
 	defer conn.Close()
 	if got, want := conn.LocalAddr().(*net.TCPAddr).IP.String(), lab.Host(2).Address().String(); got != want {
 		t.Errorf("it connects from %s, want %s", got, want)

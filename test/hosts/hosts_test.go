@@ -14,15 +14,14 @@ import (
 
 	"github.com/hactl/hactl/test/hosts/internal/labdir"
 	"github.com/hactl/hactl/test/hosts/internal/wire"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestConfigDefaults(t *testing.T) {
 	t.Setenv("HACTL_LAB_DIR", "/var/lib/elsewhere")
 	t.Setenv("HACTL_LAB_CACHE", "")
 	c, err := Config{}.withDefaults()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if c.Hosts != 3 || !slices.Equal(c.Names, []string{"m1", "m2", "m3"}) || c.Dir != "/var/lib/elsewhere" || c.Cache != defaultCache || c.Name == "" || c.Logger == nil {
 		t.Errorf("%+v", c)
 	}
@@ -112,9 +111,7 @@ func TestViewFaults(t *testing.T) {
 // Every machine has the interface lo, which read must find.
 func TestViewReadsTheMachine(t *testing.T) {
 	var v view
-	if err := v.read(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, v.read())
 	if !slices.Contains(v.up, "lo") {
 		t.Errorf("up: %v", v.up)
 	}
@@ -145,25 +142,17 @@ func TestOpenAndDownWithoutALab(t *testing.T) {
 
 func TestWriteTar(t *testing.T) {
 	src := t.TempDir()
-	if err := os.WriteFile(filepath.Join(src, "tool"), []byte("#!"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Symlink("tool", filepath.Join(src, "link")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(src, "tool"), []byte("#!"), 0o755))
+	must.Do(t, os.Symlink("tool", filepath.Join(src, "link")))
 	list := func(from string) (got []string) {
 		var b bytes.Buffer
-		if err := writeTar(&b, from, "dst"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, writeTar(&b, from, "dst"))
 		for r := tar.NewReader(&b); ; {
 			h, err := r.Next()
 			if errors.Is(err, io.EOF) {
 				return got
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			got = append(got, strings.TrimSuffix(h.Name, "/")+" "+fs.FileMode(h.Mode).Perm().String()[7:]+" "+h.Linkname)
 		}
 	}

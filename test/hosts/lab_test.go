@@ -17,6 +17,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -46,33 +47,22 @@ func up(t *testing.T, cfg Config) *Lab {
 	if cfg.Dir == "" {
 		cfg.Dir = labs(t)
 	}
-	log, err := logging.New(t.Output(), logging.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
 	cfg.Logger = log
-	lab, err := Up(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lab := must.Get(Up(t.Context(), cfg))(t)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := lab.Sealed(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Sealed())
 	return lab
 }
 
 // labs returns a folder for labs whose path is short enough for a socket.
 func labs(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("/var/tmp", "hactl-lab-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(os.MkdirTemp("/var/tmp", "hactl-lab-"))(t)
 	t.Cleanup(func() {
 		_ = os.Remove(filepath.Join(dir, ".lock"))
 		if err := os.Remove(dir); err != nil {
@@ -84,10 +74,7 @@ func labs(t *testing.T) string {
 
 func run(t *testing.T, h *Host, args ...string) string {
 	t.Helper()
-	out, err := h.Exec(t.Context(), args...)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(h.Exec(t.Context(), args...))(t)
 	return strings.TrimSpace(out)
 }
 
@@ -198,22 +185,16 @@ func TestExec(t *testing.T) {
 	})
 	src := t.TempDir()
 	for name, perm := range map[string]fs.FileMode{"a": 0o640, "b/tool": 0o755} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(src, name)), 0o755), os.WriteFile(filepath.Join(src, name), []byte(name), perm)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(filepath.Join(src, name)), 0o755), os.WriteFile(filepath.Join(src, name), []byte(name), perm)))
 	}
-	if err := h.CopyTo(t.Context(), src, "/srv/new/copy"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.CopyTo(t.Context(), src, "/srv/new/copy"))
 	if got := run(t, h, "stat", "-c", "%n %a %U", "/srv/new/copy/a", "/srv/new/copy/b/tool"); got != "/srv/new/copy/a 640 root\n/srv/new/copy/b/tool 755 root" {
 		t.Errorf("copied:\n%s", got)
 	}
 	if err := h.CopyTo(t.Context(), filepath.Join(src, "none"), "/srv/x"); !errors.Is(err, fs.ErrNotExist) && err == nil {
 		t.Errorf("copy of nothing: %v", err)
 	}
-	if err := h.WriteFile(t.Context(), "/etc/hactl/token", []byte("secret\x00\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.WriteFile(t.Context(), "/etc/hactl/token", []byte("secret\x00\n"), 0o600))
 	got, err := h.ReadFile(t.Context(), "/etc/hactl/token")
 	if err != nil || string(got) != "secret\x00\n" || run(t, h, "stat", "-c", "%a", "/etc/hactl/token") != "600" {
 		t.Errorf("read back %q, %v", got, err)
@@ -235,9 +216,7 @@ func TestFreezeAndThaw(t *testing.T) {
 		}
 		return nil
 	})
-	if err := m1.Freeze(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m1.Freeze(t.Context()))
 	if got := state(t, m1); got != Frozen {
 		t.Errorf("it is %s", got)
 	}
@@ -251,9 +230,7 @@ func TestFreezeAndThaw(t *testing.T) {
 		t.Errorf("frozen, and yet %d ticks more", got-before)
 	}
 	run(t, m2, "true")
-	if err := m1.Thaw(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m1.Thaw(t.Context()))
 	testwait.For(t, "more ticks", 10*time.Second, func() error {
 		if ticks() == before {
 			return errors.New("none")
@@ -261,9 +238,7 @@ func TestFreezeAndThaw(t *testing.T) {
 		return nil
 	})
 	// A frozen host can lose its power.
-	if err := errors.Join(m1.Freeze(t.Context()), m1.PowerOff(t.Context()), m1.PowerOn(t.Context())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(m1.Freeze(t.Context()), m1.PowerOff(t.Context()), m1.PowerOn(t.Context())))
 	if got := state(t, m1); got != On {
 		t.Errorf("it is %s", got)
 	}
@@ -271,19 +246,13 @@ func TestFreezeAndThaw(t *testing.T) {
 
 func leader(t *testing.T, h *Host) int {
 	t.Helper()
-	s, err := h.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(h.Status(t.Context()))(t)
 	return s.Leader
 }
 
 func state(t *testing.T, h *Host) string {
 	t.Helper()
-	s, err := h.Status(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(h.Status(t.Context()))(t)
 	return s.State
 }
 
@@ -294,9 +263,7 @@ func TestPower(t *testing.T) {
 	const boot = "/proc/sys/kernel/random/boot_id"
 	run(t, m1, "sh", "-c", "echo kept >/var/lib/kept; echo lost >/run/lost; trap '' TERM; systemd-run --quiet sh -c 'trap : TERM; sleep 1000'")
 	first := run(t, m2, "cat", boot)
-	if err := m1.PowerOff(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m1.PowerOff(t.Context()))
 	if got := state(t, m1); got != Off {
 		t.Errorf("it is %s", got)
 	}
@@ -312,9 +279,7 @@ func TestPower(t *testing.T) {
 	if err := m1.PowerOff(t.Context()); err != nil {
 		t.Errorf("off twice: %v", err)
 	}
-	if err := m1.PowerOn(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m1.PowerOn(t.Context()))
 	if err := m1.PowerOn(t.Context()); err == nil {
 		t.Error("on twice")
 	}
@@ -328,9 +293,7 @@ func TestPower(t *testing.T) {
 		t.Errorf("it is %s", got)
 	}
 	mustReach(t, m2, m1)
-	if err := m1.Reboot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m1.Reboot(t.Context()))
 	if got := run(t, m1, "cat", "/var/lib/kept"); got != "kept" {
 		t.Errorf("after a reboot the disk has %q", got)
 	}

@@ -19,6 +19,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -27,9 +28,7 @@ func trace(t *testing.T, lab string) map[string]string {
 	t.Helper()
 	got := map[string]string{}
 	read := func(name string, data []byte, err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		got[name] = string(data)
 	}
 	mounts, err := os.ReadFile("/proc/self/mountinfo")
@@ -88,9 +87,7 @@ func TestDownLeavesNothing(t *testing.T) {
 	if _, err := Up(t.Context(), Config{Name: name, Dir: dir}); err == nil || !strings.Contains(err.Error(), "the lab is up") {
 		t.Errorf("the same lab a second time: %v", err)
 	}
-	if err := lab.Down(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Down(t.Context()))
 	checkTrace(t, before, trace(t, name))
 	if err := lab.Down(t.Context()); err != nil {
 		t.Errorf("down twice: %v", err)
@@ -137,13 +134,8 @@ func startOwner(t *testing.T, dir string) (owner *exec.Cmd, name string, guard i
 	t.Helper()
 	owner = exec.CommandContext(t.Context(), os.Args[0])
 	owner.Env = append(os.Environ(), ownerEnv+"="+dir)
-	out, err := owner.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := owner.Start(); err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(owner.StdoutPipe())(t)
+	must.Do(t, owner.Start())
 	t.Cleanup(func() { _ = owner.Process.Kill(); _ = owner.Wait() })
 	line, err := bufio.NewReader(out).ReadString('\n')
 	if _, scanErr := fmt.Sscanf(line, "up %s %d", &name, &guard); scanErr != nil {
@@ -156,9 +148,7 @@ func TestLabEndsWithItsOwner(t *testing.T) {
 	t.Parallel()
 	dir := labs(t)
 	owner, name, _ := startOwner(t, dir)
-	if err := owner.Process.Signal(syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, owner.Process.Signal(syscall.SIGKILL))
 	testwait.For(t, "the guard to remove the lab", 20*time.Second, func() error {
 		if _, err := os.Stat(filepath.Join(dir, name)); !errors.Is(err, fs.ErrNotExist) {
 			return fmt.Errorf("folder: %w", errors.Join(errors.New("it is there"), err))
@@ -178,9 +168,7 @@ func TestNextUpRemovesWhatAKilledGuardLeft(t *testing.T) {
 	t.Parallel()
 	dir := labs(t)
 	_, name, guard := startOwner(t, dir)
-	if err := syscall.Kill(guard, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(guard, syscall.SIGKILL))
 	testwait.For(t, "the hosts to die with the guard", 20*time.Second, func() error {
 		if _, err := Open(dir, name); !errors.Is(err, ErrNoLab) {
 			return fmt.Errorf("open: %w", errors.Join(errors.New("it is up"), err))
@@ -203,16 +191,11 @@ func TestDetachedLabIsEndedByName(t *testing.T) {
 	t.Parallel()
 	dir := labs(t)
 	lab := up(t, Config{Dir: dir, Hosts: 1, Detach: true})
-	again, err := Open(dir, lab.Name())
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := must.Get(Open(dir, lab.Name()))(t)
 	if got := run(t, again.Host(1), "hostname"); got != "m1" {
 		t.Errorf("hostname is %q", got)
 	}
-	if err := Down(t.Context(), dir, lab.Name()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Down(t.Context(), dir, lab.Name()))
 	if err := Down(t.Context(), dir, lab.Name()); !errors.Is(err, ErrNoLab) {
 		t.Errorf("down twice: %v", err)
 	}

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hosts/internal/wire"
+	"github.com/hactl/hactl/test/must"
 )
 
 // echoes returns how many pings h has received.
@@ -26,10 +27,7 @@ func echoes(t *testing.T, h *Host) int {
 	// The first Icmp line has the names, the second the values.
 	lines := strings.Split(run(t, h, "grep", "^Icmp:", "/proc/net/snmp"), "\n")
 	i := slices.Index(strings.Fields(lines[0]), "InEchos")
-	n, err := strconv.Atoi(strings.Fields(lines[1])[i])
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := must.Get(strconv.Atoi(strings.Fields(lines[1])[i]))(t)
 	return n
 }
 
@@ -48,23 +46,17 @@ func TestCut(t *testing.T) {
 	t.Parallel()
 	lab := up(t, Config{Hosts: 3})
 	m1, m2, m3 := lab.Host(1), lab.Host(2), lab.Host(3)
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(lab.Cut(t.Context(), "m1", "m2"))
+	must.Do(t, lab.Cut(t.Context(), "m1", "m2"))
 	if reaches(t, m1, m2) || reaches(t, m2, m1) {
 		t.Error("a cut lets something pass")
 	}
 	mustReach(t, m1, m3)
 	mustReach(t, m3, m2)
-	must(lab.Heal(t.Context()))
+	must.Do(t, lab.Heal(t.Context()))
 	mustReach(t, m1, m2)
 	mustReach(t, m2, m1)
 
-	must(lab.CutOneWay(t.Context(), "m1", "m2"))
+	must.Do(t, lab.CutOneWay(t.Context(), "m1", "m2"))
 	atM1, atM2 := echoes(t, m1), echoes(t, m2)
 	if reaches(t, m1, m2) || reaches(t, m2, m1) {
 		t.Error("an answer came over a way that is cut")
@@ -75,25 +67,25 @@ func TestCut(t *testing.T) {
 	if echoes(t, m1) != atM1+1 {
 		t.Error("m1 did not hear m2, whose way is free")
 	}
-	must(lab.Partition(t.Context(), []string{"m1", "m2"}, []string{"m3"}))
-	must(lab.HealBetween(t.Context(), "m1", "m2"))
+	must.Do(t, lab.Partition(t.Context(), []string{"m1", "m2"}, []string{"m3"}))
+	must.Do(t, lab.HealBetween(t.Context(), "m1", "m2"))
 	mustReach(t, m1, m2)
 	if reaches(t, m1, m3) || reaches(t, m2, m3) {
 		t.Error("a partition lets something pass")
 	}
-	must(lab.Heal(t.Context()))
+	must.Do(t, lab.Heal(t.Context()))
 
 	echo(t, m1)
 	conn := dial(t, lab, m1)
-	must(lab.Isolate(t.Context(), "m1", true))
+	must.Do(t, lab.Isolate(t.Context(), "m1", true))
 	_, err := conn.Write([]byte("lost"))
-	must(err)
-	must(conn.SetReadDeadline(time.Now().Add(300 * time.Millisecond)))
+	must.Do(t, err)
+	must.Do(t, conn.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
 	if n, err := conn.Read(make([]byte, 9)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("read %d, %v through a cut: want neither an answer nor a reset", n, err)
 	}
-	must(lab.Heal(t.Context()))
-	must(conn.SetReadDeadline(time.Now().Add(time.Minute)))
+	must.Do(t, lab.Heal(t.Context()))
+	must.Do(t, conn.SetReadDeadline(time.Now().Add(time.Minute)))
 	got := make([]byte, 4)
 	if _, err := io.ReadFull(conn, got); err != nil || string(got) != "lost" {
 		t.Errorf("after healing: %q, %v", got, err)
@@ -122,42 +114,29 @@ func TestSlow(t *testing.T) {
 		if found == nil {
 			t.Fatalf("ping said %s", out)
 		}
-		ms, err := strconv.ParseFloat(found[1], 64)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ms := must.Get(strconv.ParseFloat(found[1], 64))(t)
 		return ms
 	}
-	if err := lab.Slow(t.Context(), "m1", "m2", Slowness{Delay: 60 * time.Millisecond}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Slow(t.Context(), "m1", "m2", Slowness{Delay: 60 * time.Millisecond}))
 	if ms := rtt(); ms < 120 {
 		t.Errorf("both ways 60 ms: round trip %v ms", ms)
 	}
 	// A slow way stays slow after a reboot, which gives the host a new port.
-	if err := errors.Join(m2.PowerOff(t.Context()), m2.PowerOn(t.Context())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(m2.PowerOff(t.Context()), m2.PowerOn(t.Context())))
 	if ms := rtt(); ms < 120 {
 		t.Errorf("after a power cycle: round trip %v ms", ms)
 	}
-	if err := lab.SlowOneWay(t.Context(), "m1", "m2", Slowness{Loss: 1}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.SlowOneWay(t.Context(), "m1", "m2", Slowness{Loss: 1}))
 	if reaches(t, m1, m2) {
 		t.Error("all is lost, and yet something arrives")
 	}
-	if err := lab.Heal(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Heal(t.Context()))
 	mustReach(t, m1, m2)
 
 	// Large segments with unfinished checksums survive the way through user space.
 	echo(t, m1)
 	conn := dial(t, lab, m1)
-	if err := lab.Slow(t.Context(), Observer, "m1", Slowness{Delay: time.Millisecond, Jitter: time.Millisecond, Loss: 0.005, Duplicate: 0.01, Seed: 1}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Slow(t.Context(), Observer, "m1", Slowness{Delay: time.Millisecond, Jitter: time.Millisecond, Loss: 0.005, Duplicate: 0.01, Seed: 1}))
 	sent := bytes.Repeat([]byte("0123456789abcdef"), 32<<10)
 	wrote := make(chan error, 1)
 	go func() {
@@ -178,10 +157,7 @@ func TestSlow(t *testing.T) {
 func TestListenAtTheObserver(t *testing.T) {
 	t.Parallel()
 	lab := up(t, Config{Hosts: 1})
-	listener, err := lab.Listen(t.Context(), "tcp", ":8080")
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := must.Get(lab.Listen(t.Context(), "tcp", ":8080"))(t)
 	defer listener.Close()
 	said := make(chan string, 1)
 	go func() {

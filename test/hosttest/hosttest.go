@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Machine is a machine in a directory. As a units.Host it runs a real etcd member, and only pretends to
@@ -58,9 +59,7 @@ func NewMachines(t *testing.T, n int) []*Machine {
 	c.Name, c.Masters, c.Kubernetes.BinDir = "prod", nil, t.TempDir()
 	c.APIServer.AuthorizationModes = []string{"Node"} // RBAC's bindings would need an API server
 	for _, name := range []string{"hactl", "podmaster", "kube-apiserver", "kube-scheduler", "kube-controller-manager"} {
-		if err := os.WriteFile(filepath.Join(c.Kubernetes.BinDir, name), []byte("#!/bin/sh\necho Kubernetes v1.36.3\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(c.Kubernetes.BinDir, name), []byte("#!/bin/sh\necho Kubernetes v1.36.3\n"), 0o755))
 	}
 	var all []*Machine
 	for i := range n {
@@ -70,15 +69,10 @@ func NewMachines(t *testing.T, n int) []*Machine {
 			Files: map[string][]byte{}, Enabled: map[string]bool{}, Starts: map[string]int{}, running: map[string]context.CancelFunc{},
 		})
 	}
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Marshal(c))(t)
 	for _, m := range all {
 		m.all = all
-		if err := errors.Join(m.Layout.MkdirAll(), os.WriteFile(m.Layout.ConfigFile(), text, 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(m.Layout.MkdirAll(), os.WriteFile(m.Layout.ConfigFile(), text, 0o644)))
 		t.Cleanup(func() {
 			for _, unit := range []string{master.Agent, master.Etcd} {
 				_ = m.Stop(context.Background(), systemd.FileName(unit))

@@ -12,16 +12,14 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/protect"
+	"github.com/hactl/hactl/test/must"
 )
 
 var link = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
 
 // The page may admit more than the table proves, but it promises no refusal that the table lacks.
 func TestThePageSaysWhatTheTableProves(t *testing.T) {
-	page, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must.Get(os.ReadFile("../../docs/security.md"))(t)
 	_, section, _ := strings.Cut(string(page), "| whoever has | can | cannot |\n|---|---|---|\n")
 	section, _, _ = strings.Cut(link.ReplaceAllString(section, "$1"), "\n\n")
 	lines := strings.Split(section, "\n")
@@ -80,16 +78,10 @@ func TestEveryClaimHasItsProof(t *testing.T) {
 }
 
 func TestEveryConfigMapOfHactlIsProtected(t *testing.T) {
-	c, err := config.Parse("cluster.yaml", []byte(anyCluster))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Parse("cluster.yaml", []byte(anyCluster)))(t)
 	all := [][2]string{{"kube-system", joining.ConfigMap}, {"kube-system", joining.KubeletConfig}}
 	for _, name := range builtin.Names() {
-		objects, err := builtin.Render(name, c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		objects := must.Get(builtin.Render(name, c))(t)
 		for _, o := range objects {
 			if o.GetKind() == "ConfigMap" {
 				all = append(all, [2]string{o.GetNamespace(), o.GetName()})

@@ -15,14 +15,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func sample(t *testing.T) Image {
 	t.Setenv("HACTL_CACHE", t.TempDir())
 	program := filepath.Join(t.TempDir(), "x")
-	if err := os.WriteFile(program, []byte("a program"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(program, []byte("a program"), 0o600))
 	return Image{
 		Name:     "hactl.test/x:1",
 		Programs: map[string]Source{"/opt/bin/x": func(context.Context) (string, error) { return program, nil }},
@@ -34,18 +34,10 @@ func sample(t *testing.T) Image {
 
 // The archive's index leads to the files, and all digests are right.
 func TestArchive(t *testing.T) {
-	built, err := Build(t.Context(), sample(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	built := must.Get(Build(t.Context(), sample(t)))(t)
 	file := filepath.Join(t.TempDir(), "x.tar")
-	if err := WriteArchive(file, built...); err != nil {
-		t.Fatal(err)
-	}
-	archive, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, WriteArchive(file, built...))
+	archive := must.Get(os.ReadFile(file))(t)
 	files, _ := untar(t, archive)
 	blob := func(d descriptor) []byte {
 		data := files["blobs/sha256/"+strings.TrimPrefix(d.Digest, "sha256:")]
@@ -84,10 +76,7 @@ func TestArchive(t *testing.T) {
 func TestDigestsFollowTheContent(t *testing.T) {
 	first, second, other := sample(t), sample(t), sample(t)
 	other.Files["/etc/x.conf"] = "another"
-	built, err := Build(t.Context(), first, second, other)
-	if err != nil {
-		t.Fatal(err)
-	}
+	built := must.Get(Build(t.Context(), first, second, other))(t)
 	if a, b, c := built[0].manifest.Digest, built[1].manifest.Digest, built[2].manifest.Digest; a != b || a == c {
 		t.Errorf("%s and %s should be equal, and differ from %s", a, b, c)
 	}
@@ -112,9 +101,7 @@ func TestTakeFollowsLinksWithinTheTree(t *testing.T) {
 		os.Symlink("../second", tree+"/bin/first"), os.Symlink("/real", tree+"/second"), os.Symlink("/etc/passwd", tree+"/bin/dangling"),
 	)
 	taken := layer{}
-	if err := errors.Join(err, taken.take(tree, "/bin")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, taken.take(tree, "/bin")))
 	if got := slices.Sorted(maps.Keys(taken)); !slices.Equal(got, []string{"/bin", "/bin/dangling", "/bin/first", "/real", "/second"}) {
 		t.Error(got)
 	}
@@ -122,9 +109,7 @@ func TestTakeFollowsLinksWithinTheTree(t *testing.T) {
 
 func decode[T any](t *testing.T, data []byte) (v T) {
 	t.Helper()
-	if err := json.Unmarshal(data, &v); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal(data, &v))
 	return v
 }
 
@@ -137,9 +122,7 @@ func untar(t *testing.T, data []byte) (files map[string][]byte, list []string) {
 		if errors.Is(err, io.EOF) {
 			return files, list
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		list = append(list, fmt.Sprintf("%s %o%s", h.Name, h.Mode, h.Linkname))
 		if files[h.Name], err = io.ReadAll(r); err != nil {
 			t.Fatal(err)

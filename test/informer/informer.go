@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -30,9 +31,7 @@ type Informer struct {
 func Program(t testing.TB) string {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), programs.KWOK)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return filepath.Join(dir, "informer")
 }
 
@@ -40,17 +39,9 @@ func Program(t testing.TB) string {
 func Start(t testing.TB, cmd *exec.Cmd) *Informer {
 	t.Helper()
 	cmd.Stderr = t.Output()
-	ask, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	answers, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	ask := must.Get(cmd.StdinPipe())(t)
+	answers := must.Get(cmd.StdoutPipe())(t)
+	must.Do(t, cmd.Start())
 	in := &Informer{cmd, ask, bufio.NewReader(answers)}
 	t.Cleanup(func() { in.End(t) })
 	return in
@@ -73,13 +64,8 @@ func (in *Informer) End(t testing.TB) {
 // resource versions.
 func (in *Informer) Told(t testing.TB) []string {
 	t.Helper()
-	if _, err := fmt.Fprintln(in.ask); err != nil {
-		t.Fatal(err)
-	}
-	all, err := in.answers.ReadString('\n')
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Get(fmt.Fprintln(in.ask))(t)
+	all := must.Get(in.answers.ReadString('\n'))(t)
 	return strings.Fields(all)
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -62,11 +63,11 @@ func TestOneMasterGrowsToThree(t *testing.T) {
 
 // lose takes the master that has the virtual IP, when m2's commit has just begun.
 func (s *story) lose(t *testing.T) {
-	must(t, s.interrupt(t.Context(), t, s.Host(2), []string{hostcluster.Hactl, "adopt", "commit"}, "decide"))
+	must.Do(t, s.interrupt(t.Context(), t, s.Host(2), []string{hostcluster.Hactl, "adopt", "commit"}, "decide"))
 	s.refused(t, "m3", "committed", "adopt", "undo")
 	s.powerCuts.Store(true)
 	s.sh(t, "m3", "ip address | grep -F "+VIP)
-	must(t, s.PowerOff(t.Context(), "m3"))
+	must.Do(t, s.PowerOff(t.Context(), "m3"))
 	s.Masters = s.Masters[:2]
 	testwait.For(t, "the endpoint", whole.Patience, func() error {
 		_, err := s.tryKubectl(t, "--request-timeout=2s", "get", "secret", "old")
@@ -77,12 +78,12 @@ func (s *story) lose(t *testing.T) {
 // replace follows docs/reference/adopt.md for the loss of m3, up to the last commit.
 func (s *story) replace(t *testing.T) {
 	commit := []string{hostcluster.Hactl, "adopt", "commit", "--timeout=10m"}
-	must(t, s.interrupt(t.Context(), t, s.Host(2), commit, "elections"))
+	must.Do(t, s.interrupt(t.Context(), t, s.Host(2), commit, "elections"))
 	s.refused(t, "m1", "every master must be available", commit[1:]...)
 	s.intact(t)
 	s.sh(t, "m1", fmt.Sprintf("sed -i 's/m3/m4/; s/%s/%s/' %s", s.Host(3).Address(), s.Host(5).Address(), planned))
 	s.sh(t, "m4", "mkdir -p "+auditDir)
-	must(t, s.Write(t.Context(), "m4", auditPolicy, auditRules, 0o600))
+	must.Do(t, s.Write(t.Context(), "m4", auditPolicy, auditRules, 0o600))
 	s.join(t, s.sh(t, "m1", "cat "+planned), "m4")
 }
 
@@ -131,13 +132,13 @@ func (s *story) grow(t *testing.T) {
 func (s *story) join(t *testing.T, text string, machines ...string) {
 	token := s.sh(t, "m1", hostcluster.Hactl+" token rotate >&2; cat /etc/hactl/token")
 	for _, m := range slices.Concat(s.Masters, machines) {
-		must(t, errors.Join(s.Write(t.Context(), m, whole.ConfigFile, text, 0o644), s.Write(t.Context(), m, "/etc/hactl/token", token, 0o600)))
+		must.Do(t, errors.Join(s.Write(t.Context(), m, whole.ConfigFile, text, 0o644), s.Write(t.Context(), m, "/etc/hactl/token", token, 0o600)))
 	}
-	must(t, s.Each(machines, func(h *hosts.Host) error {
+	must.Do(t, s.Each(machines, func(h *hosts.Host) error {
 		_, err := s.Hactl(t.Context(), h.Name(), "join", "--timeout=10m")
 		return err
 	}))
-	must(t, s.Bootstrap(t.Context(), s.Masters...))
+	must.Do(t, s.Bootstrap(t.Context(), s.Masters...))
 	s.healthy(t)
 	s.awaitWrite(t)
 	if r, _ := s.Report(t.Context(), machines[0]); len(r.Etcd.Members) != 3 {

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -16,7 +17,7 @@ import (
 // diskReturns cuts the power of a master whose etcd has a disk of its own.
 func (s *story) diskReturns(t *testing.T) {
 	s.addons = "" // they restart, and m1 loses its routes
-	must(t, s.reboot(t.Context(), s.Host(1)))
+	must.Do(t, s.reboot(t.Context(), s.Host(1)))
 	s.healthy(t)
 	s.awaitWrite(t)
 	s.onDisk(t, "hactl/etcd")

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -63,13 +64,6 @@ type part struct {
 	do   func(*testing.T)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 const (
 	oldConf = "/root/admin.conf" // on the worker
 	planned = "/root/cluster.yaml"
@@ -82,7 +76,7 @@ func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 	ctx, program := t.Context(), informer.Program(t)
 	o.Detach = os.Getenv(keepVariable) != ""
 	dir, err := os.MkdirTemp("", "hactl-kubeadm-")
-	must(t, err)
+	must.Do(t, err)
 	c, err := Boot(ctx, dir, o, masters, []string{"w1"}, spares)
 	if err != nil {
 		t.Fatal(err, os.RemoveAll(dir))
@@ -92,17 +86,17 @@ func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 			t.Logf("the lab stays: go run ./test/hosts/cmd/lab --lab %s exec m1 -- sh; end it with down, and remove %s", c.Name(), dir)
 			return
 		}
-		must(t, errors.Join(c.Down(context.WithoutCancel(ctx)), os.RemoveAll(dir)))
+		must.Do(t, errors.Join(c.Down(context.WithoutCancel(ctx)), os.RemoveAll(dir)))
 	})
 	s := &story{clients: &clients{Cluster: c}}
 	if err := c.Start(ctx, dir); err != nil {
 		t.Fatal(err, s.diagnosis())
 	}
 	conf, err := c.Host(1).ReadFile(ctx, "/etc/kubernetes/admin.conf")
-	must(t, err)
-	must(t, errors.Join(c.Write(ctx, "w1", oldConf, string(conf), 0o600), c.Host(len(masters)+1).CopyTo(ctx, program, "/root/informer")))
+	must.Do(t, err)
+	must.Do(t, errors.Join(c.Write(ctx, "w1", oldConf, string(conf), 0o600), c.Host(len(masters)+1).CopyTo(ctx, program, "/root/informer")))
 	s.tls, err = c.TLS(ctx, "admin.conf")
-	must(t, err)
+	must.Do(t, err)
 	s.kubectl(t, "create", "deployment", "app", "--image="+node.ImageName, "--replicas=2", "--", "/podwork", "serve", ":8080")
 	s.kubectl(t, "create", "deployment", "later", "--image="+node.ImageName, "--replicas=0")
 	s.kubectl(t, "create", "secret", "generic", "old", "--from-literal=a=b")
@@ -110,7 +104,7 @@ func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 	s.staticPods(t, 4*len(s.Masters))
 	s.pods, s.files = s.containers(t), s.kubeadmsFiles(t)
 	cmd, err := c.Command(context.WithoutCancel(ctx), "w1", "/root/informer", oldConf) // it ends in a cleanup
-	must(t, err)
+	must.Do(t, err)
 	s.informer = informer.Start(t, cmd)
 	var running sync.WaitGroup
 	running.Go(func() { s.run(ctx) })
@@ -132,7 +126,7 @@ func (s *story) sh(t *testing.T, host, script string) string {
 func (s *story) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
 	out, err := s.tryKubectl(t, args...)
-	must(t, err)
+	must.Do(t, err)
 	return out
 }
 
@@ -185,7 +179,7 @@ func (s *story) plan(t *testing.T) {
 		if got := s.sh(t, m, hostcluster.Hactl+" adopt plan"); got != text {
 			t.Errorf("%s plans something else:\n%s", m, got)
 		}
-		must(t, s.Write(t.Context(), m, planned, text, 0o644))
+		must.Do(t, s.Write(t.Context(), m, planned, text, 0o644))
 	}
 	s.sh(t, "m1", "sed '/kubelet-certificate-authority/d' "+planned+" >/root/edited.yaml")
 	s.refused(t, "m1", "kubelet-certificate-authority", "adopt", "apply", "-f", "/root/edited.yaml")
@@ -213,7 +207,7 @@ func (s *story) adopt(t *testing.T, command string, steps ...string) {
 	} else if slices.Contains(steps, powerCut) {
 		victim = s.firstToReturn(t)
 	}
-	must(t, s.Each(s.Masters, func(h *hosts.Host) (err error) {
+	must.Do(t, s.Each(s.Masters, func(h *hosts.Host) (err error) {
 		if h.Name() == victim {
 			err = s.interrupt(ctx, t, h, argv, steps...)
 		}
@@ -385,10 +379,10 @@ func (s *story) secretsAre(t *testing.T, prefix string) {
 	t.Helper()
 	read := func(name string) []byte { return []byte(s.sh(t, "m1", "cat /etc/kubernetes/pki/etcd/"+name)) }
 	conf, err := pki.Kubeconfig{CA: read("ca.crt"), Cert: read("healthcheck-client.crt"), Key: read("healthcheck-client.key")}.TLS()
-	must(t, err)
+	must.Do(t, err)
 	dial := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return s.DialContext(ctx, "tcp", address) })
 	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.Host(1).Address().String() + ":2379"}, TLS: conf, DialOptions: []grpc.DialOption{dial}})
-	must(t, err)
+	must.Do(t, err)
 	defer etcd.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
@@ -435,7 +429,7 @@ func (s *story) logs(t *testing.T, pod string) string {
 			out, err = s.tryKubectl(t, "logs", pod)
 		}
 	}
-	must(t, err)
+	must.Do(t, err)
 	return out
 }
 

@@ -7,20 +7,21 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 // obstacles puts a network policy and a node's firewall in the way, one after the other. It needs the plan on all
 // masters, and leaves them prepared, with kubeadm's pods running.
 func (s *story) obstacles(t *testing.T) {
 	const policy = "/root/policy.yaml"
-	must(t, s.Write(t.Context(), "w1", policy, `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: chart},
+	must.Do(t, s.Write(t.Context(), "w1", policy, `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: chart},
   spec: {podSelector: {matchLabels: {app: operator}}, egress: [{ports: [{port: 443}, {port: 6443}]}]}}`, 0o644))
 	s.kubectl(t, "create", "-f", policy)
 	s.refused(t, "m1", "NetworkPolicy default/chart", "adopt", "plan")
 	s.kubectl(t, "delete", "-f", policy)
 
 	defer s.drop(t, "w1", "output", "6444")()
-	must(t, s.Each(s.Masters, func(h *hosts.Host) error {
+	must.Do(t, s.Each(s.Masters, func(h *hosts.Host) error {
 		s.refused(t, h.Name(), "would use the API: w1", "adopt", "apply", "--timeout=10m", "-f", planned)
 		return nil
 	}))
@@ -38,7 +39,7 @@ const passThrough = "10.245.1.249"
 // watchLocalhost asks m3's 127.0.0.1:6443 every second, as kube-vip does. It is for several masters, and ends
 // with a power cut.
 func (s *story) watchLocalhost(t *testing.T) {
-	must(t, s.Write(t.Context(), "m3", "/root/watch.sh",
+	must.Do(t, s.Write(t.Context(), "m3", "/root/watch.sh",
 		"while sleep 1; do curl -sk --noproxy 127.0.0.1 --max-time 10 -o /dev/null https://127.0.0.1:6443/healthz && printf . || printf x; done >/root/localhost\n", 0o644))
 	s.sh(t, "m3", "systemd-run -q sh /root/watch.sh")
 }

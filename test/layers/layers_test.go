@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const module = "github.com/hactl/hactl/"
@@ -23,10 +25,7 @@ type layers []string
 
 // documented reads the layers from the table in ARCHITECTURE.md, so that the page cannot be wrong.
 func documented(t *testing.T) layers {
-	page, err := os.ReadFile(filepath.Join(root, "ARCHITECTURE.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must.Get(os.ReadFile(filepath.Join(root, "ARCHITECTURE.md")))(t)
 	all := layers{"bench", "tools", "test", "cmd"}
 	for _, row := range regexp.MustCompile(`(?m)^\| \*\*(\w+)\*\* \|`).FindAllSubmatch(page, -1) {
 		all = append(all, "internal/"+string(row[1]))
@@ -90,9 +89,7 @@ func imports(t *testing.T) map[string][]string {
 		all[pkg] = paths
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if len(all["cmd/hactl"]) < 5 {
 		t.Fatalf("cmd/hactl imports only %q: the walk is broken", all["cmd/hactl"])
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // owned lists what only one package of the product may spell out.
@@ -102,9 +104,7 @@ func eachFile(t *testing.T, each func(path string, text []byte)) {
 		return err
 	}
 	for _, dir := range []string{"cmd", "internal"} {
-		if err := fs.WalkDir(repository, dir, read); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, fs.WalkDir(repository, dir, read))
 	}
 	if seen < 100 {
 		t.Fatalf("only %d files seen: the walk is broken", seen)

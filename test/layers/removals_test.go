@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var (
@@ -75,8 +77,6 @@ func TestNothingIsRemovedUnchecked(t *testing.T) {
 		return err
 	}
 	for _, dir := range []string{"cmd", "internal", "deploy/packages/files", "deploy/packages/install.sh"} {
-		if err := fs.WalkDir(repository, dir, check); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, fs.WalkDir(repository, dir, check))
 	}
 }

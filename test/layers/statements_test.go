@@ -7,16 +7,15 @@ import (
 	"go/types"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // An if or a switch may begin with a declaration, or with an assignment that ends in an error or in ok.
 func TestNoSideEffectHidesInAnIf(t *testing.T) {
 	eachFile(t, func(path string, text []byte) {
 		positions := token.NewFileSet()
-		file, err := parser.ParseFile(positions, path, text, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
+		file := must.Get(parser.ParseFile(positions, path, text, parser.SkipObjectResolution))(t)
 		for node := range ast.Preorder(file) {
 			var first ast.Stmt
 			switch s := node.(type) {

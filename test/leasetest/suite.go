@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Orders are the orders that people can give through a lock, and the deletion of its record.
@@ -96,9 +97,7 @@ func renewAndLose(t *testing.T, l lease.Lock, o Orders) {
 	if after.ValidFor != 0 {
 		t.Fatalf("a renewal that announces no validity: %+v", after)
 	}
-	if err := held.Renewal(1500 * time.Millisecond)(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Renewal(1500*time.Millisecond)(t.Context()))
 	if rec := read(t, l); rec.ValidFor != 1500*time.Millisecond || rec.TTL != claimA.TTL {
 		t.Fatalf("a renewal for 1.5 s: %+v", rec)
 	}
@@ -115,9 +114,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 	held := take(t, l, claimA)
 	want := lease.Release{Next: "b", Reason: "test"}
 	for range 2 { // the second release has nothing to do
-		if err := held.Release(t.Context(), want); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, held.Release(t.Context(), want))
 	}
 	rec := read(t, l)
 	if !rec.Ended || rec.EndedToken != held.Token() || rec.Release != want || rec.Holder != "a" {
@@ -130,9 +127,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 	if second.Token() <= held.Token() {
 		t.Fatalf("token %d after %d", second.Token(), held.Token())
 	}
-	if err := held.Release(t.Context(), want); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Release(t.Context(), want))
 	if rec := read(t, l); rec.Ended || rec.EndedToken != 0 || rec.Token != second.Token() {
 		t.Fatalf("the first holder's late release ended the second's lease: %+v", rec)
 	}
@@ -141,9 +136,7 @@ func release(t *testing.T, l lease.Lock, _ Orders) {
 func takeOver(t *testing.T, l lease.Lock, _ Orders) {
 	first := take(t, l, claimA)
 	mustRenew(t, first)
-	if err := first.Renewal(time.Second)(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, first.Renewal(time.Second)(t.Context()))
 	second := take(t, l, claimB) // how long to wait first is up to the caller
 	if rec := read(t, l); rec.ValidFor != 0 {
 		t.Fatalf("the next lease begins with the validity that the previous one announced: %+v", rec)
@@ -193,17 +186,13 @@ func orders(t *testing.T, l lease.Lock, o Orders) {
 		t.Fatalf("the order outlived the take: %+v", rec)
 	}
 	o.Move("a")
-	if err := held.Release(t.Context(), lease.Release{Next: "a"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Release(t.Context(), lease.Release{Next: "a"}))
 	if rec := read(t, l); rec.MoveTo != "" || rec.Next != "a" {
 		t.Fatalf("the order outlived the hand-over: %+v", rec)
 	}
 	held = take(t, l, claimA)
 	o.Pause()
-	if err := held.Release(t.Context(), lease.Release{Reason: "paused"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Release(t.Context(), lease.Release{Reason: "paused"}))
 	if rec := read(t, l); !rec.Paused {
 		t.Fatalf("the release lifted the pause: %+v", rec)
 	}
@@ -234,9 +223,7 @@ func watch(t *testing.T, l lease.Lock, o Orders) {
 	next("the renewal", func(r lease.Record) bool { return r.Beat > first.Beat && r.Rev > first.Rev })
 	o.Move("b")
 	next("the order", func(r lease.Record) bool { return r.MoveTo == "b" && r.Holder == "a" })
-	if err := held.Release(t.Context(), lease.Release{Next: "b"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Release(t.Context(), lease.Release{Next: "b"}))
 	next("the release", func(r lease.Record) bool { return r.Ended && r.Next == "b" && r.MoveTo == "" })
 	o.Delete()
 	last := next("the deletion", func(r lease.Record) bool { return r.Token == 0 })

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // listed is a package as go list describes it.
@@ -54,17 +56,12 @@ func TestCompiles(t *testing.T) {
 func check(t *testing.T, arch string) {
 	list := exec.CommandContext(t.Context(), "go", "list", "-e", "-deps", "-json=ImportPath,Dir,GoFiles,Imports,ImportMap,Standard,Error", "../../cmd/hactl")
 	list.Env, list.Stderr = append(os.Environ(), "GOOS=darwin", "GOARCH="+arch, "CGO_ENABLED=0"), t.Output()
-	out, err := list.Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(list.Output())(t)
 	positions := token.NewFileSet()
 	checked := map[string]*types.Package{"unsafe": types.Unsafe}
 	for all := json.NewDecoder(bytes.NewReader(out)); all.More(); { // dependencies come first
 		var p listed
-		if err := all.Decode(&p); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, all.Decode(&p))
 		if p.Error != nil {
 			t.Errorf("%s: %s", p.ImportPath, p.Error.Err)
 			continue
@@ -74,10 +71,7 @@ func check(t *testing.T, arch string) {
 		}
 		var files []*ast.File
 		for _, name := range p.GoFiles {
-			f, err := parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution)
-			if err != nil {
-				t.Fatal(err)
-			}
+			f := must.Get(parser.ParseFile(positions, filepath.Join(p.Dir, name), nil, parser.SkipObjectResolution))(t)
 			files = append(files, f)
 		}
 		config := types.Config{

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Every member is defragmented, as a unit in its sandbox, while clients write through every front
@@ -45,8 +47,6 @@ func (w *writer) fill(t *testing.T, objects int) {
 		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, w.doors[0]+"/api/v1/namespaces/kube-public/configmaps", bytes.NewReader(body))
 		succeeds(t, err)
 		req.Header.Set("Content-Type", "application/json")
-		if _, err := w.do(0, req, http.StatusCreated); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(w.do(0, req, http.StatusCreated))(t)
 	}
 }

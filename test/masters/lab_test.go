@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -45,9 +46,7 @@ type masters struct {
 // succeeds ends the test if err is not nil.
 func succeeds(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func (m *masters) write(t *testing.T, host, path, text string, perm os.FileMode) {

@@ -14,6 +14,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -64,9 +65,7 @@ func TestAHostBeyondHelp(t *testing.T) {
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if _, err := etcd.Delete(ctx, rebootKey); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Delete(ctx, rebootKey))(t)
 	testwait.For(t, "the reboot of m3", patience, func() error {
 		if n := m.boots(t, "m3"); n != boots+1 {
 			return fmt.Errorf("%d boots, before %d", n, boots)
@@ -162,7 +161,5 @@ func (m *masters) put(t *testing.T, c *clientv3.Client, key, value string) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if _, err := c.Put(ctx, key, value); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.Put(ctx, key, value))(t)
 }

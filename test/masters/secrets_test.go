@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // holdsKey is a pattern that finds files with keys by their content.
@@ -27,10 +28,7 @@ const holdsKey = "PRIVATE KEY-----|HACTL GOSSIP KEY-----|client-key-data: .|secr
 // paths below /etc/kubernetes. Both tests compare the units with it.
 func keysOf(t *testing.T) map[string][]string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile("../../docs/security.md"))(t)
 	_, table, _ := strings.Cut(string(text), "| unit | keys that it sees |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	code := regexp.MustCompile("`([^`]+)`")
@@ -78,10 +76,7 @@ func TestSecretsAreHidden(t *testing.T) {
 	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
 	programs := master.Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster"}
 	all := keyFiles(t, c, programs)
-	files, err := converge.RenderUnits(c, "m1", layout.Layout{}, programs, systemd.Options{Version: 252})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(converge.RenderUnits(c, "m1", layout.Layout{}, programs, systemd.Options{Version: 252}))(t)
 	keys := keysOf(t)
 	for _, f := range files {
 		unit, service := strings.CutSuffix(f.Name, ".service")
@@ -150,10 +145,7 @@ func leaseUnits(t *testing.T, setting string, hook []string) map[string]string {
 	c.Name, c.Masters, c.Security.Singletons = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}, setting
 	c.FrontDoor.VIP, c.FrontDoor.VIPHooks.Take = "10.0.0.10", hook
 	c.Singletons = append(c.Singletons, config.Singleton{Name: "own", TTL: c.Singletons[0].TTL, Command: []string{"/usr/local/bin/own"}})
-	files, err := converge.RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/bin/hactl", Podmaster: "/bin/podmaster"}, systemd.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(converge.RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/bin/hactl", Podmaster: "/bin/podmaster"}, systemd.Options{}))(t)
 	all := map[string]string{}
 	for _, f := range files {
 		if unit := strings.TrimSuffix(f.Name, ".service"); unit == master.VIP || strings.HasPrefix(unit, master.Podmaster) {
@@ -173,16 +165,10 @@ func TestMemberSeesItsKeys(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
 	l := layout.Layout{}
-	member, err := etcdconf.FromConfig(c, l, "m1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	member := must.Get(etcdconf.FromConfig(c, l, "m1"))(t)
 	sees := keysOf(t)[master.Etcd]
 	for _, files := range []etcdconf.TLSFiles{member.ServerTLS, member.PeerTLS, member.ClientTLS} {
-		name, err := filepath.Rel(l.Kubernetes(), files.Key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		name := must.Get(filepath.Rel(l.Kubernetes(), files.Key))(t)
 		if !slices.Contains(sees, name) {
 			t.Errorf("a member uses %s, and its unit hides it", name)
 		}
@@ -193,16 +179,10 @@ func TestMemberSeesItsKeys(t *testing.T) {
 func keyFiles(t *testing.T, c *config.Cluster, p master.Binaries) []string {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if _, err := master.EnsureSecrets(l, c); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(l, c))(t)
 	h, err := master.New(c, "m1", l, p)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := h.WriteFiles(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	must.Do(t, h.WriteFiles())
 	var names []string
 	err = filepath.WalkDir(l.Kubernetes(), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {

@@ -19,16 +19,14 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // Observed returns how many values a histogram has.
 func Observed(t *testing.T, registry prometheus.Gatherer, name string) uint64 {
 	t.Helper()
-	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	families := must.Get(registry.Gather())(t)
 	for _, f := range families {
 		if f.GetName() == name {
 			return f.GetMetric()[0].GetHistogram().GetSampleCount()
@@ -60,10 +58,7 @@ func WithDamagedLeader(t *testing.T) (bad *Master, good []*Master) {
 // NewRawKV returns a client that does not try again.
 func NewRawKV(t *testing.T, m *Master) clientv3.KV {
 	t.Helper()
-	conn, err := grpc.NewClient("passthrough:///"+strings.TrimPrefix(m.Cfg.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must.Get(grpc.NewClient("passthrough:///"+strings.TrimPrefix(m.Cfg.ClientURL, "http://"), grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 	t.Cleanup(func() { _ = conn.Close() })
 	return clientv3.NewKVFromKVClient(pb.NewKVClient(conn), nil)
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -249,23 +250,15 @@ func WantErr(tb testing.TB, err, want error) {
 // RemoveAll removes dir, or ends the test.
 func RemoveAll(tb testing.TB, dir string) {
 	tb.Helper()
-	if err := os.RemoveAll(dir); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, os.RemoveAll(dir))
 }
 
 // ClientWith returns a client of m with one of the certificates in l's PKI directory.
 func ClientWith(tb testing.TB, m *Master, l layout.Layout, name string) *clientv3.Client {
 	tb.Helper()
 	file := filepath.Join(l.PKI(), name)
-	conf, err := pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdconf.ClientFiles(l).CA})
-	if err != nil {
-		tb.Fatal(err)
-	}
-	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{m.Cfg.ClientURL}, TLS: conf, Logger: zap.NewNop()})
-	if err != nil {
-		tb.Fatal(err)
-	}
+	conf := must.Get(pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdconf.ClientFiles(l).CA}))(tb)
+	cl := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{m.Cfg.ClientURL}, TLS: conf, Logger: zap.NewNop()}))(tb)
 	tb.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
@@ -347,13 +340,9 @@ func TLSMasters(t testing.TB, n int) ([]*Master, []layout.Layout, *config.Cluste
 	var cas pki.CASet // those of the first master
 	for i, m := range c.Masters {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := l.MkdirAll(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, l.MkdirAll())
 		store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if i == 0 {
 			if _, err = store.EnsureCAs(); err == nil {
 				cas, err = store.ReadCAs()
@@ -361,16 +350,10 @@ func TLSMasters(t testing.TB, n int) ([]*Master, []layout.Layout, *config.Cluste
 		} else {
 			_, err = store.WriteCAs(cas)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: m.Name, Address: m.Address}, ServiceIP: "10.96.0.1"}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
+		must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: m.Name, Address: m.Address}, ServiceIP: "10.96.0.1"}))(t)
 		cfg, err := etcdconf.FromConfig(c, l, m.Name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		cfg.NoFsync = true
 		ms, ls = append(ms, &Master{TB: t, Cfg: cfg}), append(ls, l)
 	}

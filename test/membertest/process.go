@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
+	"github.com/hactl/hactl/test/must"
 )
 
 const memberProcessEnv = "HACTL_ETCDCLUSTER_MEMBER"
@@ -95,13 +96,9 @@ func RunProcess(tb testing.TB, m *Master) *Process {
 		Name, Cluster, DataDir, StateDir, ClientURL, LocalAddress, PeerURL string
 		Heartbeat, Election                                                time.Duration
 	}{m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL, m.Cfg.Heartbeat, m.Cfg.Election})
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	exe, err := os.Executable()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	p := &Process{tb: tb, Done: make(chan struct{})}
 	p.Cmd = exec.Command(exe)
 	if nice := os.Getenv("HACTL_NICE"); nice != "" {
@@ -109,9 +106,7 @@ func RunProcess(tb testing.TB, m *Master) *Process {
 	}
 	p.Cmd.Env = append(os.Environ(), memberProcessEnv+"="+string(text))
 	p.Cmd.Stdout, p.Cmd.Stderr = &p.out, &p.out
-	if err := p.Cmd.Start(); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, p.Cmd.Start())
 	go func() {
 		defer close(p.Done)
 		_ = p.Cmd.Wait()

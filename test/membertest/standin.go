@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -28,18 +29,12 @@ func StandIn(t *testing.T, m *Master, l layout.Layout, ms []*Master) {
 	}
 	for _, o := range ms {
 		if o != m {
-			u, err := url.Parse(o.Cfg.ClientURL)
-			if err != nil {
-				t.Fatal(err)
-			}
+			u := must.Get(url.Parse(o.Cfg.ClientURL))(t)
 			cfg.Others = append(cfg.Others, u.Host)
 		}
 	}
 	if l.Root != "" {
-		server, err := pki.ServerTLS(pki.Files{Cert: m.Cfg.ServerTLS.Cert, Key: m.Cfg.ServerTLS.Key, CA: m.Cfg.ServerTLS.CA})
-		if err != nil {
-			t.Fatal(err)
-		}
+		server := must.Get(pki.ServerTLS(pki.Files{Cert: m.Cfg.ServerTLS.Cert, Key: m.Cfg.ServerTLS.Key, CA: m.Cfg.ServerTLS.CA}))(t)
 		cfg.TLS = &standin.TLS{Server: server, Client: func() (*tls.Config, string, error) {
 			f := m.Cfg.ClientTLS
 			conf, err := pki.ClientTLS(pki.Files{Cert: f.Cert, Key: f.Key, CA: f.CA})
@@ -60,10 +55,7 @@ func StandIn(t *testing.T, m *Master, l layout.Layout, ms []*Master) {
 // MemberID returns the ID in m's intent.
 func MemberID(t *testing.T, m *Master) string {
 	t.Helper()
-	in, err := etcddata.ReadIntent(m.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(m.Cfg.StateDir))(t)
 	return in.MemberID
 }
 

@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Mutant is the product with one rule taken out, and the test that must then fail.
@@ -37,9 +39,7 @@ func (s Set) Catch(t *testing.T) {
 			path, text := m.source(t)
 			wrong, overlay := filepath.Join(t.TempDir(), "wrong.go"), filepath.Join(t.TempDir(), "overlay.json")
 			replace, err := json.Marshal(map[string]any{"Replace": map[string]string{path: wrong}})
-			if err := errors.Join(err, os.WriteFile(wrong, []byte(text), 0o644), os.WriteFile(overlay, replace, 0o644)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(err, os.WriteFile(wrong, []byte(text), 0o644), os.WriteFile(overlay, replace, 0o644)))
 			out, err := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "-count=1", "-overlay", overlay, "-run", "^"+m.test+"$", internal(t, m.pkg)).CombinedOutput()
 			if err == nil || !strings.Contains(string(out), "--- FAIL: "+m.test) {
 				t.Errorf("it was not caught: %v\n%s", err, out)

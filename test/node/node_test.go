@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestFilesAreWellFormed(t *testing.T) {
-	files, err := nodeFiles(Options{StaticPods: "/run/pods", Standalone: true, Config: "maxPods: 5\n"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(nodeFiles(Options{StaticPods: "/run/pods", Standalone: true, Config: "maxPods: 5\n"}))(t)
 	all := map[string][]byte{}
 	for _, f := range files {
 		all[f.name] = f.data
@@ -24,9 +23,7 @@ func TestFilesAreWellFormed(t *testing.T) {
 		MaxPods       int               `yaml:"maxPods"`
 		TLSCertFile   string            `yaml:"tlsCertFile"`
 	}
-	if err := yaml.Unmarshal(all["/var/lib/kubelet/config.yaml"], &config); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal(all["/var/lib/kubelet/config.yaml"], &config))
 	if config.StaticPodPath != "/run/pods" || config.MaxPods != 5 || config.TLSCertFile != PairCert || config.EvictionHard["nodefs.available"] != "0%" {
 		t.Errorf("%+v", config)
 	}
@@ -44,9 +41,7 @@ func TestFilesAreWellFormed(t *testing.T) {
 			}
 		}
 	}
-	if err := yaml.Unmarshal([]byte(Pod("work", "/shared/m1", "3s")), &pod); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal([]byte(Pod("work", "/shared/m1", "3s")), &pod))
 	if got := fmt.Sprint(pod.Spec.Containers[0].Command, pod.Spec.Volumes[0].HostPath.Path); got != "[/podwork work /log/m1 3s]/shared" {
 		t.Error(got)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/kubeadm"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -21,10 +22,7 @@ func TestApplyAdopts(t *testing.T) {
 		Packages: []string{"apt", "openssh-client", "openssh-server", "sudo"},
 		Binds:    []hosts.Bind{{Source: packages(t, clone(t), "hactl,hactl-kube"), Target: "/srv/now"}},
 	}
-	version, err := kubeadm.Equip(t.Context(), dir, kubeadm.Options{Release: kubeadm.Newest(programs.Peers)}, &cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	version := must.Get(kubeadm.Equip(t.Context(), dir, kubeadm.Options{Release: kubeadm.Newest(programs.Peers)}, &cfg))(t)
 	s := boot(t, cfg)
 	old := kubeadm.Cluster{Cluster: &whole.Cluster{Cluster: &hostcluster.Cluster{Lab: s.Lab}, Masters: cfg.Names[:3]}, Version: version}
 	s.ok(old.Start(t.Context(), dir))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 )
 
@@ -23,10 +24,7 @@ const (
 // TestBehindAProxy makes a master and a worker whose only way to images is tinyproxy, which wants a password: only
 // its machine, the desk, resolves the registry's name. The registry has its own CA, and another password.
 func TestBehindAProxy(t *testing.T) {
-	tree, err := hosts.Unpacked(t.Context(), []string{"tinyproxy-bin"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	tree := must.Get(hosts.Unpacked(t.Context(), []string{"tinyproxy-bin"}))(t)
 	cfg := hosts.Config{
 		Names: []string{"m1", "w1", "desk"}, Packages: []string{"openssh-client", "openssh-server", "sudo"},
 		Binds: []hosts.Bind{{Source: allPackages(t), Target: "/srv/now"}, {Source: filepath.Join(tree, "usr/bin"), Target: "/srv/proxy"}},

@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // output runs a program in dir with additional environment variables, and returns its output.
@@ -28,10 +30,7 @@ func output(t *testing.T, dir string, env []string, args ...string) string {
 // clone returns the root of this repository.
 func clone(t *testing.T) string {
 	t.Helper()
-	root, err := filepath.Abs(filepath.Join("..", ".."))
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := must.Get(filepath.Abs(filepath.Join("..", "..")))(t)
 	return root
 }
 
@@ -47,9 +46,7 @@ func TestGoInstall(t *testing.T) {
 		"GOMODCACHE=" + t.TempDir(), "GOFLAGS=-trimpath -modcacherw", "GOBIN=" + bin, "CGO_ENABLED=0",
 	}, "go", "install", "github.com/hactl/hactl/cmd/...@"+commit)
 	var is struct{ Version, Commit string }
-	if err := json.Unmarshal([]byte(output(t, bin, nil, filepath.Join(bin, "hactl"), "version", "-o", "json")), &is); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal([]byte(output(t, bin, nil, filepath.Join(bin, "hactl"), "version", "-o", "json")), &is))
 	tags := strings.Fields(output(t, root, nil, "git", "tag", "--points-at", "HEAD"))
 	if !strings.HasPrefix(is.Version, "v") || len(tags) == 0 && is.Commit != commit[:12] {
 		t.Errorf("hactl version: %+v, of commit %s, tags %q", is, commit, tags)

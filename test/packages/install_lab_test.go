@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -73,9 +74,7 @@ func (s site) on(some []*hosts.Host, script string) {
 		})
 	}
 	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, errors.Join(errs...))
 }
 
 func (s site) healthy(host string) {
@@ -124,27 +123,20 @@ func TestInstall(t *testing.T) {
 }
 
 func installed(t *testing.T, suite, now, next string) {
-	log, err := logging.New(t.Output(), logging.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
 	lab, err := hosts.Up(t.Context(), hosts.Config{
 		// needrestart is installed on every Ubuntu server. It restarts services that run an old
 		// program.
 		Hosts: 3, Suite: suite, Packages: []string{"apt", "needrestart"}, Logger: log,
 		Binds: []hosts.Bind{{Source: now, Target: "/srv/now"}, {Source: next, Target: "/srv/next"}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := lab.Sealed(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Sealed())
 	s := site{lab, t}
 
 	s.everywhere(install + "/srv/now/hactl_*.deb /srv/now/hactl-kube_*.deb")
@@ -183,9 +175,7 @@ func clusterOf(masters []*hosts.Host) []byte {
 func (s site) write(some []*hosts.Host, name string, data []byte, perm fs.FileMode) {
 	s.t.Helper()
 	for _, h := range some {
-		if err := h.WriteFile(s.t.Context(), name, data, perm); err != nil {
-			s.t.Fatal(err)
-		}
+		must.Do(s.t, h.WriteFile(s.t.Context(), name, data, perm))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -139,10 +140,7 @@ func boot(t *testing.T, cfg hosts.Config) site {
 	if t.Name() != "TestJourney" && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
 		cfg.Environment = append(cfg.Environment, hostcluster.RealTimers)
 	}
-	lab, err := hosts.Up(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lab := must.Get(hosts.Up(t.Context(), cfg))(t)
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
 		if t.Failed() {
@@ -331,9 +329,7 @@ func (j *journey) allIsBack(s site) {
 
 func (s site) ok(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, err)
 }
 
 func (s site) read(h *hosts.Host, name string) []byte {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // manual holds the commands that the lab's tests run, as the pages have them.
@@ -96,10 +98,7 @@ func commands(block string) (lines []string) {
 
 func readFile(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(filepath.Join("..", "..", name)))(t)
 	return string(text)
 }
 
@@ -132,10 +131,7 @@ func command(t *testing.T, page, pattern string) string {
 
 // This also tells an editor of the pages, without a lab, that a test no longer finds its command.
 func TestEveryCommandIsRun(t *testing.T) {
-	tests, err := filepath.Glob("*_lab_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	tests := must.Get(filepath.Glob("*_lab_test.go"))(t)
 	source := ""
 	for _, name := range tests {
 		source += readFile(t, filepath.Join("test", "packages", name))

@@ -10,6 +10,8 @@ import (
 
 	"golang.org/x/mod/modfile"
 	"golang.org/x/mod/zip"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // tracked is the path of a file in this repository.
@@ -24,10 +26,7 @@ func (f tracked) Open() (io.ReadCloser, error) { return os.Open(f.onDisk()) }
 // commit. It fails if a single file's name is not allowed in modules, or if go.mod has directives
 // that are only valid in a main module. (TestGoInstall does the whole installation.)
 func TestTheTreeIsAModule(t *testing.T) {
-	names, err := exec.CommandContext(t.Context(), "git", "-C", filepath.Join("..", ".."), "ls-files", "-z").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	names := must.Get(exec.CommandContext(t.Context(), "git", "-C", filepath.Join("..", ".."), "ls-files", "-z").Output())(t)
 	var all []zip.File
 	for name := range strings.SplitSeq(strings.TrimRight(string(names), "\x00"), "\x00") {
 		if _, err := tracked(name).Lstat(); err == nil { // ignore files that are about to be removed
@@ -42,14 +41,8 @@ func TestTheTreeIsAModule(t *testing.T) {
 		t.Errorf("only %d files seen", len(checked.Valid))
 	}
 
-	text, err := os.ReadFile(tracked("go.mod").onDisk())
-	if err != nil {
-		t.Fatal(err)
-	}
-	mod, err := modfile.Parse("go.mod", text, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(tracked("go.mod").onDisk()))(t)
+	mod := must.Get(modfile.Parse("go.mod", text, nil))(t)
 	if len(mod.Replace)+len(mod.Exclude) > 0 {
 		t.Error("go.mod has replace or exclude lines, with which go install refuses")
 	}

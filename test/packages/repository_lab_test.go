@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -26,9 +27,7 @@ func signedRepository(t *testing.T) string {
 	root, out := clone(t), t.TempDir()
 	output(t, root, nil, "deploy/vagrant/lxc/packages", "apt-utils", "createrepo-c", "gpg", "gpg-agent", "rpm", "shellcheck")
 	home := t.TempDir()
-	if err := os.Chmod(home, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chmod(home, 0o700))
 	t.Cleanup(func() { _ = exec.Command("gpgconf", "--homedir", home, "--kill", "gpg-agent").Run() })
 	env := []string{"GNUPGHOME=" + home}
 	output(t, root, env, "gpg", "--batch", "--passphrase", "", "--quick-generate-key", "test@example.com", "rsa3072", "sign", "never")
@@ -45,17 +44,13 @@ func TestRepositories(t *testing.T) {
 		Hosts: 1, Packages: []string{"apt", "curl", "dnf", "gpg", "python3", "rpm"},
 		Binds: []hosts.Bind{{Source: signedRepository(t), Target: "/srv/signed"}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
 		}
 	})
-	if err := lab.Sealed(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lab.Sealed())
 	s := site{lab, t}
 	s.must("m1", "rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*prox*; cp -r /srv/signed /srv/www && "+
 		"systemd-run python3 -m http.server --bind 127.0.0.1 --directory /srv/www 8080")

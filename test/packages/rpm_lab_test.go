@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -17,9 +18,7 @@ import (
 // it. The hosts are Debian with rpm, which knows nothing else there.
 func TestUpgradeByRPM(t *testing.T) {
 	kube, _, err := programs.Find(t.Context(), programs.Kube)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	rpms := func(root string) string {
 		dir := t.TempDir()
 		output(t, filepath.Join(root, "deploy", "packages"), nil, "go", "run", ".", "-out", dir, "-formats", "rpm", "-arch", runtime.GOARCH, "-only", "hactl")
@@ -29,9 +28,7 @@ func TestUpgradeByRPM(t *testing.T) {
 		Hosts: 3, Packages: []string{"rpm"},
 		Binds: []hosts.Bind{{Source: rpms(clone(t)), Target: "/srv/now"}, {Source: rpms(nextRelease(t)), Target: "/srv/next"}, {Source: kube, Target: "/srv/kube"}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)

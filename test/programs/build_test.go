@@ -15,16 +15,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/binaries/progress"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestFindBuildsOnce(t *testing.T) {
 	set := tiny(t)
 	s, out := newStore(t, Config{Progress: progress.Printer{Every: time.Nanosecond}})
-	dir, err := s.Find(t.Context(), set)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(s.Find(t.Context(), set))(t)
 	if err := out.wants("building tiny v0.1.2 from source, once: first, second", "first (1 of 2): built", "second (2 of 2): built", "is ready in "+dir); err != nil {
 		t.Error(err)
 	}
@@ -54,10 +52,7 @@ func TestTheKeyCoversWhatDecidesTheResult(t *testing.T) {
 	seen := map[string]string{}
 	note := func(what string, set Set) {
 		t.Helper()
-		dir, err := s.Where(t.Context(), set)
-		if err != nil {
-			t.Fatal(err)
-		}
+		dir := must.Get(s.Where(t.Context(), set))(t)
 		if other, ok := seen[dir]; ok {
 			t.Errorf("%s and %s share the folder %s", what, other, dir)
 		}
@@ -90,10 +85,7 @@ func TestTheKeyCoversWhatDecidesTheResult(t *testing.T) {
 func TestDamagedProgramsAreBuiltAgain(t *testing.T) {
 	set := tiny(t)
 	s, out := newStore(t, Config{})
-	dir, err := s.Find(t.Context(), set)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(s.Find(t.Context(), set))(t)
 	for _, c := range []struct {
 		name, says string
 		damage     func() error
@@ -105,9 +97,7 @@ func TestDamagedProgramsAreBuiltAgain(t *testing.T) {
 		{"bad manifest", "manifest.json: ", func() error { return os.Truncate(filepath.Join(dir, manifestFile), 5) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			if err := c.damage(); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, c.damage())
 			again, err := s.Find(t.Context(), set)
 			if err != nil || again != dir {
 				t.Fatalf("%s, %v", again, err)
@@ -207,13 +197,8 @@ func fakeGo(t *testing.T, script string) string {
 func TestASecondBuildWaits(t *testing.T) {
 	set := tiny(t)
 	s, out := newStore(t, Config{})
-	if err := os.MkdirAll(s.cfg.Cache, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	unlock, err := s.lock(t.Context(), "something long")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(s.cfg.Cache, 0o755))
+	unlock := must.Get(s.lock(t.Context(), "something long"))(t)
 	built := make(chan error, 1)
 	go func() {
 		_, err := s.Find(t.Context(), set)
@@ -239,13 +224,8 @@ func TestASecondBuildWaits(t *testing.T) {
 func TestWaitingEndsWithTheContext(t *testing.T) {
 	set := tiny(t)
 	s, out := newStore(t, Config{})
-	if err := os.MkdirAll(s.cfg.Cache, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	unlock, err := s.lock(t.Context(), "something long")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(s.cfg.Cache, 0o755))
+	unlock := must.Get(s.lock(t.Context(), "something long"))(t)
 	defer unlock()
 	ctx, cancel := context.WithCancel(t.Context())
 	built := make(chan error, 1)
@@ -332,9 +312,7 @@ wait`), Progress: progress.Printer{Every: time.Nanosecond}})
 		t.Error(err)
 	}
 	unlock, err := s.lock(t.Context(), "next")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	unlock()
 }
 
@@ -344,9 +322,7 @@ func TestLeftoversAreRemoved(t *testing.T) {
 	s, _ := newStore(t, Config{})
 	left := filepath.Join(s.cfg.Cache, "kube", ".new-123")
 	write(t, filepath.Join(left, "kube-apiserver"), "half", 0o755)
-	if _, err := s.Find(t.Context(), set); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Find(t.Context(), set))(t)
 	if _, err := os.Stat(left); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("%s is still there: %v", left, err)
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // mirror serves program under every name, with the checksum of summed; "": it has nothing.
@@ -51,9 +52,7 @@ func TestRelease(t *testing.T) {
 				}
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			srv.Close() // from now on, the cache is enough
 			if again, err := s.Find(t.Context(), set); err != nil || again != dir {
 				t.Errorf("again: %s, %v", again, err)

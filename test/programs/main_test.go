@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // screen is a stderr that a test can read while others write.
@@ -59,24 +61,15 @@ func newStore(t *testing.T, cfg Config) (*Store, *screen) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = env()
 	}
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(cfg))(t)
 	return s, out
 }
 
 func write(t *testing.T, path, content string, perm os.FileMode) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), perm); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(path, perm); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must.Do(t, os.WriteFile(path, []byte(content), perm))
+	must.Do(t, os.Chmod(path, perm))
 }
 
 // tiny is a set of two programs in a module without dependencies.

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/mod/modfile"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestPatchesReachTheProgram(t *testing.T) {
@@ -21,10 +23,7 @@ func TestPatchesReachTheProgram(t *testing.T) {
 		{Module: "example.com/library", File: "added.go", New: "package library\n\nconst added = \"new\"\n"},
 	}}
 	s, _ := newStore(t, Config{})
-	built, err := s.Find(t.Context(), set)
-	if err != nil {
-		t.Fatal(err)
-	}
+	built := must.Get(s.Find(t.Context(), set))(t)
 	if said, err := exec.Command(filepath.Join(built, "user")).CombinedOutput(); err != nil || string(said) != "new\n" {
 		t.Errorf("it says %q: %v", said, err)
 	}
@@ -39,18 +38,9 @@ func TestPatchesReachTheProgram(t *testing.T) {
 // One other version of a basic module would compile most of Kubernetes' libraries a second time.
 func TestAddonsShareKubesVersions(t *testing.T) {
 	versions := func(of func(string) (Set, error)) map[string]string {
-		set, err := of(filepath.Join("..", ".."))
-		if err != nil {
-			t.Fatal(err)
-		}
-		data, err := os.ReadFile(filepath.Join(set.Module, "go.mod"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		mod, err := modfile.Parse("go.mod", data, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		set := must.Get(of(filepath.Join("..", "..")))(t)
+		data := must.Get(os.ReadFile(filepath.Join(set.Module, "go.mod")))(t)
+		mod := must.Get(modfile.Parse("go.mod", data, nil))(t)
 		all := map[string]string{}
 		for _, r := range mod.Require {
 			all[r.Mod.Path] = r.Mod.Version

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func script(said string) string { return "#!/bin/sh\necho '" + said + "'\n" }
@@ -65,9 +66,7 @@ func TestLink(t *testing.T) {
 	dir := t.TempDir()
 	link := filepath.Join(dir, "bin", "kube")
 	for _, to := range []string{"/some/where", "/some/where", "/else/where"} {
-		if err := Link(link, to); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Link(link, to))
 		if got, err := os.Readlink(link); err != nil || got != to {
 			t.Errorf("leads to %s, %v; want %s", got, err, to)
 		}

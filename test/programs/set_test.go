@@ -6,14 +6,12 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each set can be made from its module in this repository, which pins the version.
 func TestTheRepositorysSets(t *testing.T) {
-	root, err := FindRoot(".")
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := must.Get(FindRoot("."))(t)
 	for _, c := range []struct {
 		make     func(string) (Set, error)
 		programs string
@@ -48,14 +46,8 @@ func TestTheRepositorysSets(t *testing.T) {
 
 // The release that is built is the default version of the configuration.
 func TestPinnedVersionIsTheDefault(t *testing.T) {
-	root, err := FindRoot(".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	set, err := Kube(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	root := must.Get(FindRoot("."))(t)
+	set := must.Get(Kube(root))(t)
 	if want := config.DefaultV1().Kubernetes.Version; set.Version != want {
 		t.Errorf("kube/go.mod pins %s, the configuration defaults to %s", set.Version, want)
 	}
@@ -64,10 +56,7 @@ func TestPinnedVersionIsTheDefault(t *testing.T) {
 func TestKubeIsStampedLikeARelease(t *testing.T) {
 	root := t.TempDir()
 	write(t, filepath.Join(root, "kube", "go.mod"), "module m\n\nrequire (\n\tk8s.io/api v0.0.0\n\tk8s.io/kubernetes v1.35.4 // indirect\n)\n", 0o644)
-	set, err := Kube(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := must.Get(Kube(root))(t)
 	if set.Version != "v1.35.4" {
 		t.Errorf("version %s", set.Version)
 	}

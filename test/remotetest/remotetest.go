@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const ssh = `#!/bin/sh
@@ -40,9 +42,7 @@ func FakeSSH(t testing.TB) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	for name, text := range map[string]string{"ssh": ssh, "sudo": sudo, "id": id} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
 	}
 	t.Setenv("PATH", dir+string(os.PathListSeparator)+os.Getenv("PATH"))
 	return dir

@@ -57,21 +57,14 @@ func module(t *testing.T) (dir string, tests []test) {
 	} {
 		write(t, filepath.Join(dir, name), text)
 	}
-	tests, err := find(t.Context(), dir, "long", "", []string{"./..."})
-	if err != nil {
-		t.Fatal(err)
-	}
+	tests = must.Get(find(t.Context(), dir, "long", "", []string{"./..."}))(t)
 	return dir, tests
 }
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must.Do(t, os.WriteFile(path, []byte(text), 0o644))
 }
 
 // printed is a suite's output. It calls stop when a test has passed.
@@ -138,14 +131,10 @@ func TestDueTestsAreListedWithTheirLastTimes(t *testing.T) {
 	s := &suite{record: record{dir: t.TempDir()}, out: out}
 	for _, test := range tests[:2] {
 		must.Get(s.record.log(test))(t).Close()
-		if err := s.record.pass(test, time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, s.record.pass(test, time.Minute))
 	}
 	s.record.keys = map[test]string{tests[1]: "other"}
-	if err := s.listDue(tests); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.listDue(tests))
 	out.has(t, `^due +a +TestChanged +last took 1m0s\ndue +a +TestNew +no time yet\n2 of 3 tests are due; 1 of them have run before, in 1m0s`)
 }
 

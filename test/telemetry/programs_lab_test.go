@@ -23,6 +23,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -31,9 +32,7 @@ const patience = 10 * time.Minute
 
 func ok(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 // workload returns the pod of an add-on's workload, and the files in the ConfigMap of the same name.

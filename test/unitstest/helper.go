@@ -14,6 +14,7 @@ import (
 	"github.com/coreos/go-systemd/v22/daemon"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 const helperArg = "workloadtest-helper"
@@ -31,10 +32,7 @@ const helperArg = "workloadtest-helper"
 //	-say S         print S to standard output
 func Unit(tb testing.TB, name string, flags ...string) units.Unit {
 	tb.Helper()
-	exe, err := os.Executable()
-	if err != nil {
-		tb.Fatal(err)
-	}
+	exe := must.Get(os.Executable())(tb)
 	return units.Unit{
 		Name: name, Description: "test unit " + name,
 		Exec:        append([]string{exe, helperArg}, flags...),

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -54,9 +55,7 @@ func missedWatchdog(t *testing.T, f Factory) {
 	before := await(t, m, "u", "active", active)
 	pids := append(children(t, before.MainPID), before.MainPID)
 	// It stops pinging; its child does not.
-	if err := syscall.Kill(before.MainPID, syscall.SIGUSR1); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(before.MainPID, syscall.SIGUSR1))
 	s := await(t, m, "u", "active again", activeAgain(before))
 	if s.LastExit != "watchdog" || s.Restarts != 1 {
 		t.Errorf("after a missed watchdog: %+v; want that as the reason, and 1 restart", s)

@@ -10,14 +10,13 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/kubemirror"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestRun(t *testing.T) {
 	ready := t.TempDir()
 	for _, name := range []string{"kwok", "kwok-stages", "informer"} {
-		if err := os.WriteFile(filepath.Join(ready, name), []byte("#!/bin/sh\necho kwok version v0.8.0\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(ready, name), []byte("#!/bin/sh\necho kwok version v0.8.0\n"), 0o755))
 	}
 	link := filepath.Join(t.TempDir(), "bin", "kwok")
 	getenv := func(key string) string {
@@ -63,9 +62,7 @@ func TestRun(t *testing.T) {
 func TestDownload(t *testing.T) {
 	ok := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	mirror, err := kubemirror.Start(nil)
 	ok(err)

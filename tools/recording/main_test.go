@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTranscript(t *testing.T) {
@@ -34,9 +36,7 @@ func TestPictureHasTheText(t *testing.T) {
 	var svg struct {
 		Lines []string `xml:"text"`
 	}
-	if err := xml.Unmarshal([]byte(picture("$ a && b\n<h1>\n"+strings.Repeat("ä", columns+1)+"\n")), &svg); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, xml.Unmarshal([]byte(picture("$ a && b\n<h1>\n"+strings.Repeat("ä", columns+1)+"\n")), &svg))
 	if want := []string{"$ a && b", "<h1>", strings.Repeat("ä", columns-1) + "…"}; !slices.Equal(svg.Lines, want) {
 		t.Errorf("it has %q, want %q", svg.Lines, want)
 	}
@@ -44,10 +44,7 @@ func TestPictureHasTheText(t *testing.T) {
 
 func TestThePictureIsThatOfTheTranscript(t *testing.T) {
 	read := func(name string) string {
-		text, err := os.ReadFile("../../" + name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(os.ReadFile("../../" + name))(t)
 		return string(text)
 	}
 	if read(pictureFile) != picture(read(transcriptFile)) {

@@ -549,10 +549,7 @@ func TestTheMastersListIsKnown(t *testing.T) {
 	}))
 	defer server.Close()
 	ca := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	api, err := apiclient.New(apiclient.Config{Server: server.URL, CA: ca})
-	if err != nil {
-		t.Fatal(err)
-	}
+	api := must.Get(apiclient.New(apiclient.Config{Server: server.URL, CA: ca}))(t)
 	defer api.Close()
 	if err := joining.Publish(t.Context(), api, config.Default(), joining.CA{Trusted: ca, Signer: ca}); err != nil || !strings.HasPrefix(list, joining.Mark) {
 		t.Errorf("%v, %q; want it to begin with %q", err, list, joining.Mark)

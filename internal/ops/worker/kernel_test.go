@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -26,9 +27,7 @@ func newKernel(t *testing.T) layout.Layout {
 	for key, value := range freshSysctls {
 		errs = append(errs, atomicfile.MkdirWrite(procFile(l, key), []byte(value+"\n"), 0o644, 0o755))
 	}
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(errs...))
 	return l
 }
 
@@ -54,9 +53,7 @@ func TestSysctlsAreAppliedAndUndone(t *testing.T) {
 	if got := sysctlsOf(l); !maps.Equal(got, sysctls{forwardIPv4: "1", forwardIPv6: "1", bridgeIPv4: "1", bridgeIPv6: "1", uplinkRA: "2", ownRA: "2", podRA: "1"}) {
 		t.Errorf("as a node: %v", got)
 	}
-	if err := errors.Join(os.WriteFile(procFile(l, ownRA), []byte("0\n"), 0o644), undoSysctls(l, before)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(procFile(l, ownRA), []byte("0\n"), 0o644), undoSysctls(l, before)))
 	want := maps.Clone(freshSysctls)
 	want[ownRA] = "0" // the administrator's
 	if _, err := os.Stat(l.Under(sysctlFile)); err == nil || !maps.Equal(sysctlsOf(l), want) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // exported has the forms that kubeadm writes into the ConfigMap, and one of each other type.
@@ -71,9 +72,7 @@ func TestValuesThatStopTheKubeletAreRefused(t *testing.T) {
 		"apiVersion: v1":                       "its apiVersion is v1",
 		"kind: {a: b}":                         "its kind is",
 	} {
-		if err := atomicfile.MkdirWrite(OwnSettings(l), []byte(text), 0o644, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(OwnSettings(l), []byte(text), 0o644, 0o755))
 		_, ofMachine := readOwn(l)
 		_, ofCluster := kubeletConfiguration([]byte(text), machine{}, nil)
 		if !strings.Contains(fmt.Sprint(ofMachine), want) || !strings.Contains(fmt.Sprint(ofCluster), want) {

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEvictionThresholds(t *testing.T) {
@@ -21,9 +23,7 @@ func TestEvictionThresholds(t *testing.T) {
 		"evictionHard: {memory.available: '0'}":     "0% for none",
 	} {
 		own, err := decodeSettings([]byte(text))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		_, err = kubeletConfiguration([]byte("evictionSoftGracePeriod: {memory.available: 1m}"), machine{}, own)
 		if got := fmt.Sprint(lostThresholds(own), err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKubeletConfiguration(t *testing.T) {
@@ -22,9 +23,7 @@ func TestKubeletConfiguration(t *testing.T) {
 		t.Fatalf("%v\n%s", err, text)
 	}
 	var got, want object
-	if err := yaml.Unmarshal(text, &got); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal(text, &got))
 	if err := yaml.Unmarshal([]byte(`
 authentication: {anonymous: {enabled: false}, webhook: {enabled: true, cacheTTL: 1m}}
 cgroupDriver: cgroupfs
@@ -49,16 +48,12 @@ func TestOwnSettings(t *testing.T) {
 	if own, err := readOwn(l); err != nil || own != nil {
 		t.Errorf("without a file: %v, %v", own, err)
 	}
-	if err := os.MkdirAll(filepath.Dir(OwnSettings(l)), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(OwnSettings(l)), 0o755))
 	for text, words := range map[string]string{
 		"maxPods: 5": "", "kind: KubeletConfiguration\nmaxPods: 5": "", "kind: Pod": "its kind is Pod", "maxPods: [": "kubelet.yaml", "a: 1\na: 2": "already set",
 		"logging:\n\tformat: json": "line 2 has a tab", "a: 1\nmaxPods:\u00a05": "line 2 has a tab or a no-break space", "```yaml\nmaxPods: 5": "line 1 is Markdown's",
 	} {
-		if err := os.WriteFile(OwnSettings(l), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(OwnSettings(l), []byte(text), 0o644))
 		own, err := readOwn(l)
 		if words == "" && (err != nil || own["maxPods"] == nil) || words != "" && (err == nil || !strings.Contains(err.Error(), words)) {
 			t.Errorf("%q: %v, %v", text, own, err)
@@ -105,12 +100,8 @@ func TestResolvConf(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	write := func(path, text string) {
 		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(l.Under(path)), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(l.Under(path), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.MkdirAll(filepath.Dir(l.Under(path)), 0o755))
+		must.Do(t, os.WriteFile(l.Under(path), []byte(text), 0o644))
 	}
 	write("/etc/resolv.conf", "nameserver 127.0.0.53\n")
 	if got := resolvConf(l); got != "" {
@@ -171,9 +162,7 @@ func TestWhichPodsMove(t *testing.T) {
 		`{"status": {"phase": "Succeeded"}}`:                                                          false,
 	} {
 		var p drain.Pod
-		if err := yaml.Unmarshal([]byte(text), &p); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, yaml.Unmarshal([]byte(text), &p))
 		if p.Moves() != want {
 			t.Errorf("%s moves: %v", text, !want)
 		}

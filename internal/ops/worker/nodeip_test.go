@@ -5,6 +5,8 @@ import (
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestChooseNodeIPs(t *testing.T) {
@@ -30,10 +32,7 @@ func TestChooseNodeIPs(t *testing.T) {
 		{"192.0.2.5", []netip.Prefix{four, six}, "eth0, which has 192.0.2.5, has no address of the other family"},
 		{"10.0.0.22", []netip.Prefix{four}, "10.0.0.22 is not an address of this machine"},
 	} {
-		given, err := parseNodeIPs(c.given)
-		if err != nil {
-			t.Fatal(err)
-		}
+		given := must.Get(parseNodeIPs(c.given))(t)
 		chosen, iface, err := chooseNodeIPs(own, given, c.ranges)
 		if got := fmt.Sprint(chosen, " ", iface, " ", err); !strings.Contains(got, c.want) {
 			t.Errorf("%s for %v: %s, want %s", c.given, c.ranges, got, c.want)

@@ -10,13 +10,11 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestANodeKeepsItsNameIfTheHostIsRenamed(t *testing.T) {
-	host, err := nameOf("", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	host := must.Get(nameOf("", ""))(t)
 	for node, restarts := range map[string]bool{host: false, "renamed-" + host: true} {
 		w := newWhole(t)
 		r := &run{cfg: w.cfg, kubelet: "/k", record: Record{Node: node}}

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/worker/containerd"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -286,9 +287,7 @@ func TestReservation(t *testing.T) {
 		}
 	}
 	l := layout.Layout{Root: t.TempDir()}
-	if err := atomicfile.MkdirWrite(OwnSettings(l), []byte("kubeReserved: {memory: 3Gi}"), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(OwnSettings(l), []byte("kubeReserved: {memory: 3Gi}"), 0o644, 0o755))
 	for c, want := range map[*config.Cluster]int64{config.DefaultV1(): 3 << 30, config.Default(): 0} {
 		if got, err := (OnMaster{Layout: l}).Reserved(c); err != nil || got != want {
 			t.Errorf("%s: %d, %v", c.APIVersion, got, err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestUsersShutdownSettingsReplaceOursAsAWhole(t *testing.T) {
@@ -37,10 +38,7 @@ func TestOnlyItsOwnFieldMakesAShutdownEndPods(t *testing.T) {
 	for fields, want := range map[string]time.Duration{
 		"": 0, "nodeFailover: evict": 0, "nodeFailover: fence": 0, "nodeFailover: off, kubernetes: {shutdownGracePeriod: 20s}": 20 * time.Second,
 	} {
-		c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], "+fields+"}"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], "+fields+"}")))(t)
 		if s := joining.SettingsOf(c); s.ShutdownGrace != want || s.Graceful != (want > 0) {
 			t.Errorf("%s: %+v", fields, s)
 		}

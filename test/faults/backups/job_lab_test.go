@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -28,19 +29,14 @@ func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 func master(t *testing.T, root string, b config.Backup) (*job.Job, job.Config, *etcdtest.Cluster) {
 	t.Helper()
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
-	book, err := ledger.New(etcd.Client(), make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book := must.Get(ledger.New(etcd.Client(), make([]byte, 32), "prod"))(t)
 	cfg := job.Config{
 		Cluster: config.Default(), Layout: layout.Layout{Root: root}, Master: "m1", Ledger: book,
 		Admin: etcdadmin.New(etcdadmin.Config{Endpoints: etcd.Endpoints()}),
 		Files: func() (map[string][]byte, error) { return nil, nil },
 	}
 	cfg.Cluster.Name, cfg.Cluster.Etcd.Backup = "prod", b
-	if err := cfg.Layout.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cfg.Layout.MkdirAll())
 	return job.New(cfg), cfg, etcd
 }
 
@@ -49,9 +45,7 @@ func fill(t *testing.T, etcd *etcdtest.Cluster, size int) {
 	t.Helper()
 	client := etcd.Client()
 	for i, data := range slices.Collect(slices.Chunk(noise(size<<20), 1<<20)) {
-		if _, err := client.Put(t.Context(), fmt.Sprint(i), string(data)); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(client.Put(t.Context(), fmt.Sprint(i), string(data)))(t)
 	}
 }
 
@@ -59,9 +53,7 @@ func fill(t *testing.T, etcd *etcdtest.Cluster, size int) {
 func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	disk := t.TempDir()
-	if err := syscall.Mount("tmpfs", disk, "tmpfs", 0, "size="+size); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Mount("tmpfs", disk, "tmpfs", 0, "size="+size))
 	t.Cleanup(func() {
 		if err := syscall.Unmount(disk, 0); err != nil {
 			t.Error(err)

@@ -22,6 +22,7 @@ import (
 	masters "github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // narrow forwards connections to a server, and can cut one of them after a given amount of data.
@@ -34,10 +35,7 @@ type narrow struct {
 
 func narrowed(t *testing.T, server string) *narrow {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	n := &narrow{address: l.Addr().String()}
 	var all sync.WaitGroup
 	all.Go(func() {
@@ -106,9 +104,7 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 	if err == nil {
 		_, err = masters.EnsureSecrets(cfg.Layout, cfg.Cluster)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	cfg.Files = func() (map[string][]byte, error) { return masters.BackupFiles(cfg.Layout, cfg.Cluster) }
 	fill(t, etcd, 40)
 	saved, err := job.New(cfg).Save(t.Context())
@@ -161,9 +157,7 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 	})
 	refused("the backup vanishes", "curl -I")
 	refused("it is gone", "hactl backup ls")
-	if err := os.Rename(away, object); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(away, object))
 	works("the backup is back")
 }
 
@@ -180,8 +174,6 @@ func files(t *testing.T, dir string) string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return b.String()
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // large is the size of a whole backup, which needs more than one part of an upload.
@@ -60,15 +61,10 @@ func TestS3(t *testing.T) {
 	p := s.place("größe und mehr/prod", nil)
 	s.holds(p)
 	for _, n := range []int{1, 3, 2} {
-		if err := put(t.Context(), p, n, data[len(data)-(n-1)*65<<20-648:]); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, put(t.Context(), p, n, data[len(data)-(n-1)*65<<20-648:]))
 	}
 	s.holds(p, 3, 2, 1)
-	r, err := p.Open(t.Context(), name(2))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(p.Open(t.Context(), name(2)))(t)
 	if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, data[len(data)-65<<20-648:]) {
 		t.Errorf("read %d bytes, %v", len(got), err)
 	}
@@ -100,15 +96,11 @@ func TestS3(t *testing.T) {
 func TestS3Many(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	folder := filepath.Join(s.folder, bucketName, "prod")
-	if err := os.Mkdir(folder, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Mkdir(folder, 0o755))
 	var want []int
 	for n := 2500; n > 0; n-- {
 		want = append(want, n)
-		if err := os.WriteFile(filepath.Join(folder, name(n)), make([]byte, 136), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(folder, name(n)), make([]byte, 136), 0o600))
 	}
 	s.holds(s.place("prod", nil), want...)
 }
@@ -117,13 +109,9 @@ func TestS3Many(t *testing.T) {
 func TestS3Refuses(t *testing.T) {
 	s := startServer(t, t.TempDir())
 	other := filepath.Join(t.TempDir(), "credentials")
-	if err := os.WriteFile(other, []byte("[default]\naws_access_key_id = hactl\naws_secret_access_key = wrong\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(other, []byte("[default]\naws_access_key_id = hactl\naws_secret_access_key = wrong\n"), 0o600))
 	stranger := filepath.Join(t.TempDir(), "credentials")
-	if err := os.WriteFile(stranger, []byte("[default]\naws_access_key_id = nobody\naws_secret_access_key = wrong\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(stranger, []byte("[default]\naws_access_key_id = nobody\naws_secret_access_key = wrong\n"), 0o600))
 	for _, c := range []struct {
 		name, hint string
 		place      backup.Target
@@ -133,10 +121,7 @@ func TestS3Refuses(t *testing.T) {
 		{"unknown CA", "caFile", s.place("prod", func(o *backup.S3) { o.CAFile = "" })},
 		{"plain HTTP", "curl -I", s.place("prod", func(o *backup.S3) { o.Endpoint = "http://" + s.address })},
 		{"no bucket", "create the bucket", func() backup.Target {
-			p, err := backup.NewTarget("s3://elsewhere/prod", backup.Options{S3: s.options()})
-			if err != nil {
-				t.Fatal(err)
-			}
+			p := must.Get(backup.NewTarget("s3://elsewhere/prod", backup.Options{S3: s.options()}))(t)
 			return p
 		}()},
 	} {
@@ -172,9 +157,7 @@ func TestS3CutOff(t *testing.T) {
 	disk := smallDisk(t, "200m")
 	s := startServer(t, disk)
 	p, data := s.place("prod", nil), noise(large)
-	if err := put(t.Context(), p, 1, data[:648]); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, put(t.Context(), p, 1, data[:648]))
 	ctx, cancel := context.WithCancelCause(t.Context())
 	stop := errors.New("asked to stop")
 	err := p.Put(ctx, name(2), &cutter{bytes.NewReader(data), 100 << 20, func() { cancel(stop) }}, large)
@@ -205,11 +188,7 @@ func TestS3CutOff(t *testing.T) {
 		t.Fatalf("uploads %v, %v", uploads, err)
 	}
 	old := time.Now().Add(-25 * time.Hour)
-	if err := os.Chtimes(uploads[0], old, old); err != nil {
-		t.Fatal(err)
-	}
-	if err := put(t.Context(), p, 5, data[:648]); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chtimes(uploads[0], old, old))
+	must.Do(t, put(t.Context(), p, 5, data[:648]))
 	s.holds(p, 5, 1)
 }

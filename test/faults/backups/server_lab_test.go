@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -40,31 +41,17 @@ type server struct {
 func startServer(t *testing.T, folder string) *server {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), programs.S3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	l := layout.Layout{Root: t.TempDir()}
 	keys, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "s3"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := keys.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "s3", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	must.Get(keys.EnsureCAs())(t)
+	must.Get(keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "s3", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	port, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	s := &server{t: t, program: filepath.Join(dir, "versitygw"), folder: folder, pki: l.PKI(), address: port.Addr().String()}
-	if err := port.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(filepath.Join(folder, bucketName), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, port.Close())
+	must.Do(t, os.MkdirAll(filepath.Join(folder, bucketName), 0o755))
 	t.Cleanup(func() {
 		s.kill()
 		if t.Failed() {
@@ -82,9 +69,7 @@ func (s *server) start() {
 	s.process.Env = []string{"ROOT_ACCESS_KEY=" + accessKey, "ROOT_SECRET_KEY=" + secretKey, "HOME=" + s.t.TempDir()}
 	s.process.Stdout, s.process.Stderr = &s.log, &s.log
 	s.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := s.process.Start(); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, s.process.Start())
 	testwait.For(s.t, "the S3 server", patience, func() error {
 		conn, err := net.DialTimeout("tcp", s.address, time.Second)
 		if err != nil {
@@ -98,9 +83,7 @@ func (s *server) start() {
 // attributes.
 func (s *server) sidecar() string {
 	dir := s.pki + ".sidecar"
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, os.MkdirAll(dir, 0o755))
 	return dir
 }
 
@@ -113,18 +96,14 @@ func (s *server) kill() {
 
 func (s *server) signal(sig syscall.Signal) {
 	s.t.Helper()
-	if err := s.process.Process.Signal(sig); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, s.process.Process.Signal(sig))
 }
 
 // options returns a configuration with every setting for the server.
 func (s *server) options() backup.S3 {
 	file := filepath.Join(s.t.TempDir(), "credentials")
 	text := fmt.Sprintf("[default]\naws_access_key_id = %s\naws_secret_access_key = %s\n", accessKey, secretKey)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, os.WriteFile(file, []byte(text), 0o600))
 	return backup.S3{
 		Endpoint: "https://" + s.address, Region: "eu-lab-1", CAFile: filepath.Join(s.pki, "ca.crt"), PathStyle: true, CredentialsFile: file,
 	}
@@ -136,9 +115,6 @@ func (s *server) place(prefix string, change func(*backup.S3)) backup.Target {
 	if change != nil {
 		change(&o)
 	}
-	place, err := backup.NewTarget("s3://"+bucketName+"/"+prefix, backup.Options{S3: o})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	place := must.Get(backup.NewTarget("s3://"+bucketName+"/"+prefix, backup.Options{S3: o}))(s.t)
 	return place
 }

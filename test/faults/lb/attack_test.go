@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -235,22 +236,14 @@ type attacker struct {
 // priority: real attackers use their own machines, and the test is about the balancer.
 func (a attack) start(t *testing.T) *attacker {
 	t.Helper()
-	spec, err := json.Marshal(a)
-	if err != nil {
-		t.Fatal(err)
-	}
+	spec := must.Get(json.Marshal(a))(t)
 	self, err1 := os.Executable()
 	inR, inW, err2 := os.Pipe()
 	outR, outW, err3 := os.Pipe()
 	nice, err4 := exec.LookPath("nice")
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2, err3, err4))
 	x := &attacker{attack: a, stdin: inW, lines: bufio.NewScanner(outR)}
-	x.proc, err = process.Start(process.Config{Path: nice, Args: []string{"-n", "19", self}, Env: append(os.Environ(), attackEnv+"="+string(spec)), Stdin: inR, Stdout: outW, Stderr: os.Stderr})
-	if err != nil {
-		t.Fatal(err)
-	}
+	x.proc = must.Get(process.Start(process.Config{Path: nice, Args: []string{"-n", "19", self}, Env: append(os.Environ(), attackEnv+"="+string(spec)), Stdin: inR, Stdout: outW, Stderr: os.Stderr}))(t)
 	_, _ = inR.Close(), outW.Close()
 	t.Cleanup(func() {
 		_ = x.proc.Kill()
@@ -305,9 +298,7 @@ func TestAttacks(t *testing.T) {
 func fitting(t *testing.T, want int) int {
 	t.Helper()
 	var lim syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim))
 	n := min(want, 2*(int(min(lim.Max, 1<<20))-200))
 	t.Logf("%d silent connections from two processes (limit of open files: %d each)", n, lim.Max)
 	return n

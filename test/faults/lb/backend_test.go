@@ -15,6 +15,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // mode is the behaviour of a fake API server.
@@ -59,10 +61,7 @@ func (f *fakeAPI) is(m mode) bool { return mode(f.mode.Load()) == m }
 
 func (f *fakeAPI) serve(t *testing.T, cert tls.Certificate) {
 	t.Helper()
-	ln, err := net.Listen("tcp", f.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", f.addr))(t)
 	mux := http.NewServeMux()
 	answer := func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") }
 	mux.HandleFunc("/readyz", answer)

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -73,9 +74,7 @@ func (b *balancer) run(t *testing.T, path string, args ...string) {
 		t.Fatal(err)
 	}
 	b.proc, err = process.Start(process.Config{Path: path, Args: args, Stdout: b.log, Stderr: b.log, KeepGroup: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		_ = b.proc.SignalTree(syscall.SIGKILL)
 		b.proc.Wait()
@@ -107,10 +106,7 @@ func (b *balancer) status(t *testing.T) (lb.Status, error) {
 
 func (b *balancer) mustStatus(t *testing.T) lb.Status {
 	t.Helper()
-	s, err := b.status(t)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(b.status(t))(t)
 	return s
 }
 
@@ -149,16 +145,10 @@ func (b *balancer) until(t *testing.T, address string, want pool.State) {
 // rss returns how much memory the balancer uses, in bytes, without its program file.
 func (b *balancer) rss(t *testing.T) int {
 	t.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", b.proc.PID()))
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(fmt.Sprintf("/proc/%d/status", b.proc.PID())))(t)
 	for line := range strings.Lines(string(data)) {
 		if rest, ok := strings.CutPrefix(line, "RssAnon:"); ok {
-			n, err := strconv.Atoi(strings.Fields(rest)[0])
-			if err != nil {
-				t.Fatal(err)
-			}
+			n := must.Get(strconv.Atoi(strings.Fields(rest)[0]))(t)
 			return n << 10
 		}
 	}
@@ -200,9 +190,7 @@ func startHAProxy(t *testing.T, backends []string) *balancer {
 		fmt.Fprintf(&servers, " server s%d %s\n", i+1, a)
 	}
 	file := filepath.Join(t.TempDir(), "haproxy.cfg")
-	if err := os.WriteFile(file, fmt.Appendf(nil, guide, b.addr, servers.String(), b.statsSocket), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, fmt.Appendf(nil, guide, b.addr, servers.String(), b.statsSocket), 0o600))
 	b.run(t, path, "-db", "-q", "-f", file)
 	return b
 }

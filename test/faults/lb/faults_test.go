@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -191,9 +192,7 @@ func (b *balancer) allBack(t *testing.T) {
 func (b *balancer) upgrade(t *testing.T) {
 	t.Helper()
 	old := b.mustStatus(t).PID
-	if err := syscall.Kill(old, syscall.SIGUSR2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(old, syscall.SIGUSR2))
 	testwait.For(t, "the successor to serve", patience, func() error {
 		if s := b.mustStatus(t); s.PID == old {
 			return fmt.Errorf("%d still answers", old)

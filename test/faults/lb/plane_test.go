@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/firewall"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -59,10 +60,7 @@ func newPlane(t *testing.T) *plane {
 	p.makePKI()
 	for i := range p.apis {
 		name := fmt.Sprintf("m%d", i+1)
-		log, err := os.Create(filepath.Join(p.dir, name+".log"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		log := must.Get(os.Create(filepath.Join(p.dir, name+".log")))(t)
 		a := &apiServer{p: p, name: name, addr: fmt.Sprintf("127.0.4.%d", i+1), log: log}
 		p.apis[i] = a
 		a.start()
@@ -110,9 +108,7 @@ func (a *apiServer) start() {
 		},
 		Stdout: a.log, Stderr: a.log,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func (a *apiServer) signal(s syscall.Signal) {
@@ -169,10 +165,7 @@ func (a *apiServer) waitReady(t *testing.T) {
 // cutOff drops all packets from and to the server's address, until mend is called.
 func (a *apiServer) cutOff(t *testing.T) (mend func()) {
 	t.Helper()
-	end, err := firewall.Apply(t.Context(), firewall.Arriving, fmt.Sprintf("ip daddr %s drop", a.addr), fmt.Sprintf("ip saddr %s drop", a.addr))
-	if err != nil {
-		t.Fatal(err)
-	}
+	end := must.Get(firewall.Apply(t.Context(), firewall.Arriving, fmt.Sprintf("ip daddr %s drop", a.addr), fmt.Sprintf("ip saddr %s drop", a.addr)))(t)
 	return func() {
 		if err := end(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)
@@ -192,10 +185,7 @@ func (p *plane) makePKI() {
 	p.roots = ca.pool()
 	api := ca.leaf(p.t, pkix.Name{CommonName: "kube-apiserver"}, "kubernetes", "localhost")
 	p.admin = ca.leaf(p.t, pkix.Name{CommonName: "admin", Organization: []string{"system:masters"}})
-	keyDER, err := x509.MarshalECPrivateKey(api.PrivateKey.(*ecdsa.PrivateKey))
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	keyDER := must.Get(x509.MarshalECPrivateKey(api.PrivateKey.(*ecdsa.PrivateKey)))(p.t)
 	writePEM(p.t, filepath.Join(p.dir, "ca.crt"), "CERTIFICATE", ca.cert.Raw)
 	writePEM(p.t, filepath.Join(p.dir, "api.crt"), "CERTIFICATE", api.Certificate[0])
 	writePEM(p.t, filepath.Join(p.dir, "api.key"), "EC PRIVATE KEY", keyDER)
@@ -203,9 +193,7 @@ func (p *plane) makePKI() {
 
 func writePEM(t *testing.T, path, kind string, der []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 }
 
 // authority is the CA of one test.
@@ -247,22 +235,13 @@ func (a *authority) pool() *x509.CertPool {
 
 func newKey(t *testing.T) *ecdsa.PrivateKey {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	return key
 }
 
 func sign(t *testing.T, tmpl, parent *x509.Certificate, pub *ecdsa.PublicKey, key *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, parent, pub, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, parent, pub, key))(t)
+	cert := must.Get(x509.ParseCertificate(der))(t)
 	return cert
 }

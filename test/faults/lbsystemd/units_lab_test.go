@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -41,18 +42,9 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	bin, err := filepath.Abs(filepath.Join("..", "..", "..", "bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	log, err := logging.New(t.Output(), logging.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	lab, err := hosts.Up(t.Context(), hosts.Config{Hosts: 1, Dir: labDir(t), Logger: log, Binds: []hosts.Bind{{Source: bin, Target: "/opt/hactl/bin"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := must.Get(filepath.Abs(filepath.Join("..", "..", "..", "bin")))(t)
+	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
+	lab := must.Get(hosts.Up(t.Context(), hosts.Config{Hosts: 1, Dir: labDir(t), Logger: log, Binds: []hosts.Bind{{Source: bin, Target: "/opt/hactl/bin"}}}))(t)
 	w := &world{t: t, lab: lab, host: lab.Host(1)}
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
@@ -83,10 +75,7 @@ func labDir(t *testing.T) string {
 // echo starts an echo server on the observer.
 func (w *world) echo(addr string) {
 	w.t.Helper()
-	ln, err := w.lab.Listen(w.t.Context(), "tcp", addr)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	ln := must.Get(w.lab.Listen(w.t.Context(), "tcp", addr))(w.t)
 	w.t.Cleanup(func() { _ = ln.Close() })
 	go func() {
 		for {
@@ -116,9 +105,7 @@ func (w *world) install(backends []string) {
 	ctx := w.t.Context()
 	err3 := w.host.WriteFile(ctx, "/etc/systemd/system/"+systemd.FileName(unit), service, 0o644)
 	err4 := w.host.WriteFile(ctx, "/etc/systemd/system/"+box.SocketUnit, socket, 0o644)
-	if err := errors.Join(err1, err2, err3, err4); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, errors.Join(err1, err2, err3, err4))
 	w.exec("systemctl", "daemon-reload")
 	w.exec("systemctl", "start", box.SocketUnit)
 	w.exec("systemctl", "start", systemd.FileName(unit))
@@ -282,10 +269,7 @@ func TestRestarts(t *testing.T) {
 func (w *world) outlivesTheWatchdog() {
 	t := w.t
 	pid := w.mainPID()
-	k, err := w.dial(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	k := must.Get(w.dial(t.Context()))(t)
 	defer k.Close()
 	over := time.Now().Add(2 * watchdog)
 	testwait.For(t, "the watchdog's time to pass twice", patience, func() error {
@@ -312,9 +296,7 @@ func (w *world) upgrade(c *crowd) {
 		if err == nil {
 			err = k.say("before")
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer k.Close()
 		old = append(old, k)
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // someFaults returns the faults for which clocks matter.
@@ -69,15 +71,9 @@ func TestClocks(t *testing.T) {
 // jumping builds podmaster with a wall clock that jumps.
 func jumping(t *testing.T) string {
 	t.Helper()
-	out, err := exec.Command("go", "env", "GOROOT").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(exec.Command("go", "env", "GOROOT").Output())(t)
 	original := filepath.Join(strings.TrimSpace(string(out)), "src/time/time.go")
-	source, err := os.ReadFile(original)
-	if err != nil {
-		t.Fatal(err)
-	}
+	source := must.Get(os.ReadFile(original))(t)
 	const call = "sec, nsec, mono := runtimeNow()\n"
 	before, after, found := strings.Cut(string(source), "func Now() Time {\n\t"+call)
 	if !found {
@@ -91,14 +87,9 @@ func Now() Time {
 	` + call + "\tsec += jump(mono)\n" + after
 	dir := t.TempDir()
 	file, overlay, bin := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "podmaster")
-	replace, err := json.Marshal(map[string]map[string]string{"Replace": {original: file}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	replace := must.Get(json.Marshal(map[string]map[string]string{"Replace": {original: file}}))(t)
 	for name, data := range map[string][]byte{file: []byte(jumps), overlay: replace} {
-		if err := os.WriteFile(name, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(name, data, 0o600))
 	}
 	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "../../../cmd/podmaster").CombinedOutput(); err != nil {
 		t.Fatalf("build podmaster: %v\n%s", err, out)

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/history/terms"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -102,17 +103,12 @@ func faults() []fault {
 		}, mend: restart},
 		{name: "delete the lock's keys", hit: func(w *world, _ *host) {
 			w.lock.deleted(func() {
-				if _, err := w.etcd.Client().Delete(w.t.Context(), etcdlock.Root+key+"/", clientv3.WithPrefix()); err != nil {
-					w.t.Fatal(err)
-				}
+				must.Get(w.etcd.Client().Delete(w.t.Context(), etcdlock.Root+key+"/", clientv3.WithPrefix()))(w.t)
 			})
 		}},
 		{name: "revoke every etcd lease", hit: func(w *world, _ *host) {
 			cl := w.etcd.Client()
-			all, err := cl.Leases(w.t.Context())
-			if err != nil {
-				w.t.Fatal(err)
-			}
+			all := must.Get(cl.Leases(w.t.Context()))(w.t)
 			for _, l := range all.Leases {
 				_, _ = cl.Revoke(w.t.Context(), l.ID)
 			}

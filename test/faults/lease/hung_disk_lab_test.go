@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/singleton"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -41,14 +42,10 @@ func TestAProgramOnAHungDiskIsNotReleased(t *testing.T) {
 		Supervisor: []string{filepath.Join(dir, "podmaster"), singleton.SupervisorArg},
 		StopGrace:  100 * time.Millisecond, Events: singleton.Events{Started: func(pid int) { started <- pid }},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	lock := &leasetest.Memory{}
 	e, err := lease.New(lease.Config{Lock: lock, Holder: "m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)

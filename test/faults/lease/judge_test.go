@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/history/terms"
+	"github.com/hactl/hactl/test/must"
 )
 
 // termsIn returns the terms in the logs of all hosts, by their names.
@@ -67,10 +68,7 @@ func newTable(t *testing.T) *table {
 	if name == "" {
 		return &table{out: io.Discard}
 	}
-	f, err := os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(os.OpenFile(name, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644))(t)
 	t.Cleanup(func() { _ = f.Close() })
 	return &table{out: f}
 }

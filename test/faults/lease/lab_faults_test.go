@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -27,22 +28,16 @@ func hostFaults() []labFault {
 				if other == h {
 					continue
 				}
-				if err := w.lab.CutOneWay(w.t.Context(), from, to); err != nil {
-					w.t.Fatal(err)
-				}
+				must.Do(w.t, w.lab.CutOneWay(w.t.Context(), from, to))
 			}
 			w.wait(ttl + time.Second)
 		}
 	}
 	powerOff := func(w *labWorld, h *labHost) {
-		if err := h.PowerOff(w.t.Context()); err != nil {
-			w.t.Fatal(err)
-		}
+		must.Do(w.t, h.PowerOff(w.t.Context()))
 	}
 	powerOn := func(w *labWorld, h *labHost) {
-		if err := h.PowerOn(w.t.Context()); err != nil {
-			w.t.Fatal(err)
-		}
+		must.Do(w.t, h.PowerOn(w.t.Context()))
 	}
 	return []labFault{
 		{name: "clean stop", moves: true, hit: func(w *labWorld, h *labHost) { w.sh(h, "systemctl stop "+podmaster) },
@@ -57,25 +52,19 @@ func hostFaults() []labFault {
 		// The freezer of cgroup v2 is used. The guard dies in it, and the work with the guard.
 		{name: "freeze the whole host", moves: true, hit: freezeHost, mend: thaw},
 		{name: "freeze the whole host and cut it", moves: true, hit: func(w *labWorld, h *labHost) {
-			if err := w.lab.Isolate(w.t.Context(), h.Name(), true); err != nil {
-				w.t.Fatal(err)
-			}
+			must.Do(w.t, w.lab.Isolate(w.t.Context(), h.Name(), true))
 			freezeHost(w, h)
 		}, mend: func(w *labWorld, h *labHost) { thaw(w, h); heal(w, h) }},
 		{name: "cut from etcd, not from the sink", moves: true, hit: cutFromOthers, mend: heal},
 		{name: "cut the host from all", moves: true, mend: heal, hit: func(w *labWorld, h *labHost) {
-			if err := w.lab.Isolate(w.t.Context(), h.Name(), true); err != nil {
-				w.t.Fatal(err)
-			}
+			must.Do(w.t, w.lab.Isolate(w.t.Context(), h.Name(), true))
 			w.wait(ttl + time.Second)
 		}},
 		{name: "cut what the holder sends", moves: true, hit: oneWay(true), mend: heal},
 		{name: "cut what the holder hears", moves: true, hit: oneWay(false), mend: heal},
 		{name: "a link that flaps", mend: heal, hit: func(w *labWorld, h *labHost) {
 			for range 4 {
-				if err := w.lab.Isolate(w.t.Context(), h.Name(), false); err != nil {
-					w.t.Fatal(err)
-				}
+				must.Do(w.t, w.lab.Isolate(w.t.Context(), h.Name(), false))
 				w.wait(time.Second)
 				heal(w, h)
 				w.wait(time.Second)
@@ -87,9 +76,7 @@ func hostFaults() []labFault {
 				if other == h {
 					continue
 				}
-				if err := w.lab.Slow(w.t.Context(), h.Name(), other.Name(), bad); err != nil {
-					w.t.Fatal(err)
-				}
+				must.Do(w.t, w.lab.Slow(w.t.Context(), h.Name(), other.Name(), bad))
 			}
 			w.wait(2 * ttl)
 		}},
@@ -144,9 +131,7 @@ func slowSync(w *labWorld, h *labHost) {
 	defer cancel()
 	cmd, err := h.Command(ctx, "strace", "-f", "-qq", "-o", "/run/strace", "-p", pid, "-e", "trace=fsync,fdatasync",
 		"-e", "inject=fsync,fdatasync:delay_enter=600000")
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, err)
 	ended := start(w.t, cmd)
 	w.wait(2 * ttl)
 	if out := w.sh(h, "grep -c sync /run/strace; pkill -INT strace"); strings.HasPrefix(out, "0") {
@@ -158,9 +143,7 @@ func slowSync(w *labWorld, h *labHost) {
 
 func start(t *testing.T, cmd *exec.Cmd) (ended <-chan struct{}) {
 	t.Helper()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -222,16 +205,10 @@ func TestLabDisks(t *testing.T) {
 
 // This process is a subreaper, so it inherits what a canceled command leaves in a lab.
 func TestLabEndsAfterACanceledCommand(t *testing.T) {
-	lab, err := hosts.Up(t.Context(), hosts.Config{Hosts: 1, Packages: []string{"strace"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	lab := must.Get(hosts.Up(t.Context(), hosts.Config{Hosts: 1, Packages: []string{"strace"}}))(t)
 	running, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cmd, err := lab.Host(1).Command(running, "sleep", "600")
-	if err != nil {
-		t.Fatal(err)
-	}
+	cmd := must.Get(lab.Host(1).Command(running, "sleep", "600"))(t)
 	ended := start(t, cmd)
 	testwait.For(t, "the command to run", time.Minute, func() error {
 		_, err := lab.Host(1).Exec(t.Context(), "pgrep", "-x", "sleep")

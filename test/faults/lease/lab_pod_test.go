@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -45,20 +46,13 @@ type podMode struct {
 func newPodWorld(t *testing.T) *podWorld {
 	t.Helper()
 	cfg := hosts.Config{Hosts: 3}
-	if err := node.Equip(t.Context(), &cfg); err != nil {
-		t.Fatal(err)
-	}
-	image, err := node.Image(t.Context(), t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, node.Equip(t.Context(), &cfg))
+	image := must.Get(node.Image(t.Context(), t.TempDir()))(t)
 	w := &podWorld{labWorld: newLabWorldOf(t, cfg, false)}
 	w.servers = w.endpoints()
 	w.hosts = w.hosts[:2]
 	for _, h := range w.hosts {
-		if err := node.Install(t.Context(), h.Host, node.Options{Image: image, StaticPods: podFolder, Standalone: true}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, node.Install(t.Context(), h.Host, node.Options{Image: image, StaticPods: podFolder, Standalone: true}))
 		w.sh(h, "systemctl enable -q --now containerd kubelet")
 	}
 	return w
@@ -234,9 +228,7 @@ func (w *podWorld) run(t *testing.T, table *table, m podMode, faults []podFault)
 		w.t = t
 		if !ok { // the next fault must not fail because of what this one has left
 			w.mode = podMode{}
-			if err := w.lab.Heal(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, w.lab.Heal(t.Context()))
 		}
 	}
 }
@@ -304,9 +296,7 @@ func stopWhile(begin, end string) func(*podWorld, *labHost) {
 // unconfirmedFaults end a term without a confirmation that the pod has stopped.
 func unconfirmedFaults() []podFault {
 	powerOn := func(w *podWorld, h *labHost) {
-		if err := h.PowerOn(w.t.Context()); err != nil {
-			w.t.Fatal(err)
-		}
+		must.Do(w.t, h.PowerOn(w.t.Context()))
 	}
 	plain := func(f func(*labWorld, *labHost)) func(*podWorld, *labHost) {
 		return func(w *podWorld, h *labHost) { f(w.labWorld, h) }
@@ -322,9 +312,7 @@ func unconfirmedFaults() []podFault {
 			thaw(w.labWorld, h)
 		}},
 		{name: "host without power", moves: true, unconfirmed: true, mend: powerOn, hit: func(w *podWorld, h *labHost) {
-			if err := h.PowerOff(w.t.Context()); err != nil {
-				w.t.Fatal(err)
-			}
+			must.Do(w.t, h.PowerOff(w.t.Context()))
 		}},
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -116,29 +117,21 @@ func killWorkUnit(w *labWorld, h *labHost) { w.sh(h, "systemctl kill -s KILL "+w
 // cutFromOthers isolates the holder from the other hosts. It keeps its own etcd member, without a
 // quorum, and the sink.
 func cutFromOthers(w *labWorld, h *labHost) {
-	if err := w.lab.Isolate(w.t.Context(), h.Name(), false); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, w.lab.Isolate(w.t.Context(), h.Name(), false))
 	w.wait(ttl + time.Second)
 }
 
 func heal(w *labWorld, _ *labHost) {
-	if err := w.lab.Heal(w.t.Context()); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, w.lab.Heal(w.t.Context()))
 }
 
 func freezeHost(w *labWorld, h *labHost) {
-	if err := h.Freeze(w.t.Context()); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, h.Freeze(w.t.Context()))
 	w.wait(ttl + 2*time.Second)
 }
 
 func thaw(w *labWorld, h *labHost) {
-	if err := h.Thaw(w.t.Context()); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, h.Thaw(w.t.Context()))
 }
 
 // A unit runs once on three hosts, whatever happens to podmaster, the unit or the host.
@@ -195,10 +188,7 @@ func (w *labWorld) badUnits() {
 // keys returns the keys of all singletons except the one under test.
 func (w *labWorld) keys() string {
 	w.t.Helper()
-	resp, err := w.etcd.Get(w.t.Context(), etcdlock.Root, clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	resp := must.Get(w.etcd.Get(w.t.Context(), etcdlock.Root, clientv3.WithPrefix(), clientv3.WithKeysOnly()))(w.t)
 	var keys []string
 	for _, kv := range resp.Kvs {
 		if k := string(kv.Key); !strings.HasPrefix(k, etcdlock.Root+key+"/") {

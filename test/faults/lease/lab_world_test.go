@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -73,26 +74,18 @@ func newLabWorldOf(t *testing.T, cfg hosts.Config, smallDisks bool) *labWorld {
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 	w := &labWorld{t: t, root: t, rng: rand.New(rand.NewPCG(seed, 1)), lock: newLockHistory()}
-	dir, err := os.MkdirTemp("/var/tmp", "hactl-faults-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(os.MkdirTemp("/var/tmp", "hactl-faults-"))(t)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	w.shared = filepath.Join(dir, "shared")
 	labs := filepath.Join(dir, "labs")
-	if err := errors.Join(os.Mkdir(w.shared, 0o755), os.Mkdir(labs, 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(w.shared, 0o755), os.Mkdir(labs, 0o700)))
 	bin := w.programs(dir)
 	cfg.Dir = labs
 	cfg.Binds = append(cfg.Binds, hosts.Bind{Source: w.shared, Target: "/shared", Writable: true})
 	for _, name := range []string{"podmaster", "etcd", "work"} {
 		cfg.Binds = append(cfg.Binds, hosts.Bind{Source: filepath.Join(bin, name), Target: "/usr/local/bin/" + name})
 	}
-	w.lab, err = hosts.Up(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	w.lab = must.Get(hosts.Up(t.Context(), cfg))(t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			w.tellAll()
@@ -105,10 +98,7 @@ func newLabWorldOf(t *testing.T, cfg hosts.Config, smallDisks bool) *labWorld {
 		w.hosts = append(w.hosts, &labHost{Host: h, log: filepath.Join(w.shared, h.Name())})
 		w.lock.follow(h.Name(), filepath.Join(w.shared, h.Name()+".history"), 0)
 	}
-	ln, err := w.lab.Listen(t.Context(), "tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(w.lab.Listen(t.Context(), "tcp", ":0"))(t)
 	w.sink = newSink(t, ln)
 	w.gateTo = fmt.Sprintf("10.245.1.1:%d", ln.Addr().(*net.TCPAddr).Port)
 	w.startEtcd(smallDisks)
@@ -130,9 +120,7 @@ func (w *labWorld) programs(dir string) string {
 		w.t.Fatalf("where is stock etcd: %v", err)
 	}
 	self, err := os.Executable()
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, err)
 	for name, from := range map[string]string{"etcd": filepath.Join(strings.TrimSpace(string(out)), "etcd"), "work": self} {
 		if err := copyFile(from, filepath.Join(bin, name)); err != nil {
 			w.t.Fatalf("%v; make the peers with: go run ./tools/kubebin peers", err)
@@ -206,10 +194,7 @@ func (w *labWorld) startEtcd(smallDisks bool) {
 // forward makes an address in the lab reachable on the machine's loopback interface.
 func forward(t *testing.T, lab *hosts.Lab, to string) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	t.Cleanup(func() { _ = ln.Close() })
 	go func() {
 		for {
@@ -237,10 +222,7 @@ func forward(t *testing.T, lab *hosts.Lab, to string) string {
 // sh runs a script in a host.
 func (w *labWorld) sh(h *labHost, script string) string {
 	w.t.Helper()
-	out, err := w.try(h, script)
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	out := must.Get(w.try(h, script))(w.t)
 	return out
 }
 
@@ -253,18 +235,13 @@ func (w *labWorld) try(h *labHost, script string) (string, error) {
 
 func (w *labWorld) write(h *labHost, name, text string) {
 	w.t.Helper()
-	if err := h.WriteFile(w.t.Context(), name, []byte(text), 0o644); err != nil {
-		w.t.Fatal(err)
-	}
+	must.Do(w.t, h.WriteFile(w.t.Context(), name, []byte(text), 0o644))
 }
 
 // shipped returns the unit that is part of podmaster's package.
 func shipped(t *testing.T) string {
 	t.Helper()
-	data, err := os.ReadFile("../../../deploy/systemd/podmaster@.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile("../../../deploy/systemd/podmaster@.service"))(t)
 	return string(data)
 }
 
@@ -518,9 +495,7 @@ func (w *labWorld) all(t *testing.T, table *table, prefix string, m labMode, fau
 		w.t = t
 		if !ok { // the next fault must not fail because of what this one has left
 			w.now = labMode{}
-			if err := w.lab.Heal(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, w.lab.Heal(t.Context()))
 			w.setUp(m)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -15,10 +16,7 @@ import (
 // quick terms, which the first release does not know. Each fault happens to a holder of each
 // release, while one of the others waits.
 func TestTwoReleasesShareALock(t *testing.T) {
-	dir, err := programs.Releases()[0].Programs(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(programs.Releases()[0].Programs(t.Context()))(t)
 	first, today := filepath.Join(dir, "podmaster"), podmasterOfToday(t)
 	w := newWorld(t, today)
 	table := newTable(t)

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/history/terms"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -62,16 +63,10 @@ func newWorld(t *testing.T, bin string) *world {
 	t.Logf("seed %d", seed)
 	w := &world{t: t, root: t, dir: t.TempDir(), rng: rand.New(rand.NewPCG(seed, 1)), lock: newLockHistory()}
 	w.etcd = etcdtest.StartProcesses(t, 3, etcdtest.Options{})
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: w.etcd.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: w.etcd.Endpoints()}))(t)
 	t.Cleanup(func() { _ = client.Close() })
 	w.client = client
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	w.sink = newSink(t, ln)
 	for i := range 3 {
 		h := &host{w: w, name: fmt.Sprintf("m%d", i+1), bin: bin}
@@ -214,10 +209,7 @@ func (w *world) holder() *host {
 // etcd may be too slow for that. Then the fault happens in a term with the full TTL.
 func awaitQuickTerm(t *testing.T, client *etcdlock.Client) {
 	t.Helper()
-	lock, err := client.Lock(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(client.Lock(key))(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
 	for ctx.Err() == nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 const clusterYAML = `apiVersion: hactl/v1alpha1
@@ -39,26 +40,18 @@ type world struct {
 
 func newWorld(t *testing.T) *world {
 	t.Helper()
-	bin, err := filepath.Abs(filepath.Join("..", "..", "..", "bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	bin := must.Get(filepath.Abs(filepath.Join("..", "..", "..", "bin")))(t)
 	kube, err := filepath.EvalSymlinks(filepath.Join(bin, "kube"))
 	if err != nil {
 		t.Fatalf("%v: make build kube", err)
 	}
-	log, err := logging.New(t.Output(), logging.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
 	lab, err := hosts.Up(t.Context(), hosts.Config{Hosts: 2, Dir: t.TempDir(), Logger: log, Binds: []hosts.Bind{
 		{Source: filepath.Join(bin, "hactl"), Target: "/opt/hactl/hactl"},
 		{Source: filepath.Join(bin, "podmaster"), Target: "/opt/hactl/podmaster"},
 		{Source: kube, Target: "/opt/kube"},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
 			t.Error(err)

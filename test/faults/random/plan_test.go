@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const seeds = 20000
@@ -92,10 +94,7 @@ func TestMutantsFitTheSource(t *testing.T) {
 }
 
 func TestFiveMastersLoseTwoMembersAtMost(t *testing.T) {
-	pairs, err := plan(7, 5, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	pairs := must.Get(plan(7, 5, ""))(t)
 	two := false
 	for n := range uint64(2000) {
 		p := pairs(n)

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const ms = time.Millisecond
@@ -34,9 +36,7 @@ func TestOf(t *testing.T) {
 		"m2": "8 m2 5000000 21\n9 m2 70000000 22\n8 m1 6000000 21\n0 - 80000000 23\n8 m2 99", // the last one is being written
 	} {
 		logs[name] = filepath.Join(dir, name)
-		if err := os.WriteFile(logs[name], []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(logs[name], []byte(text), 0o600))
 	}
 	all, faults := Of(logs)
 	if len(all) != 4 || all[1] != (Term{7, "m1", ms, 2 * ms, 2}) {

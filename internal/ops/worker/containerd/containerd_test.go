@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -163,10 +164,7 @@ func TestUndoKeepsAnEditedFile(t *testing.T) {
 // The command is killed after it has stored the Record, and then again after the edit.
 func TestAnInterruptedEditLosesNothing(t *testing.T) {
 	m := newMachine(t)
-	e, err := Plan(m.Layout, all, Record{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must.Get(Plan(m.Layout, all, Record{}))(t)
 	m.record = e.Record
 	m.apply("")
 	m.apply("")
@@ -206,9 +204,7 @@ func TestUndoMutants(t *testing.T) {
 				m.write(ConfigFile, want)
 			}
 			mutate(m)
-			if _, err := Undo(m.Layout, m.record); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(Undo(m.Layout, m.record))(t)
 			if m.read(ConfigFile) != want {
 				return true
 			}

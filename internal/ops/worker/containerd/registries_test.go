@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 // company returns what a node behind a proxy needs. Both of its passwords have s3cret in them.
@@ -158,9 +159,7 @@ func TestTheProxysRemovalCallsForARestart(t *testing.T) {
 	n.Proxy = company().Proxy
 	m.give(n)
 	for _, path := range m.record.ReadAtStart(m.Layout) {
-		if err := os.Chtimes(path, started, started); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chtimes(path, started, started))
 	}
 	m.give(all)
 	m.give(all)

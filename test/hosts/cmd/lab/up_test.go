@@ -13,14 +13,12 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A lab is used from the command line, where each command is a separate process.
 func TestCommands(t *testing.T) {
-	dir, err := os.MkdirTemp("/var/tmp", "hactl-lab-")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(os.MkdirTemp("/var/tmp", "hactl-lab-"))(t)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	program := filepath.Join(t.TempDir(), "lab")
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, ".").CombinedOutput(); err != nil {
@@ -60,9 +58,7 @@ func TestCommands(t *testing.T) {
 	lab(0, "freeze", "b")
 	lab(0, "power-off", "a")
 	var status hosts.Status
-	if err := json.Unmarshal([]byte(lab(0, "status", "-o", "json")), &status); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal([]byte(lab(0, "status", "-o", "json")), &status))
 	if len(status.Hosts) != 2 || status.Hosts[0].State != hosts.Off || status.Hosts[1].State != hosts.Frozen || len(status.Cuts) != 1 || len(status.Slows) != 4 {
 		t.Errorf("status %+v", status)
 	}

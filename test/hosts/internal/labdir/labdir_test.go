@@ -12,24 +12,19 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hosts/internal/wire"
+	"github.com/hactl/hactl/test/must"
 )
 
 // makeLab makes a lab's folder as Up and the keeper would.
 func makeLab(t *testing.T, root, name string) (dir string, lock *os.File) {
 	t.Helper()
 	dir = filepath.Join(root, name)
-	if err := os.MkdirAll(filepath.Join(dir, "m1", "upper"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(dir, "m1", "upper"), 0o700))
 	lock, err := Create(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() { _ = lock.Close() })
 	err = Write(dir, State{Plan: wire.Plan{Name: name, Cgroup: "hactl-lab-test-that-never-was"}, KeeperPID: 7})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return dir, lock
 }
 
@@ -41,13 +36,9 @@ func TestSweepRemovesOnlyWhatIsStale(t *testing.T) {
 		t.Fatal(err)
 	}
 	foreign := filepath.Join(root, "foreign")
-	if err := os.MkdirAll(filepath.Join(foreign, "data"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(foreign, "data"), 0o700))
 	half := filepath.Join(root, "half") // as if its guard had died at the last step
-	if err := os.Mkdir(half, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Mkdir(half, 0o700))
 	removed, err := Sweep(t.Context(), root)
 	if err != nil || !slices.Equal(removed, []string{"stale"}) {
 		t.Fatalf("removed %v, %v", removed, err)
@@ -77,14 +68,9 @@ func TestLockIsHeldOnce(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	_ = lock.Close()
-	again, err := Lock(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	again := must.Get(Lock(dir))(t)
 	_ = again.Close()
-	if err := Remove(t.Context(), dir); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Remove(t.Context(), dir))
 	if _, err := Lock(dir); !errors.Is(err, fs.ErrNotExist) {
 		t.Fatalf("got %v", err)
 	}
@@ -103,15 +89,11 @@ func TestRemoveRefuses(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir, _ := makeLab(t, t.TempDir(), "l")
-			if err := os.WriteFile(filepath.Join(dir, stateFile), []byte(content), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(dir, stateFile), []byte(content), 0o600))
 			if err := Remove(t.Context(), dir); err == nil {
 				t.Fatal("removed")
 			}
-			if _, err := os.Stat(filepath.Join(dir, "m1")); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(os.Stat(filepath.Join(dir, "m1")))(t)
 		})
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -184,9 +186,7 @@ func TestForwarderCarriesAndStops(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- f.Run(ctx) }()
 	sent := append(make([]byte, virtioHeader), "frame"...)
-	if _, err := inOuter.Write(sent); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(inOuter.Write(sent))(t)
 	got := make([]byte, 100)
 	n, err := outOuter.Read(got)
 	if err != nil || !bytes.Equal(got[:n], sent) {
@@ -200,10 +200,7 @@ func TestForwarderCarriesAndStops(t *testing.T) {
 
 func socketPair(t *testing.T) (a, b *os.File) {
 	t.Helper()
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fds := must.Get(unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC, 0))(t)
 	a, b = os.NewFile(uintptr(fds[0]), "a"), os.NewFile(uintptr(fds[1]), "b")
 	t.Cleanup(func() { _ = a.Close(); _ = b.Close() })
 	return a, b

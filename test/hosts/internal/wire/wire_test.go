@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/test/hosts/internal/link"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -36,10 +37,7 @@ func TestAddressesAreInTheNetworkAndUnique(t *testing.T) {
 func serve(t *testing.T, answer func(net.Conn)) (socket string) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "s")
-	listener, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	listener := must.Get(net.Listen("unix", socket))(t)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
