@@ -6,29 +6,25 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // BackupFiles returns all files that a new master needs besides etcd's data, by their paths
 // relative to the root: the shared secrets, the recovery key, the token, the configuration with
 // its drop-ins, and the files that the configuration names.
 func BackupFiles(l layout.Layout, c *config.Cluster) (map[string][]byte, error) {
-	secrets, err := ReadSecrets(l, c)
+	files, err := ReadSecrets(l, c)
 	if err != nil {
 		return nil, err
 	}
-	if secrets == nil {
+	if files == nil {
 		return nil, errors.New("this machine has none of the cluster's secrets: backups are made on a master")
 	}
-	files := map[string][]byte{}
-	maps.Copy(files, secrets)
 	dropIns, err := filepath.Glob(filepath.Join(l.ConfigDropIns(), "*.yaml"))
 	if err != nil {
 		return nil, err
@@ -40,7 +36,7 @@ func BackupFiles(l layout.Layout, c *config.Cluster) (map[string][]byte, error) 
 			return nil, err
 		}
 	}
-	for _, name := range []string{zero.ConfigFile(), filepath.Join(zero.PKI(), pki.RecoveryKeyFile), c.Token.File} {
+	for _, name := range []string{zero.ConfigFile(), recoveryKey, c.Token.File} {
 		if err := addFile(files, l.Under(name), name); err != nil {
 			return nil, err
 		}

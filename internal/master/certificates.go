@@ -1,10 +1,14 @@
 package master
 
 import (
+	"crypto/tls"
 	"errors"
 	"slices"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 	"github.com/hactl/hactl/internal/pki"
@@ -88,4 +92,14 @@ func (h *Host) store(dryRun bool) (*pki.Store, error) {
 // ones, without waiting for another master.
 func (h *Host) RenewCommand() []string {
 	return append([]string{h.programs.Hactl, "cert", "renew", "--due", "--name", h.self.Name}, h.layout.RootArgs()...)
+}
+
+// EtcdTLS returns the TLS configuration with which commands on a master connect to etcd.
+func EtcdTLS(l layout.Layout) (*tls.Config, error) {
+	files := etcdconf.ClientFiles(l)
+	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
+	if err != nil {
+		return nil, exitcode.Errorf(exitcode.Failed, "read the certificate for etcd: %w", err).WithHint("is this a master? hactl cert ls")
+	}
+	return conf, nil
 }

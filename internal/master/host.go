@@ -15,17 +15,6 @@ import (
 	"github.com/hactl/hactl/internal/units"
 )
 
-// Names of a master's units. A singleton's is Podmaster and its name.
-const (
-	Etcd      = config.EtcdUnit
-	APIServer = config.APIServerUnit
-	Egress    = config.EgressUnit // only if the configuration has Tunnels
-	Balancer  = config.BalancerUnit
-	Agent     = config.AgentUnit
-	Podmaster = config.PodmasterUnit
-	Upgrade   = "hactl-upgrade" // transient: it does this master's part of an upgrade
-)
-
 // Host is one master: its name, its file layout, and its programs.
 type Host struct {
 	config   *config.Cluster
@@ -106,6 +95,18 @@ func (h *Host) Units() ([]units.Unit, error) {
 		units[i].LogFile = h.layout.LogFile(units[i].Name)
 	}
 	return units, nil
+}
+
+// VIPUnit is not among Units, since it needs a supervisor that opens the balancer's sockets. It stops before the
+// balancer, which closes its clients' connections for the hand-over.
+func (h *Host) VIPUnit() units.Unit {
+	u := h.hactl(VIP, "virtual IP, on one master at a time", 10*time.Second, "vip")
+	u.After, u.LogFile = []string{Balancer}, h.layout.LogFile(VIP)
+	hooks := h.config.FrontDoor.VIPHooks
+	u.StopTimeout += hooks.Limit()
+	cert, key := h.leaseClient(len(hooks.Take)+len(hooks.Release) > 0)
+	u.Env = []string{"HACTL_VIP_CERTFILE=" + cert, "HACTL_VIP_KEYFILE=" + key} // an older hactl would not start with flags
+	return u
 }
 
 // etcdStart is how long a member may take to start: until enough other masters are up, which may

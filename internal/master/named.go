@@ -101,10 +101,7 @@ func References(c *config.Cluster, from FileSource) []Reference {
 		}
 		found[r.Path] = r
 		text, _ := from.Read(r.Path)
-		editPaths(text, func(key, path string) string {
-			if !filepath.IsAbs(path) {
-				path = filepath.Join(filepath.Dir(r.Path), path)
-			}
+		editPaths(r.Path, text, func(key, path string) string {
 			paths := []string{path}
 			if key == manifestsKey {
 				paths = from.List(filepath.Clean(path))
@@ -215,8 +212,8 @@ func namesFile(parent, key string) bool {
 }
 
 // editPaths returns the document in a YAML or JSON file, with each path in it replaced by edit's
-// result; nil if it has no paths. It drops a kubeconfig's credential plugins.
-func editPaths(text []byte, edit func(key, path string) string) (doc any) {
+// result; nil if it has no paths. edit gets absolute paths. It drops a kubeconfig's credential plugins.
+func editPaths(file string, text []byte, edit func(key, path string) string) (doc any) {
 	if yaml.Unmarshal(text, &doc) != nil {
 		return nil
 	}
@@ -231,6 +228,9 @@ func editPaths(text []byte, edit func(key, path string) string) (doc any) {
 		case map[string]any:
 			for key, value := range node {
 				if path, _ := value.(string); path != "" && namesFile(parent, key) {
+					if !filepath.IsAbs(path) {
+						path = filepath.Join(filepath.Dir(file), path)
+					}
 					node[key], edited = edit(key, path), true
 				} else if parent == "user" && key == "exec" {
 					delete(node, key)

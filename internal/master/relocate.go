@@ -64,12 +64,7 @@ func Relocate(c *config.Cluster, from FileSource, l layout.Layout) (*config.Clus
 		if !ok || slices.Contains(secretFiles(), relative(r.Path)) {
 			continue
 		}
-		doc := editPaths(text, func(_, path string) string {
-			if !filepath.IsAbs(path) {
-				path = filepath.Join(filepath.Dir(r.Path), path)
-			}
-			return move(path)
-		})
+		doc := editPaths(r.Path, text, func(_, path string) string { return move(path) })
 		var err error
 		if doc != nil {
 			text, err = json.Marshal(doc) // which is YAML, too

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -65,13 +66,15 @@ func RenewExpiredCAs(l layout.Layout, s rendezvous.Secrets, now time.Time) (file
 	return files, err
 }
 
+// encryptionFile has the encryption key of Secrets. It is relative to the root.
+var encryptionFile = relative(kube.EncryptionFile(layout.Layout{}))
+
 // secretFiles lists the files that all masters share, relative to the root: the CAs, the gossip
 // key, and the encryption key of Secrets.
 func secretFiles() []string {
-	var zero layout.Layout
-	files := []string{relative(kube.EncryptionFile(zero))}
+	files := []string{encryptionFile}
 	for _, name := range pki.SharedFiles() {
-		files = append(files, relative(filepath.Join(zero.PKI(), filepath.FromSlash(name))))
+		files = append(files, inPKI(name))
 	}
 	return files
 }
@@ -192,8 +195,8 @@ func encryptionIsNotLost(l layout.Layout) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if _, err := os.Stat(l.Under(inPKI("apiserver.crt"))); err != nil {
-		return nil //nolint:nilerr // without a certificate no API server ever ran here
+	if !ondisk.Exists(l.Under(inPKI("apiserver.crt"))) {
+		return nil // without a certificate no API server ever ran here
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s is missing, but an API server ran here: with a new key, the Secrets in etcd could not be read", path).
 		WithHint("copy it from another master or a backup")

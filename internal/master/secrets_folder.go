@@ -8,7 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
@@ -20,10 +20,8 @@ import (
 // key and a gossip key. Missing ones are derived from the CA's key, so that every machine with the
 // directory gets the same ones.
 func SecretsFromDir(dir, encryption string) (rendezvous.Secrets, error) {
-	if _, err := os.Stat(filepath.Join(dir, "ca.crt")); err != nil {
-		if _, err := os.Stat(filepath.Join(dir, "pki", "ca.crt")); err == nil { // a copy of /etc/kubernetes
-			dir = filepath.Join(dir, "pki")
-		}
+	if !ondisk.Exists(filepath.Join(dir, "ca.crt")) && ondisk.Exists(filepath.Join(dir, "pki", "ca.crt")) { // a copy of /etc/kubernetes
+		dir = filepath.Join(dir, "pki")
 	}
 	s := rendezvous.Secrets{}
 	for _, name := range pki.SharedFiles() {
@@ -46,7 +44,6 @@ func SecretsFromDir(dir, encryption string) (rendezvous.Secrets, error) {
 		}
 		s[inPKI(pki.GossipKeyFile)] = pki.GossipKeyOf(key)
 	}
-	file := relative(kube.EncryptionFile(layout.Layout{}))
 	data, err := readEncryption(dir, encryption)
 	if errors.Is(err, fs.ErrNotExist) {
 		var key []byte
@@ -57,7 +54,7 @@ func SecretsFromDir(dir, encryption string) (rendezvous.Secrets, error) {
 	if err != nil {
 		return nil, err
 	}
-	s[file] = data
+	s[encryptionFile] = data
 	return s, checkSecrets(s)
 }
 
@@ -70,7 +67,7 @@ func readEncryption(dir, file string) ([]byte, error) {
 		}
 		return data, err
 	}
-	name := filepath.Base(kube.EncryptionFile(layout.Layout{}))
+	name := filepath.Base(encryptionFile)
 	data, err := os.ReadFile(filepath.Join(dir, name)) // as MoveSecretsAside leaves it
 	if errors.Is(err, fs.ErrNotExist) {
 		data, err = os.ReadFile(filepath.Join(dir, "..", name))

@@ -7,9 +7,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
 
 	"k8s.io/client-go/tools/clientcmd"
 	"k8s.io/client-go/tools/clientcmd/api"
@@ -98,11 +100,9 @@ func warnIfUnnamed(l layout.Layout, warnings io.Writer, k pki.Kubeconfig) {
 		return
 	}
 	file := filepath.Join(l.PKI(), "apiserver.crt")
-	err = pki.CheckName(file, u.Hostname())
-	var other x509.HostnameError
-	switch {
+	switch err := pki.CheckName(file, u.Hostname()); {
 	case err == nil:
-	case errors.As(err, &other):
+	case errors.As(err, new(x509.HostnameError)):
 		fmt.Fprintf(warnings, "clients will refuse %s: the API servers' certificates do not name %s\n"+
 			"try: add it to frontDoor.sans in cluster.yaml on every master; the agents issue the certificates again\n", k.Server, u.Hostname())
 	default:
@@ -139,4 +139,23 @@ func Reader(l layout.Layout, cluster *config.Cluster, name string) (cert, key, c
 	}
 	ca, err = os.ReadFile(filepath.Join(l.PKI(), "etcd", "ca.crt"))
 	return cert, key, ca, err
+}
+
+// warnOfOneMaster says that a kubeconfig for this master's balancer fails with this master, and what
+// would not.
+func warnOfOneMaster(l layout.Layout, warnings io.Writer, c *config.Cluster) {
+	if len(c.Masters) < 2 { // then everything does
+		return
+	}
+	local := net.JoinHostPort("127.0.0.1", strconv.Itoa(c.FrontDoor.Port))
+	balancer := "hactl lb run --root ~/.hactl --ca-file ca.crt --listen " + local
+	for _, m := range c.Masters {
+		balancer += " --backend " + c.APIServerAddress(m)
+	}
+	fmt.Fprintf(warnings, `this kubeconfig depends on one master: while this one is off, every call fails
+try: in cluster.yaml, frontDoor.vip (a free address, which hactl moves among the masters) or frontDoor.host (your own
+     load balancer or DNS name); then hactl bootstrap on each master, and this command again
+or:  hactl kubeconfig --server https://%s, and on the client, with a copy of %s/ca.crt:
+     %s
+`, local, l.PKI(), balancer)
 }

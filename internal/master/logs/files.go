@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -23,19 +24,13 @@ func Files(ctx context.Context, l layout.Layout, o Options, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	tick := time.NewTicker(200 * time.Millisecond)
-	defer tick.Stop()
-	for {
+	for range sleep.Rounds(ctx, 200*time.Millisecond) {
 		if err := printNew(w, tails, o); err != nil || !o.Follow {
 			return err
 		}
 		o.Lines = 0
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-tick.C:
-		}
 	}
+	return nil
 }
 
 func tailsOf(l layout.Layout, typed []string) ([]*tail, error) {
@@ -61,7 +56,7 @@ func tailsOf(l layout.Layout, typed []string) ([]*tail, error) {
 	}
 	tails := make([]*tail, len(selected))
 	for i, unit := range selected {
-		tails[i] = (&tail{path: l.LogFile(unit)})
+		tails[i] = &tail{path: l.LogFile(unit)}
 		if len(typed) != 1 {
 			tails[i].prefix = unit + " | "
 		}

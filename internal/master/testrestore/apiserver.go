@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
 const loopback = "127.0.0.1"
@@ -173,4 +174,17 @@ func (t *Test) run(ctx context.Context, dir string, args []string) error {
 // stripRoot returns a message with the paths below l as they would be on a master.
 func stripRoot(l layout.Layout, message string) string {
 	return strings.ReplaceAll(message, l.Root, "")
+}
+
+// FindAPIServer returns the kube-apiserver that the master l would run with c, or else the one in
+// the directory fallback; empty: there is none.
+func FindAPIServer(ctx context.Context, c *config.Cluster, l layout.Layout, fallback string) string {
+	bin := binaries.Bin{Dir: c.Kubernetes.BinDir, Packaged: l.Under(binaries.Packaged)}
+	for _, dir := range []string{bin.Source(ctx, c.Kubernetes.Version), fallback} {
+		path := filepath.Join(dir, "kube-apiserver")
+		if _, err := os.Stat(path); err == nil && dir != "" {
+			return path
+		}
+	}
+	return ""
 }

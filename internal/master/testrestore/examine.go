@@ -154,10 +154,7 @@ func (c *client) call(ctx context.Context, method, path, body string, out any) (
 		if err == nil || ctx.Err() == nil { // the last answer says more than the timeout
 			err = fmt.Errorf("%s %s: %w", method, resource, now)
 		}
-		if !again {
-			return err
-		}
-		if !sleep.For(ctx, askEvery) {
+		if !again || !sleep.For(ctx, askEvery) {
 			return err
 		}
 	}
