@@ -63,8 +63,7 @@ type Facts struct {
 	Refusals    []kube.Refusal
 	RefusalsErr error
 
-	TokenFile string
-	TokenErr  error // nil: it exists, is private and valid, and has not expired
+	TokenErr error // nil: the token exists, is private and valid, and has not expired
 
 	Old Old
 }

@@ -40,23 +40,19 @@ const gatherTimeout = 10 * time.Second
 func Gather(ctx context.Context, cfg Config) Facts {
 	f := Facts{
 		Cluster: cfg.Cluster, ConfigErr: cfg.ClusterErr, Wanted: cfg.Name,
-		Restoring: cfg.Restoring,
-		UID:       os.Geteuid(), Release: version.String(), CPUs: cpus(),
+		Layout: cfg.Layout, Restoring: cfg.Restoring,
+		UID: os.Geteuid(), Release: version.String(), CPUs: cpus(),
 	}
 	if f.Cluster == nil && f.ConfigErr == nil {
 		f.ConfigErr = fmt.Errorf("there is no configuration")
 	}
-	f.Layout = cfg.Layout
 	f.Misnamed = config.Misnamed(cfg.Layout.ConfigDropIns())
 	f.Hostname, _ = os.Hostname() // if there is none, the address decides
 	f.Addresses, f.Gateways = addresses(), lookGateways("")
 	f.Networks, _ = localnet.Networks() // see addresses
 	if f.Cluster != nil {
-		if m, err := Self(f.Cluster, cfg.Name, f.Hostname, f.Addresses); err == nil {
-			f.Master = m
-		}
-		f.TokenFile = cfg.Layout.Under(f.Cluster.Token.File)
-		f.TokenErr = checkToken(f.TokenFile)
+		f.Master, _ = Self(f.Cluster, cfg.Name, f.Hostname, f.Addresses) // the check of the name reports the error
+		f.TokenErr = checkToken(cfg.Layout.Under(f.Cluster.Token.File))
 	}
 	// Not together with the others, which would disturb the measurement.
 	f.Fsync = measureFsync(ctx, cfg.Layout.EtcdData(), fsyncWrites, fsyncTime)
@@ -83,17 +79,15 @@ func Gather(ctx context.Context, cfg Config) Facts {
 			g(ctx)
 		})
 	}
-	var ports []PortUse
 	look(func(ctx context.Context) { f.Systemd = lookSystemd(ctx) })
 	look(func(ctx context.Context) { f.Programs, f.Kubelet = lookPrograms(ctx, cfg) })
 	look(func(ctx context.Context) { f.Serving = lookServing(ctx, ownUnit) })
 	if f.Master.Name != "" {
-		look(func(ctx context.Context) { ports = lookPorts(ctx, f.Cluster, f.Master) })
+		look(func(ctx context.Context) { f.Ports = lookPorts(ctx, f.Cluster, f.Master) })
 		look(func(ctx context.Context) { f.Duplicates, f.DuplicatesErr = lookDuplicates(ctx, f.Master.Address) })
 		look(func(ctx context.Context) { f.VIPs = lookVIPs(ctx, &f) })
 	}
 	wg.Wait()
-	f.Ports = ports
 	if f.Master.Name != "" { // after looking for other installations
 		f.Refusals, f.RefusalsErr = kube.Ask(ctx, cfg.Cluster, f.Master.Name)
 	}

@@ -57,17 +57,14 @@ func parseRanges(text string) [][2]int {
 	var out [][2]int
 	for part := range strings.SplitSeq(text, ",") {
 		first, last, isRange := strings.Cut(strings.TrimSpace(part), "-")
-		a, err := strconv.Atoi(first)
-		if err != nil {
-			continue
+		if !isRange {
+			last = first
 		}
-		b := a
-		if isRange {
-			if b, err = strconv.Atoi(last); err != nil {
-				continue
-			}
+		a, errA := strconv.Atoi(first)
+		b, errB := strconv.Atoi(last)
+		if errA == nil && errB == nil {
+			out = append(out, [2]int{a, b})
 		}
-		out = append(out, [2]int{a, b})
 	}
 	return out
 }

@@ -113,16 +113,13 @@ func judgeClock(f *Facts, v *verdict) {
 
 func judgeSkew(f *Facts, v *verdict) {
 	for _, p := range f.Peers {
-		level := ""
-		switch skew := p.Skew.Abs(); {
-		case skew > SkewError:
-			level = Error
-		case skew > SkewWarning:
-			level = Warning
-		default:
+		if p.Skew.Abs() <= SkewWarning {
 			continue
 		}
-		side := "ahead of"
+		level, side := Warning, "ahead of"
+		if p.Skew.Abs() > SkewError {
+			level = Error
+		}
 		if p.Skew < 0 {
 			side = "behind"
 		}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/addons/builtin"
@@ -17,50 +18,36 @@ import (
 )
 
 func judgeConfig(f *Facts, v *verdict) {
+	add := func(level, fix string, faults []*config.FieldError) {
+		for _, fault := range faults {
+			v.Add(level, fix, "%v", fault)
+		}
+	}
 	validate := "hactl config validate" + f.Layout.RootFlag()
 	for _, m := range f.Misnamed {
 		v.Add(Warning, "mv "+m.At+" "+strings.TrimSuffix(m.At, ".yml")+".yaml, or remove it", "%v", m)
 	}
-	if f.Cluster != nil {
-		for _, w := range f.Cluster.Warnings() {
-			v.Add(Warning, validate, "%v", w)
+	if f.Cluster == nil {
+		faults := config.FieldErrors(f.ConfigErr)
+		add(Error, "correct it: "+validate, faults)
+		if len(faults) == 0 {
+			v.Add(Error, hintOf(f.ConfigErr, "hactl config print-defaults"), "%v", f.ConfigErr)
 		}
-		for _, w := range f.Cluster.Misplaced() {
-			v.Add(f.unlessMember(), validate, "%v", w)
-		}
-		for _, w := range f.NetworkFaults {
-			v.Add(Error, validate, "%v", w)
-		}
-		for _, w := range f.NetworkWarnings {
-			v.Add(Warning, validate, "%v", w)
-		}
-		level := f.unlessMember()
-		if f.Restoring { // the backup's cluster ran with them
-			level = Warning
-		}
-		for _, w := range f.Cluster.Unusable() {
-			v.Add(level, validate, "%v", w)
-		}
-		if !f.Restoring { // a member must not publish a broken patch either
-			level = Error
-		}
-		faults, warnings := builtin.Check(f.Cluster)
-		for _, fault := range faults {
-			v.Add(level, validate, "%v", fault)
-		}
-		for _, w := range warnings {
-			v.Add(Warning, validate, "%v", w)
-		}
-		judgePool(f, v)
 		return
 	}
-	faults := config.FieldErrors(f.ConfigErr)
-	for _, fault := range faults {
-		v.Add(Error, "correct it: "+validate, "%v", fault)
+	unusable, badPatch := f.unlessMember(), Error // a member must not publish a broken patch either
+	if f.Restoring {
+		unusable, badPatch = Warning, Warning // the backup's cluster ran with them
 	}
-	if len(faults) == 0 {
-		v.Add(Error, hintOf(f.ConfigErr, "hactl config print-defaults"), "%v", f.ConfigErr)
-	}
+	add(Warning, validate, f.Cluster.Warnings())
+	add(f.unlessMember(), validate, f.Cluster.Misplaced())
+	add(Error, validate, f.NetworkFaults)
+	add(Warning, validate, f.NetworkWarnings)
+	add(unusable, validate, f.Cluster.Unusable())
+	faults, warnings := builtin.Check(f.Cluster)
+	add(badPatch, validate, faults)
+	add(Warning, validate, warnings)
+	judgePool(f, v)
 }
 
 func judgeName(f *Facts, v *verdict) {
@@ -87,13 +74,7 @@ func judgeName(f *Facts, v *verdict) {
 
 // others returns the peers that are certainly other machines.
 func (f *Facts) others() []Peer {
-	var others []Peer
-	for _, p := range f.Peers {
-		if f.Machine != "" && p.Machine != "" && p.Machine != f.Machine {
-			others = append(others, p)
-		}
-	}
-	return others
+	return slices.DeleteFunc(slices.Clone(f.Peers), func(p Peer) bool { return f.Machine == "" || p.Machine == "" || p.Machine == f.Machine })
 }
 
 func judgeAddress(f *Facts, v *verdict) {
@@ -181,12 +162,7 @@ func ownUnit(unit string) bool {
 	if name == unit {
 		return false
 	}
-	for _, u := range ownUnits {
-		if name == u {
-			return true
-		}
-	}
-	return strings.HasPrefix(name, ownPodmasters) || strings.HasPrefix(name, systemd.CommandUnit)
+	return slices.Contains(ownUnits, name) || strings.HasPrefix(name, ownPodmasters) || strings.HasPrefix(name, systemd.CommandUnit)
 }
 
 func judgeOld(f *Facts, v *verdict) {

@@ -41,7 +41,7 @@ func good(t *testing.T) Facts {
 		Peers:     []Peer{{Name: "m2", Address: "10.245.1.12", Machine: "b", Skew: 3 * time.Millisecond}},
 		Fsync:     Fsync{Dir: "/var/lib", Writes: 200, P99: 2 * time.Millisecond, Max: 4 * time.Millisecond},
 		Volumes:   []Volume{{Paths: []string{"/var/lib/hactl/etcd", "/var/log/hactl"}, Free: 40 << 30, Need: 18 << 30, Least: 1 << 30}},
-		OpenFiles: 1 << 20, Memory: 4 << 30, CPUs: 4, Release: "v1 go", TokenFile: "/etc/hactl/token",
+		OpenFiles: 1 << 20, Memory: 4 << 30, CPUs: 4, Release: "v1 go",
 		Programs: []Program{
 			{Path: "/opt/hactl/hactl", Version: "v1 go"}, {Path: "/opt/hactl/podmaster", Version: "v1 go", Label: "bin_t"},
 			{Path: "/opt/hactl/kube/kube-apiserver", Kubernetes: true, Version: c.Kubernetes.Version},

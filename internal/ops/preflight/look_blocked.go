@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -27,12 +28,7 @@ const portTimeout = 4 * time.Second
 // from which no answer comes. The machine must be known to be on. It does not matter whether a
 // program listens there: a refusal is an answer.
 func BlockedPorts(ctx context.Context, c *config.Cluster, m config.Master) []BlockedPort {
-	var ports []config.Port
-	for _, p := range c.Ports(m) {
-		if p.Address == m.Address {
-			ports = append(ports, p)
-		}
-	}
+	ports := slices.DeleteFunc(c.Ports(m), func(p config.Port) bool { return p.Address != m.Address })
 	why := make([]string, len(ports))
 	var wg sync.WaitGroup
 	for i, p := range ports {

@@ -2,11 +2,11 @@ package preflight
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -27,10 +27,7 @@ func lookKernel(root string) Kernel {
 		ReservedPorts:    text("/proc/sys/net/ipv4/ip_local_reserved_ports"),
 		KubeletTakesV1:   takesV1.MatchString(text("/var/lib/kubelet/config.yaml")),
 	}
-	if first, last, ok := strings.Cut(strings.Join(strings.Fields(text("/proc/sys/net/ipv4/ip_local_port_range")), " "), " "); ok {
-		k.FirstPort, _ = strconv.Atoi(first)
-		k.LastPort, _ = strconv.Atoi(last)
-	}
+	_, _ = fmt.Sscan(text("/proc/sys/net/ipv4/ip_local_port_range"), &k.FirstPort, &k.LastPort) // or they stay unknown
 	if m := mountOf(readMounts(root), "/sys/fs/cgroup"); m.Dir == "/sys/fs/cgroup" {
 		k.CgroupV1 = m.Kind != "cgroup2" // kubelet uses the same criterion
 	}

@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -38,7 +38,7 @@ func lookOld(l layout.Layout) Old {
 	var o Old
 	for _, name := range staticPods {
 		path := filepath.Join(l.Kubernetes(), "manifests", name+".yaml")
-		if _, err := os.Stat(path); err == nil {
+		if ondisk.Exists(path) {
 			o.Manifests = append(o.Manifests, path)
 		}
 	}
@@ -48,11 +48,11 @@ func lookOld(l layout.Layout) Old {
 			o.Processes = append(o.Processes, p)
 		}
 	}
-	if _, err := os.Stat(filepath.Join(l.Under(foreignEtcd), "member")); err == nil {
+	if ondisk.Exists(filepath.Join(l.Under(foreignEtcd), "member")) {
 		o.EtcdData = l.Under(foreignEtcd)
 	}
 	o.lookCA(filepath.Join(l.PKI(), "ca.crt"))
-	o.IntentFile = filepath.Join(l.State(), layout.EtcdIntentName)
+	o.IntentFile = etcddata.IntentFile(l.State())
 	switch in, err := etcddata.ReadIntent(l.State()); {
 	case err == nil:
 		o.Intent = &in
@@ -107,28 +107,18 @@ func lookOpenFiles() (uint64, error) {
 
 // hasCapability reads CapEff in /proc/PID/status.
 func hasCapability(status []byte, capability int) bool {
-	for line := range bytes.Lines(status) {
-		if hex, ok := bytes.CutPrefix(line, []byte("CapEff:")); ok {
-			set, err := strconv.ParseUint(string(bytes.TrimSpace(hex)), 16, 64)
-			return err == nil && set&(1<<capability) != 0
-		}
-	}
-	return false
+	set, err := strconv.ParseUint(procValue(status, "CapEff:"), 16, 64)
+	return err == nil && set&(1<<capability) != 0
 }
 
 // hardOpenFiles reads "Max open files  SOFT  HARD  files" in /proc/PID/limits.
 func hardOpenFiles(limits []byte) (uint64, error) {
-	for line := range bytes.Lines(limits) {
-		if rest, ok := bytes.CutPrefix(line, []byte("Max open files")); ok {
-			f := bytes.Fields(rest)
-			if len(f) < 2 {
-				break
-			}
-			if string(f[1]) == "unlimited" {
-				return math.MaxUint64, nil
-			}
-			return strconv.ParseUint(string(f[1]), 10, 64)
-		}
+	switch f := strings.Fields(procValue(limits, "Max open files")); {
+	case len(f) < 2:
+		return 0, errors.New("/proc/1/limits does not contain the limit of open files")
+	case f[1] == "unlimited":
+		return math.MaxUint64, nil
+	default:
+		return strconv.ParseUint(f[1], 10, 64)
 	}
-	return 0, errors.New("/proc/1/limits does not contain the limit of open files")
 }

@@ -134,10 +134,7 @@ func sockaddr(a netip.Addr, port int) (family int, to unix.Sockaddr) {
 
 // holder returns the process that uses the port.
 func holder(ctx context.Context, u PortUse, table []bound, owners map[string]int) Process {
-	addr, err := netip.ParseAddr(u.Address)
-	if err != nil {
-		return Process{}
-	}
+	addr, _ := netip.ParseAddr(u.Address) // it is valid, since the port was tried
 	for _, b := range table {
 		if b.net != u.Net || int(b.local.Port()) != u.Port.Port {
 			continue

@@ -1,9 +1,7 @@
 package preflight
 
 import (
-	"bufio"
-	"bytes"
-	"fmt"
+	"encoding/hex"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -38,14 +36,19 @@ func readProcess(pid int) Process {
 
 // parentOf returns the process that started pid; 0 if unknown.
 func parentOf(pid int) int {
-	text, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	status, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
+	parent, _ := strconv.Atoi(procValue(status, "PPid:"))
+	return parent
+}
+
+// procValue returns the rest of the line that begins with label in a file of /proc; empty: there is none.
+func procValue(text []byte, label string) string {
 	for line := range strings.Lines(string(text)) {
-		if parent, is := strings.CutPrefix(line, "PPid:"); is {
-			n, _ := strconv.Atoi(strings.TrimSpace(parent))
-			return n
+		if value, ok := strings.CutPrefix(line, label); ok {
+			return strings.TrimSpace(value)
 		}
 	}
-	return 0
+	return ""
 }
 
 // unitOf finds a systemd unit in /proc/PID/cgroup: the innermost part of the path that is a unit,
@@ -86,15 +89,9 @@ func pids() []int {
 func sockets() map[string]int {
 	out := map[string]int{}
 	for _, pid := range pids() {
-		fds, err := filepath.Glob(filepath.Join("/proc", strconv.Itoa(pid), "fd", "*"))
-		if err != nil {
-			continue
-		}
+		fds, _ := filepath.Glob(filepath.Join("/proc", strconv.Itoa(pid), "fd", "*")) // the pattern is valid
 		for _, fd := range fds {
-			target, err := os.Readlink(fd)
-			if err != nil {
-				continue
-			}
+			target, _ := os.Readlink(fd) // empty if it was closed meanwhile
 			if inode, ok := strings.CutPrefix(target, "socket:["); ok {
 				inode = strings.TrimSuffix(inode, "]")
 				if old, there := out[inode]; !there || old == 1 {
@@ -130,14 +127,12 @@ func boundSockets() []bound {
 // retrnsmt uid timeout inode. For TCP, only listening sockets (state 0A) count.
 func parseSockets(network string, text []byte) []bound {
 	var out []bound
-	lines := bufio.NewScanner(bytes.NewReader(text))
-	lines.Scan() // the header
-	for lines.Scan() {
-		f := strings.Fields(lines.Text())
+	for line := range strings.Lines(string(text)) {
+		f := strings.Fields(line)
 		if len(f) < 10 || (network == "tcp" && f[3] != "0A") {
 			continue
 		}
-		if local, err := parseHexAddrPort(f[1]); err == nil {
+		if local, ok := parseHexAddrPort(f[1]); ok { // the header has no address
 			out = append(out, bound{network, local, f[9]})
 		}
 	}
@@ -146,20 +141,13 @@ func parseSockets(network string, text []byte) []bound {
 
 // parseHexAddrPort parses 0100007F:1F90: the address as 32-bit words in the machine's
 // (little-endian) byte order, and the port in hexadecimal.
-func parseHexAddrPort(s string) (netip.AddrPort, error) {
-	host, port, ok := strings.Cut(s, ":")
-	n, err := strconv.ParseUint(port, 16, 16)
-	if !ok || err != nil || (len(host) != 8 && len(host) != 32) {
-		return netip.AddrPort{}, fmt.Errorf("%q is not an address", s)
+func parseHexAddrPort(s string) (_ netip.AddrPort, ok bool) {
+	host, port, _ := strings.Cut(s, ":")
+	raw, errHost := hex.DecodeString(host)
+	n, errPort := strconv.ParseUint(port, 16, 16)
+	for word := range slices.Chunk(raw, 4) {
+		slices.Reverse(word)
 	}
-	raw := make([]byte, 0, 16)
-	for i := 0; i < len(host); i += 8 {
-		word, err := strconv.ParseUint(host[i:i+8], 16, 32)
-		if err != nil {
-			return netip.AddrPort{}, fmt.Errorf("%q is not an address", s)
-		}
-		raw = append(raw, byte(word), byte(word>>8), byte(word>>16), byte(word>>24))
-	}
-	addr, _ := netip.AddrFromSlice(raw)
-	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), nil
+	addr, ok := netip.AddrFromSlice(raw)
+	return netip.AddrPortFrom(addr.Unmap(), uint16(n)), ok && errHost == nil && errPort == nil
 }

@@ -2,6 +2,7 @@ package preflight
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/binaries"
 )
 
 // lookPrograms runs each program of a master to get its version, which also shows that it can
@@ -22,20 +25,15 @@ import (
 func lookPrograms(ctx context.Context, cfg Config) (programs []Program, kubelet string) {
 	hactl := cfg.Hactl
 	if hactl == "" {
-		self, err := os.Executable()
-		if err != nil {
-			self = os.Args[0]
+		var err error
+		if hactl, err = os.Executable(); err != nil {
+			hactl = os.Args[0]
 		}
-		hactl = self
-		programs = append(programs, Program{Path: self, Version: version.String(), Label: labelOf(self)}) // it runs
+		programs = append(programs, Program{Path: hactl, Version: version.String(), Label: labelOf(hactl)}) // it runs
 	} else {
 		programs = append(programs, lookProgram(ctx, hactl, false))
 	}
-	podmaster := cfg.Podmaster
-	if podmaster == "" {
-		podmaster = besideReal(hactl, "podmaster")
-	}
-	programs = append(programs, lookProgram(ctx, podmaster, false))
+	programs = append(programs, lookProgram(ctx, cmp.Or(cfg.Podmaster, besideReal(hactl, "podmaster")), false))
 	if cfg.Cluster != nil {
 		for _, name := range []string{"kube-apiserver", config.KubeScheduler, config.KubeControllerManager} {
 			programs = append(programs, lookProgram(ctx, filepath.Join(cfg.Cluster.Kubernetes.BinDir, name), true))
@@ -86,8 +84,7 @@ func lookProgram(ctx context.Context, path string, kubernetes bool) Program {
 		p.Err = fmt.Errorf("%s cannot run: %s is mounted noexec", path, p.NoExec)
 		return p
 	}
-	cmd := exec.CommandContext(ctx, path, "--version")
-	out, err := cmd.Output()
+	out, err := exec.CommandContext(ctx, path, "--version").Output()
 	if ctx.Err() != nil {
 		p.Err = fmt.Errorf("%s --version timed out: %w", path, ctx.Err())
 		return p
@@ -117,4 +114,20 @@ func plainer(err error) error {
 		return fmt.Errorf("%w: %s", err, line)
 	}
 	return err
+}
+
+// KubeBin returns kubernetes.binDir, and whether hactl manages it: a master below a root directory
+// only borrows binaries outside of it. member is binaries.Bin's.
+func KubeBin(l layout.Layout, c *config.Cluster, member bool) (bin binaries.Bin, managed bool) {
+	bin = binaries.Bin{Dir: c.Kubernetes.BinDir, Packaged: l.Under(binaries.Packaged), Member: member}
+	return bin, l.Root == "" || strings.HasPrefix(bin.Dir, l.Root+"/")
+}
+
+// withKubeSource returns a copy of c whose binDir has the binaries that bootstrap will run.
+func withKubeSource(ctx context.Context, l layout.Layout, c *config.Cluster, member bool) *config.Cluster {
+	future := *c
+	if bin, managed := KubeBin(l, c, member); managed {
+		future.Kubernetes.BinDir = bin.Source(ctx, c.Kubernetes.Version)
+	}
+	return &future
 }

@@ -119,23 +119,13 @@ func (r *Report) Table(w io.Writer) error {
 
 // foldPorts replaces the names of port checks by their number.
 func foldPorts(names []string) []string {
-	var out []string
-	at, n := -1, 0
-	for _, name := range names {
-		if !strings.HasPrefix(name, portPrefix) {
-			out = append(out, name)
-			continue
-		}
-		n++
-		if at < 0 {
-			at = len(out)
-			out = append(out, "")
-		}
+	isPort := func(name string) bool { return strings.HasPrefix(name, portPrefix) }
+	first := slices.IndexFunc(names, isPort)
+	if first < 0 {
+		return names
 	}
-	if at >= 0 {
-		out[at] = plural(n, "port")
-	}
-	return out
+	others := slices.DeleteFunc(slices.Clone(names), isPort)
+	return slices.Insert(others, first, plural(len(names)-len(others), "port"))
 }
 
 func plural(n int, word string) string {

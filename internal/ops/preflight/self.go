@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -76,10 +77,7 @@ func mastersInWords(c *config.Cluster) string {
 	for _, m := range c.Masters {
 		words = append(words, fmt.Sprintf("%s (%s)", m.Name, m.Address))
 	}
-	if len(words) == 0 {
-		return "none"
-	}
-	return strings.Join(words, ", ")
+	return cmp.Or(strings.Join(words, ", "), "none")
 }
 
 // addressesInWords lists the addresses that others can reach, without loopback and link-local
@@ -91,8 +89,5 @@ func addressesInWords(addresses []netip.Addr) string {
 			words = append(words, a.String())
 		}
 	}
-	if len(words) == 0 {
-		return "no address"
-	}
-	return strings.Join(words, ", ")
+	return cmp.Or(strings.Join(words, ", "), "no address")
 }

@@ -23,9 +23,6 @@ func lookVIPs(ctx context.Context, f *Facts) []VIP {
 	for _, m := range f.Cluster.Masters {
 		masters = append(masters, m.Address)
 	}
-	for _, p := range f.Peers {
-		masters = append(masters, p.Address)
-	}
 	slices.Sort(masters)
 	masters = slices.DeleteFunc(slices.Compact(masters), func(a string) bool { return a == f.Master.Address })
 	var all []VIP
@@ -43,10 +40,7 @@ func lookVIPs(ctx context.Context, f *Facts) []VIP {
 // judgeVIPs only warns a running master, whose unit leaves the address alone until it is free.
 func judgeVIPs(f *Facts, v *verdict) {
 	for _, vip := range f.VIPs {
-		level := Error
-		if f.member() {
-			level = Warning
-		}
+		level := f.unlessMember()
 		switch {
 		case errors.Is(vip.Unusable, link.ErrConfigured):
 			v.Add(level, "stop what put it there, such as keepalived or kube-vip", "frontDoor.vip %v", vip.Unusable)

@@ -142,9 +142,7 @@ func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, 
 	if cfg.Kubelet != "" {
 		w.kubelet = lookProgram(ctx, cfg.Kubelet, true)
 	}
-	if text, err := os.ReadFile("/proc/sys/net/ipv4/ip_forward"); err == nil {
-		w.forwards = strings.TrimSpace(string(text)) == "1"
-	}
+	w.forwards = files("").text("/proc/sys/net/ipv4/ip_forward") == "1"
 	w.missing = MissingPlugins(layout.Layout{})
 	w.runtime = slices.ContainsFunc([]string{"containerd", "crio", "cri-dockerd"}, func(name string) bool {
 		_, err := exec.LookPath(name)
@@ -249,12 +247,7 @@ func (w worker) judgePlugins(_ *Facts, v *verdict) {
 // judgePorts ignores kubelet's port if kubelet uses it.
 func (w worker) judgePorts(f *Facts, v *verdict) {
 	others := *f
-	others.Ports = nil
-	for _, p := range f.Ports {
-		if p.Holder.Unit != "kubelet.service" {
-			others.Ports = append(others.Ports, p)
-		}
-	}
+	others.Ports = slices.DeleteFunc(slices.Clone(f.Ports), func(p PortUse) bool { return p.Holder.Unit == "kubelet.service" })
 	judgePorts(&others, v)
 }
 

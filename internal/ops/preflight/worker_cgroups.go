@@ -1,7 +1,6 @@
 package preflight
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 )
@@ -58,13 +57,12 @@ func (w worker) judgeCgroups(f *Facts, v *verdict) {
 	if len(missing) == 0 || w.cfg.Settings["cgroupsPerQOS"] == false { // with that, the user has given up pods' limits
 		return
 	}
-	fix := ""
+	fix := "remove cgroup_disable from the kernel's parameters (/proc/cmdline), or use the distribution's standard kernel; then reboot"
 	switch {
 	case w.container:
 		fix = "give this container a host with cgroup v2, and delegate the controllers to it"
 	case w.cgroups.cmdline != "":
 		fix = "add cgroup_enable=memory to the end of the line in " + w.cgroups.cmdline + ", and reboot"
 	}
-	v.Add(w.unlessJoined(), cmp.Or(fix, "remove cgroup_disable from the kernel's parameters (/proc/cmdline), or use the distribution's standard kernel; then reboot"),
-		"no pod can start, because these cgroup controllers are off: %s", strings.Join(missing, ", "))
+	v.Add(w.unlessJoined(), fix, "no pod can start, because these cgroup controllers are off: %s", strings.Join(missing, ", "))
 }
