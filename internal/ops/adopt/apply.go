@@ -212,12 +212,7 @@ const requestsTime = 5 * time.Second
 // takePort lets the balancer listen as soon as kubeadm's API server no longer does.
 func (s *session) takePort(ctx context.Context) (string, error) {
 	pod, address := s.before.Pods[plan.APIServer], s.cluster.BalancerAddress(s.self)
-	free := func(ctx context.Context) error {
-		if !fastPoll.For(ctx, func(ctx context.Context) bool { return !listens(ctx, address) }) {
-			return errors.New("the kubelet has yet to stop kube-apiserver")
-		}
-		return nil
-	}
+	free := func(ctx context.Context) bool { return !listens(ctx, address) }
 	vacate := func(ctx context.Context) error {
 		if exists(pod.File) {
 			if err := s.awaitReady(ctx, s.cluster.APIServerAddress(s.self), master.APIServer); err != nil {
@@ -227,7 +222,7 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 		if err := pod.withdraw(); err != nil || s.active(ctx, converge.Socket) {
 			return err
 		}
-		return s.until(ctx, free)
+		return s.awaitPort(ctx, "the kubelet has yet to stop kube-apiserver", free)
 	}
 	// A start that fails is tried again, because nobody answers at the port meanwhile.
 	err := steps.Wait{Every: pause, Passing: steps.Uncoded, Say: s.SayWaiting, Ended: timedOut}.Retry(ctx, func(ctx context.Context) error {
@@ -278,10 +273,7 @@ func (s *session) vacateMember(ctx context.Context) error {
 
 // start replaces the bridge by the master's own API server, and starts all else.
 func (s *session) start(ctx context.Context) (string, error) {
-	for _, m := range s.cluster.Masters {
-		if m.Name == s.self.Name {
-			continue
-		}
+	for _, m := range s.cluster.OtherMasters(s.self.Name) {
 		if err := s.awaitReady(ctx, s.cluster.APIServerAddress(m)); err != nil {
 			return "", err
 		}

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
@@ -47,15 +48,11 @@ type file struct {
 
 // readBefore returns nil if no adoption is under way on this master.
 func readBefore(l layout.Layout) (*before, error) {
-	text, err := os.ReadFile(l.AdoptionFile())
+	b, err := jsonfile.Read[before](l.AdoptionFile())
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, pki.WithHint(err)
-	}
-	var b before
-	return &b, json.Unmarshal(text, &b)
+	return &b, pki.WithHint(err)
 }
 
 func (b *before) write(l layout.Layout) error {

@@ -27,10 +27,8 @@ import (
 func checkClients(ctx context.Context, l layout.Layout, p *plan.Plan) {
 	blocked := make([][]preflight.BlockedPort, len(p.Cluster.Masters))
 	var all sync.WaitGroup
-	for i, m := range p.Cluster.Masters {
-		if m.Name != p.Master {
-			all.Go(func() { blocked[i] = preflight.BlockedPorts(ctx, p.Cluster, m) })
-		}
+	for i, m := range p.Cluster.OtherMasters(p.Master) {
+		all.Go(func() { blocked[i] = preflight.BlockedPorts(ctx, p.Cluster, m) })
 	}
 	all.Wait()
 	for _, port := range slices.Concat(blocked...) {

@@ -2,12 +2,12 @@ package adopt
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 )
 
@@ -19,13 +19,8 @@ var (
 )
 
 // localAddresses returns those of this machine's interfaces.
-func localAddresses() (all []netip.Addr) {
-	prefixes, _ := net.InterfaceAddrs() // then only the configured addresses are known
-	for _, text := range prefixes {
-		if p, err := netip.ParsePrefix(text.String()); err == nil {
-			all = append(all, p.Addr())
-		}
-	}
+func localAddresses() []netip.Addr {
+	all, _ := localnet.Addresses() // then only the configured addresses are known
 	return all
 }
 
@@ -61,13 +56,7 @@ func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.Ad
 	}
 	port := s.cluster.FrontDoor.Port
 	direct := withPort(undiverted, port).String()
-	err := s.until(ctx, func(ctx context.Context) error {
-		if !fastPoll.For(ctx, func(ctx context.Context) bool { return accepts(ctx, direct) }) {
-			return errors.New("the kubelet has yet to start kube-apiserver")
-		}
-		return nil
-	})
-	if err != nil {
+	if err := s.awaitPort(ctx, "the kubelet has yet to start kube-apiserver", func(ctx context.Context) bool { return accepts(ctx, direct) }); err != nil {
 		return err
 	}
 	// An API server only becomes ready if it reaches itself: at ::1 if it listens there, or else at 127.0.0.1.

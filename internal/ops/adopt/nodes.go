@@ -179,12 +179,11 @@ func (s *session) probePod(node, image string) corev1.Pod {
 			PeriodSeconds: 1, TimeoutSeconds: 3,
 		}}
 	}
-	no, grace, deadline := false, int64(1), int64(600)
 	return corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.self.Name}},
 		Spec: corev1.PodSpec{
 			NodeName: node, HostNetwork: true, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
-			AutomountServiceAccountToken: &no, TerminationGracePeriodSeconds: &grace, ActiveDeadlineSeconds: &deadline,
+			AutomountServiceAccountToken: new(false), TerminationGracePeriodSeconds: new(int64(1)), ActiveDeadlineSeconds: new(int64(600)),
 			Containers: []corev1.Container{container(newPort, s.cluster.APIServer.Port), container(oldPort, s.cluster.FrontDoor.Port)},
 		},
 	}

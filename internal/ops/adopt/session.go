@@ -42,9 +42,6 @@ const (
 	attemptTime = 5 * time.Second
 )
 
-// fastPoll is the wait for a port that changes hands, during which nobody answers there.
-var fastPoll = steps.Wait{Every: 20 * time.Millisecond}
-
 // timedOut ends every wait that has run out of time.
 var timedOut = steps.TimedOut("timed out", "run the same command again to continue")
 
@@ -121,6 +118,16 @@ func (s *session) until(ctx context.Context, try func(context.Context) error) er
 		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused && unitwatch.Passing(err) },
 		Say: s.SayWaiting, Ended: timedOut,
 	}.Retry(ctx, try)
+}
+
+// awaitPort is the wait for a port that changes hands, during which nobody answers there.
+func (s *session) awaitPort(ctx context.Context, why string, done func(context.Context) bool) error {
+	return s.until(ctx, func(ctx context.Context) error {
+		if !(steps.Wait{Every: 20 * time.Millisecond}).For(ctx, done) {
+			return errors.New(why)
+		}
+		return nil
+	})
 }
 
 // reach waits until the record lets this master be at a stage, and go on from there.

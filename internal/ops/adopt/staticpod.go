@@ -3,13 +3,13 @@ package adopt
 import (
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // staticPod is one of kubeadm's.
@@ -21,7 +21,7 @@ type staticPod struct {
 
 // withdraw removes the manifest, so that the kubelet stops the pod.
 func (p staticPod) withdraw() error {
-	if err := os.Remove(p.File); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := ondisk.Remove(p.File); err != nil {
 		return err
 	}
 	return atomicfile.SyncDir(filepath.Dir(p.File))
