@@ -34,22 +34,19 @@ func (c *Candidate) Agree(ctx context.Context) (Next, error) {
 		s := c.situation(seen)
 		s.Others = append(s.Others, c.absentMembers(ctx)...)
 		n := Decide(s)
-		switch {
-		case n.Do == Refuse:
+		if n.Do == Refuse {
 			return n, exitcode.Errorf(exitcode.Refused, "%s", n.Why).WithHint("%s", n.Hint)
-		case n.Do != Wait:
-			if err := c.checkExcluded(ctx, n); err != nil {
-				return n, err
-			}
-			if err := c.Check(ctx, seen); err != nil {
-				return n, err
-			}
-			return n, c.adoptEmulation(ctx, n, seen)
+		}
+		if err := c.checkExcluded(ctx, n); err != nil {
+			return n, err
 		}
 		// Problems that only show in comparison, such as different clocks, are reported on every
 		// machine immediately, not only on the one that would create the cluster.
 		if err := c.Check(ctx, seen); err != nil {
 			return n, err
+		}
+		if n.Do != Wait {
+			return n, c.adoptEmulation(ctx, n, seen)
 		}
 		switch {
 		case len(n.Differs) == 0:

@@ -80,12 +80,10 @@ func Decide(s Situation) Next {
 	if next, one := oneBackup(s); !one {
 		return next
 	}
-	switch s.Own {
-	case rendezvous.HasSecrets:
+	if s.Own == rendezvous.HasSecrets {
 		return decideMember(s)
-	default:
-		return decideSecrets(s)
 	}
+	return decideSecrets(s)
 }
 
 // oneCluster refuses if machines here have the keys of different clusters: whichever cluster was

@@ -145,18 +145,10 @@ func (c *Candidate) isMember(ctx context.Context, own local.State) (bool, error)
 // listsMember reports whether ms has the member of own. It returns true if no member of the same
 // cluster has answered.
 func listsMember(ms []etcdadmin.MemberStatus, own local.State) bool {
-	if own.Intent.MemberID == "" {
-		return true
-	}
-	listed := false
-	for _, m := range ms {
-		if m.IDText == own.Intent.MemberID {
-			return true
-		}
-		// Only members of the same cluster can tell.
-		listed = listed || m.IDText != "" && m.ClusterID == own.Intent.ClusterID
-	}
-	return !listed
+	isOwn := func(m etcdadmin.MemberStatus) bool { return m.IDText == own.Intent.MemberID }
+	// Only members of the same cluster can tell.
+	canTell := func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && m.ClusterID == own.Intent.ClusterID }
+	return own.Intent.MemberID == "" || slices.ContainsFunc(ms, isOwn) || !slices.ContainsFunc(ms, canTell)
 }
 
 // join gets this machine a slot as a learner. A cluster can only have one learner at a time, so

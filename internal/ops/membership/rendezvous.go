@@ -106,7 +106,6 @@ func (c *Candidate) enterPhase(p rendezvous.Phase) {
 
 // Rendezvous is what the steps need of a rendezvous.Node.
 type Rendezvous interface {
-	Run(context.Context) error
 	Refresh()
 	Cards() ([]rendezvous.Seen, <-chan struct{})
 	ConfigOf(context.Context, string) ([]byte, error)
