@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/connect"
 )
 
@@ -56,23 +57,12 @@ func (s *session) checkBalancers(ctx context.Context, objects []*unstructured.Un
 }
 
 func needsBalancer(o *unstructured.Unstructured) bool {
-	containers, _, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", "template", "spec", "containers")
-	for _, container := range mappings(containers) {
-		for _, variable := range mappings(container["env"]) {
+	for _, container := range stored.Items(o.Object, "spec", "template", "spec", "containers") {
+		for _, variable := range stored.Items(container, "env") {
 			if variable["name"] == "KUBERNETES_SERVICE_HOST" && variable["value"] == nodeBalancer {
 				return true
 			}
 		}
 	}
 	return false
-}
-
-func mappings(list any) (all []map[string]any) {
-	items, _ := list.([]any)
-	for _, item := range items {
-		if m, is := item.(map[string]any); is {
-			all = append(all, m)
-		}
-	}
-	return all
 }

@@ -76,26 +76,23 @@ func run(ctx context.Context, o Options, w wish) (*Result, error) {
 }
 
 func (o Options) check(w wish) error {
-	usage := func(format string, args ...any) *exitcode.Error {
-		return exitcode.Errorf(exitcode.Usage, format, args...)
-	}
 	switch err := addons.CheckName(o.Name); {
 	case err != nil && strings.ContainsAny(o.Name, "./"):
-		return usage("%w", err).WithHint("the add-on's name comes first: hactl addon apply NAME %s", plain.Word(o.Name))
+		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("the add-on's name comes first: hactl addon apply NAME %s", plain.Word(o.Name))
 	case err != nil:
-		return usage("%w", err)
+		return exitcode.Errorf(exitcode.Usage, "%w", err)
 	case isBuiltIn(o.Name) && !addons.SharedName(o.Name) && (len(o.Paths) > 0 || w == removed):
 		return o.notForBuiltIn(w)
 	case o.Namespace != "" && len(validation.IsDNS1123Label(o.Namespace)) > 0:
-		return usage("--namespace %q: want at most 63 lower-case letters, digits and hyphens", o.Namespace)
+		return exitcode.Errorf(exitcode.Usage, "--namespace %q: want at most 63 lower-case letters, digits and hyphens", o.Namespace)
 	case o.CreateNamespace && o.Namespace == "":
-		return usage("--create-namespace needs --namespace")
+		return exitcode.Errorf(exitcode.Usage, "--create-namespace needs --namespace")
 	case o.Policy != "" && o.Policy != addons.Managed && o.Policy != addons.CreateOnce && o.Policy != addons.LeaveAlone:
-		return usage("--policy %q: want %s, %s or %s", o.Policy, addons.Managed, addons.CreateOnce, addons.LeaveAlone)
+		return exitcode.Errorf(exitcode.Usage, "--policy %q: want %s, %s or %s", o.Policy, addons.Managed, addons.CreateOnce, addons.LeaveAlone)
 	case o.Prune != addons.PruneSafe && o.Prune != addons.PruneAll && o.Prune != addons.PruneNone:
-		return usage("--prune %q: want %s or %s", o.Prune, addons.PruneAll, addons.PruneNone)
+		return exitcode.Errorf(exitcode.Usage, "--prune %q: want %s or %s", o.Prune, addons.PruneAll, addons.PruneNone)
 	case o.Timeout <= 0:
-		return usage("--timeout %v: want more than 0", o.Timeout)
+		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", o.Timeout)
 	}
 	return nil
 }

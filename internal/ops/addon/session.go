@@ -151,10 +151,9 @@ func (s *session) unknown() error {
 
 // explain gives an error of etcd or Kubernetes its exit code.
 func (s *session) explain(err error) error {
-	_, coded := errors.AsType[*exitcode.Error](err)
 	_, network := errors.AsType[net.Error](err) // which a deadline is, too
 	switch {
-	case coded, errors.Is(err, context.Canceled):
+	case !steps.Uncoded(err), errors.Is(err, context.Canceled):
 		return err
 	case errors.Is(err, addons.ErrInvalid), errors.Is(err, addons.ErrNotFound):
 		return exitcode.Errorf(exitcode.Usage, "%w", err)

@@ -128,8 +128,7 @@ func (s *session) sync(ctx context.Context, q Request) (*Reply, error) {
 		return nil, err
 	}
 	if before.FromFile && before.Wanted() && !q.TakeOver && !q.Recreate && sameObjects(stored, files.Unstructured()) {
-		info := infoOf(before) // drift is the agents' business
-		reply.Addon = &info
+		reply.Addon = new(infoOf(before)) // drift is the agents' business
 		return reply, nil
 	}
 	return reply, s.submit(ctx, q, before, files, reply)

@@ -70,10 +70,7 @@ func systemdVersion(ctx context.Context) int {
 		return 0
 	}
 	defer in.Close()
-	v, err := in.Version(ctx)
-	if err != nil {
-		return 0
-	}
+	v, _ := in.Version(ctx) // 0 with an error
 	return v
 }
 

@@ -35,7 +35,7 @@ func List(o Options) ([]pki.Cert, error) {
 	if err != nil {
 		return nil, err
 	}
-	certs, err := store.Certs(o.kubeconfigPaths()...)
+	certs, err := store.Certs(pki.Kubeconfigs(o.Layout.Kubernetes())...)
 	if err != nil {
 		return nil, pki.WithHint(err)
 	}
@@ -98,7 +98,7 @@ func (o Options) renewNamed(host *master.Host) ([]pki.Change, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := pki.Renewal{Kubeconfigs: o.kubeconfigPaths(), NewKeys: o.NewKeys}
+	r := pki.Renewal{Kubeconfigs: pki.Kubeconfigs(o.Layout.Kubernetes()), NewKeys: o.NewKeys}
 	if host != nil {
 		leaves, err := host.Leaves()
 		if err != nil {
@@ -138,11 +138,4 @@ func (o Options) host() (*master.Host, error) {
 
 func (o Options) store(host *master.Host) (*pki.Store, error) {
 	return pki.New(pki.Config{Dir: o.Layout.PKI(), DryRun: o.DryRun, Bound: host != nil && host.Bound(), RBAC: host != nil && host.RBAC()})
-}
-
-func (o Options) kubeconfigPaths() (paths []string) {
-	for _, name := range pki.KubeconfigNames() {
-		paths = append(paths, o.Layout.Kubeconfig(name))
-	}
-	return paths
 }

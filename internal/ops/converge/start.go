@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
@@ -237,9 +238,8 @@ func (m *Master) unitError(ctx context.Context, name string, err error) error {
 // printStatus prints the status that a starting unit reports, until the returned func is called.
 func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	var printing sync.WaitGroup
+	printing.Go(func() {
 		last := ""
 		for sleep.For(ctx, 2*time.Second) {
 			if s, err := m.Host.State(ctx, name); err == nil && s.Status != "" && s.Status != last && s.Active == units.Activating {
@@ -247,8 +247,8 @@ func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 				m.Say("%s: %s", name, s.Status)
 			}
 		}
-	}()
-	return func() { cancel(); <-done }
+	})
+	return func() { cancel(); printing.Wait() }
 }
 
 // awaitActive waits until every unit is active, and reports each one.

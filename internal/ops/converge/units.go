@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"slices"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
@@ -62,7 +61,7 @@ func (m *Master) units(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := m.record(running(changed), want); err != nil {
+	if err := m.record(changed, want); err != nil {
 		return "", err
 	}
 	for _, directory := range agentDirs(m.Cluster, m.Layout) {
@@ -134,6 +133,9 @@ func (m *Master) Emulate(ctx context.Context, want config.Emulation) error {
 // without a restart.
 func (m *Master) record(changed []string, want map[string][]byte) error {
 	for _, name := range changed {
+		if name == Target { // it has no processes
+			continue
+		}
 		have, err := m.Host.Installed(name)
 		if err != nil {
 			return err
@@ -144,9 +146,4 @@ func (m *Master) record(changed []string, want map[string][]byte) error {
 		}
 	}
 	return nil
-}
-
-// running returns the units among the names that have processes.
-func running(names []string) []string {
-	return slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == Target })
 }

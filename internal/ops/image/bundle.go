@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"net/url"
 	"os"
-	"path"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -179,8 +178,7 @@ func (w *bundleWriter) blob(ctx context.Context, f *found, d oci.Descriptor) err
 	}
 	defer body.Close()
 	entry := tar.NewWriter(w.file)
-	name := path.Join(oci.ImageBlobsDir, d.Digest.Algorithm().String(), d.Digest.Encoded())
-	if err := entry.WriteHeader(&tar.Header{Name: name, Mode: 0o644, Size: d.Size}); err != nil {
+	if err := entry.WriteHeader(&tar.Header{Name: blobName(d), Mode: 0o644, Size: d.Size}); err != nil {
 		return err
 	}
 	verified := content.NewVerifyReader(body, d)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/opencontainers/go-digest"
+	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
@@ -124,12 +125,11 @@ func (o ImportOptions) checkRuntime() error {
 	if _, err := exec.LookPath("ctr"); err != nil {
 		return exitcode.Errorf(exitcode.Failed, "containerd's client ctr is not installed").WithHint("install the package hactl-node, or containerd")
 	}
-	switch _, err := os.Stat(o.Socket); {
-	case errors.Is(err, fs.ErrNotExist):
+	_, err := os.Stat(o.Socket)
+	if errors.Is(err, fs.ErrNotExist) {
 		return exitcode.Errorf(exitcode.Failed, "containerd does not listen at %s", o.Socket).WithHint("systemctl start containerd; or --runtime-socket PATH")
-	default:
-		return err
 	}
+	return err
 }
 
 // open returns a file that can be read twice. What comes from a pipe is copied to the disk.
@@ -231,6 +231,26 @@ func (o ImportOptions) ctr(ctx context.Context, stdin io.Reader, args ...string)
 	if err := cmd.Run(); err != nil {
 		return exitcode.Errorf(exitcode.Failed, "ctr images %s: %w: %s", args[0], err, strings.TrimSpace(stderr.String())).
 			WithHint("run it as root; journalctl -u containerd; then the same command again")
+	}
+	return nil
+}
+
+// growth estimates the room that an archive takes in containerd, which keeps each layer both packed and unpacked.
+const growth = 4
+
+// checkFreeSpace refuses archives that would leave less than the kubelet's reserve free on dir's disk.
+func checkFreeSpace(archives []*os.File, dir string, reserve int64) error {
+	var size int64
+	for _, f := range archives {
+		if info, err := f.Stat(); err == nil {
+			size += info.Size() * growth
+		}
+	}
+	var fs unix.Statfs_t
+	known := unix.Statfs(dir, &fs) == nil
+	if free := int64(fs.Bavail) * int64(fs.Bsize); known && reserve > 0 && size > free-reserve {
+		return exitcode.Errorf(exitcode.Refused, "the images need about %d MiB in %s, and of its free %d MiB, %d are kept so that the kubelet evicts no pods",
+			size>>20, dir, free>>20, reserve>>20).WithHint("free some space there, or import fewer images")
 	}
 	return nil
 }

@@ -117,7 +117,11 @@ func Read(l layout.Layout) (Record, error) {
 	if err != nil {
 		return Record{}, err
 	}
-	r, err := parseJournal(text)
+	var r Record
+	err = json.Unmarshal(text, &r)
+	if err == nil && r.Version != journalVersion {
+		err = fmt.Errorf("version %d: this hactl supports version %d", r.Version, journalVersion)
+	}
 	if err != nil {
 		return Record{}, exitcode.Errorf(exitcode.Failed, "%s: %w", path, err).WithHint("remove the file: every step notices whether its work is done")
 	}
@@ -138,17 +142,6 @@ func ForgetMoment(l layout.Layout) error {
 	}
 	last.Restore.Asked, last.Restore.Moment = "", ""
 	return (&Journal{path: File(l), Record: last}).Write()
-}
-
-func parseJournal(text []byte) (Record, error) {
-	var r Record
-	if err := json.Unmarshal(text, &r); err != nil {
-		return Record{}, err
-	}
-	if r.Version != journalVersion {
-		return Record{}, fmt.Errorf("version %d: this hactl supports version %d", r.Version, journalVersion)
-	}
-	return r, nil
 }
 
 // Journal is the open journal of the running command. Only one command at a time can have it

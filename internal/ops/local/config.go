@@ -17,7 +17,8 @@ import (
 )
 
 // LoadConfig reads the configuration in file as it will be once it is installed: with the
-// drop-ins of this machine and those in the directory FILE.d.
+// drop-ins of this machine and those in the directory FILE.d. If it names no version of Kubernetes, a master keeps
+// the one that it has. Another machine takes the default if it has that, and else what is installed.
 func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 	from, err := DropIns(file, l)
 	if err != nil {
@@ -27,7 +28,17 @@ func LoadConfig(file string, l layout.Layout) (*config.Cluster, error) {
 	for _, name := range slices.Sorted(maps.Keys(from)) {
 		files = append(files, from[name])
 	}
-	return loadFor(l, file, files...)
+	c, err := config.LoadOn(l, file, files...)
+	if err != nil {
+		return nil, err
+	}
+	bin, managed := preflight.KubeBin(l, c, etcddata.MayHaveIntent(l.State()))
+	if managed && !config.NamesVersion(append([]string{file}, files...)...) {
+		if v := installedVersion(context.Background(), bin, c.Kubernetes.Version); config.Supported(v) { // each binary has a deadline
+			c.Kubernetes.Version = v
+		}
+	}
+	return c, nil
 }
 
 // DropIns returns the files that the directory of drop-ins will contain, by name: the existing ones,
@@ -48,22 +59,6 @@ func DropIns(file string, l layout.Layout) (from map[string]string, err error) {
 		}
 	}
 	return from, nil
-}
-
-// loadFor reads a configuration for the machine l. If it names no version of Kubernetes, a master keeps
-// the one that it has. Another machine takes the default if it has that, and else what is installed.
-func loadFor(l layout.Layout, file string, dropIns ...string) (*config.Cluster, error) {
-	c, err := config.LoadOn(l, file, dropIns...)
-	if err != nil {
-		return nil, err
-	}
-	bin, managed := preflight.KubeBin(l, c, etcddata.MayHaveIntent(l.State()))
-	if managed && !config.NamesVersion(append([]string{file}, dropIns...)...) {
-		if v := installedVersion(context.Background(), bin, c.Kubernetes.Version); config.Supported(v) { // each binary has a deadline
-			c.Kubernetes.Version = v
-		}
-	}
-	return c, nil
 }
 
 // installedVersion returns the version of the binaries that a machine would best run; empty: it has

@@ -60,11 +60,8 @@ func CheckOriginal(c *config.Cluster, m etcdadmin.MemberStatus, local func(netip
 		}
 		local = func(a netip.Addr) bool { return a.IsLoopback() || slices.Contains(addresses, a.Unmap()) }
 	}
-	address := ""
-	if named, ok := c.MasterByName(m.Name); ok {
-		address = named.Address
-	}
-	at := locate(m, address, local)
+	named, _ := c.MasterByName(m.Name)
+	at := locate(m, named.Address, local)
 	switch at {
 	case Elsewhere:
 		return at, exitcode.Errorf(exitcode.Refused, "this machine has a copy of the disk of master %s, which runs at %s", m.Name, HostOf(m.Endpoint)).

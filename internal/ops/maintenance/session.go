@@ -1,6 +1,7 @@
 package maintenance
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -141,11 +142,9 @@ var errChanged = errors.New("another command has just changed the records")
 // put writes a record of the roster, or a new one.
 func (s *session) put(ctx context.Context, all downtime.Roster, r downtime.Record) error {
 	written, err := all.Put(ctx, s.etcd, r)
-	if err == nil && !written {
-		return errChanged
+	if err != nil || !written {
+		return cmp.Or(err, errChanged)
 	}
-	if err == nil {
-		s.result.Maintenance, s.result.Changed = r.Maintenance, true
-	}
-	return err
+	s.result.Maintenance, s.result.Changed = r.Maintenance, true
+	return nil
 }

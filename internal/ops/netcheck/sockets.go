@@ -10,6 +10,7 @@ import (
 	"os"
 	"runtime"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/linux"
@@ -81,15 +82,14 @@ func (s *sockets) stalls(ctx context.Context, server netip.Addr) bool {
 // created it, and for a single address a Dialer creates it on the caller's.
 func dialIn(path string) dialFunc {
 	return func(ctx context.Context, protocol string, to netip.AddrPort) (conn net.Conn, err error) {
-		done := make(chan struct{})
-		go func() {
-			defer close(done)
+		var dialing sync.WaitGroup
+		dialing.Go(func() {
 			err = inNamespace(path, func() (err error) {
 				conn, err = new(net.Dialer).DialContext(ctx, protocol, to.String())
 				return err
 			})
-		}()
-		<-done
+		})
+		dialing.Wait()
 		return conn, err
 	}
 }
