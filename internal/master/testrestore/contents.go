@@ -14,6 +14,8 @@ import (
 	"strconv"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -66,13 +68,15 @@ func (d *contents) add(name string, object []byte, unreadable error) {
 			d.why = fmt.Errorf("%.300q is %w", name, unreadable)
 		}
 	case isNode:
-		n := node{nodeName, strings.Join(values(object, kubeletField), ""), values(object, podRangesField)}
-		if len(n.podRanges) == 0 {
-			n.podRanges = values(object, podRangeField)
+		o, _ := decode[corev1.Node](object) // the API server will report one that cannot be decoded
+		n := node{nodeName, o.Status.NodeInfo.KubeletVersion, o.Spec.PodCIDRs}
+		if len(n.podRanges) == 0 && o.Spec.PodCIDR != "" {
+			n.podRanges = []string{o.Spec.PodCIDR}
 		}
 		d.nodes = append(d.nodes, n)
 	case name == "services/specs/default/kubernetes":
-		d.serviceIP = strings.Join(values(object, clusterIPField), "")
+		service, _ := decode[corev1.Service](object)
+		d.serviceIP = service.Spec.ClusterIP
 	case name == "configmaps/kube-system/kube-root-ca.crt":
 		d.rootCA = object
 	case name == "configmaps/kube-system/kubeadm-config":

@@ -32,6 +32,12 @@ type provider struct {
 
 const encrypted = "k8s:enc:"
 
+// How objects begin in etcd, unless they are JSON.
+const (
+	protobufMagic = "k8s\x00"
+	cborMagic     = "\xd9\xd9\xf7"
+)
+
 // The reasons why a value cannot be read.
 var (
 	errPlain    = errors.New("stored in plain text, and the encryption file has no identity provider")

@@ -112,8 +112,8 @@ func TestWhatKeepsAClusterFromServing(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const node, outside = "/registry/minions/w1", `{"spec": {"podCIDRs": ["10.233.64.0/24"]}}`
-	const service, elsewhere = "/registry/services/specs/default/kubernetes", `{"spec": {"clusterIP": "10.233.0.1"}}`
+	const node, outside = "/registry/minions/w1", `{"kind": "Node", "spec": {"podCIDRs": ["10.233.64.0/24"]}}`
+	const service, elsewhere = "/registry/services/specs/default/kubernetes", `{"kind": "Service", "spec": {"clusterIP": "10.233.0.1"}}`
 	manager := func(flag, value string) func(*Config) {
 		return func(c *Config) {
 			c.Cluster.Singletons = []config.Singleton{{Name: config.KubeControllerManager, ExtraArgs: map[string]string{flag: value}}}
@@ -128,14 +128,14 @@ func TestWhatKeepsAClusterFromServing(t *testing.T) {
 		change          func(*Config)
 		refusal, warned string
 	}{
-		"a node inside":           {key: node, value: `{"spec": {"podCIDR": "10.244.3.0/24"}, "status": {"nodeInfo": {"kubeletVersion": "v1.33.0"}}}`},
+		"a node inside":           {key: node, value: `{"kind": "Node", "spec": {"podCIDR": "10.244.3.0/24"}, "status": {"nodeInfo": {"kubeletVersion": "v1.33.0"}}}`},
 		"a node outside":          {key: node, value: outside, refusal: `"w1" has "10.233.64.0/24"`},
-		"the same in protobuf":    {key: node, value: protobufMagic + "\x0a\x00\x12\x12\x12\x10\x0a\x0e10.233.64.0/24", refusal: "clusterCIDR"},
-		"two families":            {key: node, value: `{"spec": {"podCIDRs": ["10.244.3.0/24", "fd00::/64"]}}`, refusal: "fd00::/64"},
+		"the same in protobuf":    {key: node, value: protobufMagic + "\x0a\x0a\x0a\x02v1\x12\x04Node\x12\x12\x12\x10\x0a\x0e10.233.64.0/24", refusal: "clusterCIDR"},
+		"two families":            {key: node, value: `{"kind": "Node", "spec": {"podCIDRs": ["10.244.3.0/24", "fd00::/64"]}}`, refusal: "fd00::/64"},
 		"no ranges are allocated": {key: node, value: outside, change: manager("allocate-node-cidrs", "false")},
 		"nor by that controller":  {key: node, value: outside, change: manager("controllers", "*,-nodeipam")},
 		"the flag has the range":  {key: node, value: outside, change: manager("cluster-cidr", "10.233.64.0/18")},
-		"a newer kubelet":         {key: node, value: `{"status": {"nodeInfo": {"kubeletVersion": "v1.99.1+k3s1"}}}`, refusal: "Kubernetes v1.99"},
+		"a newer kubelet":         {key: node, value: `{"kind": "Node", "status": {"nodeInfo": {"kubeletVersion": "v1.99.1+k3s1"}}}`, refusal: "Kubernetes v1.99"},
 		"a newer kubeadm":         {key: "/registry/configmaps/kube-system/kubeadm-config", value: "kubernetesVersion: v1.99.0\n", refusal: "kubeadm-config"},
 		"a newer backup":          {key: node, change: func(c *Config) { c.WrittenBy = "v1.99.0" }, refusal: "manifest"},
 		"another service range":   {key: service, value: elsewhere, refusal: "serviceCIDR"},
