@@ -2,6 +2,7 @@ package master
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -261,4 +262,13 @@ func missingSecrets(l layout.Layout, s rendezvous.Secrets) ([]string, error) {
 			WithHint("if that cluster no longer exists: hactl reset, then run this again")
 	}
 	return missing, nil
+}
+
+// SecurityOf returns c.Security with the defaults of the cluster whose keys the master l has.
+func SecurityOf(l layout.Layout, c *config.Cluster) config.Security {
+	def := config.Legacy
+	if pki.StrictByDefault(l.PKI()) {
+		def = config.Strict
+	}
+	return config.Security{ConfigMaps: cmp.Or(c.Security.ConfigMaps, def), Singletons: cmp.Or(c.Security.Singletons, def)}
 }
