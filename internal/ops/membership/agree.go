@@ -4,16 +4,19 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"slices"
+	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	unified "github.com/rogpeppe/go-internal/diff"
+
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -112,36 +115,13 @@ func (c *Candidate) checkExcluded(ctx context.Context, n Next) error {
 		if !ok {
 			continue
 		}
-		if port, answers := answeringPort(ctx, c.Cluster, m); answers {
-			return exitcode.Errorf(exitcode.Refused, "--without %s, but %s responds at %s: it may belong to a running cluster", name, port.User, port).
+		ports, errs := preflight.DialPorts(ctx, c.Cluster, m, time.Second)
+		if i := slices.Index(errs, nil); i >= 0 {
+			return exitcode.Errorf(exitcode.Refused, "--without %s, but %s responds at %s: it may belong to a running cluster", name, ports[i].User, ports[i]).
 				WithHint("run hactl token rotate on it, copy its token here, then hactl bootstrap joins that cluster; if that master no longer belongs to one: hactl reset there")
 		}
 	}
 	return nil
-}
-
-// answeringPort tries all ports of a master at the same time, and returns the first of them that
-// answers.
-func answeringPort(ctx context.Context, c *config.Cluster, m config.Master) (config.Port, bool) {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	ports := slices.DeleteFunc(c.Ports(m), func(p config.Port) bool { return p.Address != m.Address }) // others are local to the machine
-	answers := make([]bool, len(ports))
-	var wg sync.WaitGroup
-	for i, p := range ports {
-		wg.Go(func() {
-			if conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.String()); err == nil {
-				answers[i] = true
-				_ = conn.Close()
-			}
-		})
-	}
-	wg.Wait()
-	i := slices.Index(answers, true)
-	if i < 0 {
-		return config.Port{}, false
-	}
-	return ports[i], true
 }
 
 // replacedGrace is how long to wait for a replaced machine to be forgotten.
@@ -262,4 +242,31 @@ func (c *Candidate) adoptEmulation(ctx context.Context, n Next, seen []rendezvou
 		return nil
 	}
 	return c.Emulate(ctx, want)
+}
+
+// diff shows the lines that differ, "-" for ours and "+" for theirs, each group after the nearest
+// common line. Lines with unprintable characters are quoted.
+func diff(ours, theirs string) string {
+	text := func(s string) []byte { return []byte(strings.TrimRight(s, "\n") + "\n") }
+	patch := string(unified.Diff("", text(ours), "", text(theirs)))
+	var out strings.Builder
+	common := ""
+	for line := range strings.Lines(patch[strings.Index(patch, "\n@@")+1:]) {
+		shown := line[:1] + " " + visible(line[1:len(line)-1]) + "\n"
+		switch line[0] {
+		case ' ':
+			common = shown
+		case '-', '+':
+			out.WriteString(common + shown)
+			common = ""
+		}
+	}
+	return out.String()
+}
+
+func visible(line string) string {
+	if plain.Line(line) != line {
+		return strconv.Quote(line)
+	}
+	return line
 }
