@@ -1,7 +1,6 @@
 package converge
 
 import (
-	"context"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +8,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/must"
@@ -44,35 +42,15 @@ func TestEgressUnits(t *testing.T) {
 	}
 }
 
-type enabler struct {
-	installer
-	have, enabled []string
-}
-
-func (e *enabler) Rendered() ([]string, error) { return e.have, nil }
-
-func (e *enabler) Enable(_ context.Context, names ...string) error {
-	e.enabled = append(e.enabled, names...)
-	return nil
-}
-
 // An upgrade of Kubernetes renders the API server's flags from cluster.yaml, which may be newer than the units.
 func TestAnAPIServerIsNotRestartedWithoutItsProxy(t *testing.T) {
 	for _, c := range []struct{ have, added []string }{{nil, egressUnits}, {egressUnits, nil}} {
-		l := layout.Layout{Root: t.TempDir()}
-		if err := l.MkdirAll(); err != nil {
-			t.Fatal(err)
-		}
-		sd := &enabler{have: c.have}
-		r := New(Config{Layout: l, Host: sd, Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"})
-		r.Cluster = config.Default()
-		r.Cluster.Name, r.Cluster.Masters = "prod", []config.Master{{Name: m1, Address: "127.0.9.1"}}
-		r.Cluster.APIServer.Egress.Mode, r.Self = config.EgressTunnel, r.Cluster.Masters[0]
-		r.Journal, _ = open(t, l, journal.CommandBootstrap)
+		sd := &fakeHost{have: c.have}
+		r := duringBootstrap(t, sd, 1)
+		r.Cluster.APIServer.Egress.Mode = config.EgressTunnel
 		if err := r.renderAPIServer(t.Context(), []string{apiServerUnit}); err != nil {
 			t.Fatal(err)
 		}
-		r.Journal.Close()
 		want := append(slices.Clone(c.added), apiServerUnit)
 		if !slices.Equal(r.order, want) || len(sd.installed) != len(want) || !slices.Equal(sd.enabled, c.added) {
 			t.Errorf("with %v: restarted %v, installed %v, enabled %v", c.have, r.order, sd.installed, sd.enabled)

@@ -3,34 +3,32 @@ package converge
 import (
 	"context"
 	"errors"
-	"io"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
-	"github.com/hactl/hactl/test/must"
 )
+
+// putKubernetes writes programs that report this version.
+func putKubernetes(t *testing.T, dir, version string) {
+	t.Helper()
+	for _, name := range binaries.Names() {
+		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755)); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
 
 // A new machine takes Kubernetes from the package. Once it is a master, a newer package changes
 // nothing, and a version that was fetched and configured restarts the API server.
 func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	r := New(Config{Layout: l, Progress: io.Discard})
-	r.Cluster, r.order = config.Default(), []string{apiServerUnit}
-	dir := l.Under("/opt/hactl/kube")
-	r.Cluster.Kubernetes.BinDir = dir
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	must.Get(r.OpenJournal(journal.CommandBootstrap))(t)
-	defer r.Journal.Close()
+	r := duringBootstrap(t, nil, 1)
+	l, dir := r.Layout, r.Layout.Under("/opt/hactl/kube")
+	r.Cluster.Kubernetes.BinDir, r.order = dir, []string{apiServerUnit}
 	for _, step := range []struct {
 		put, in, configured, runs string
 		restarts                  bool
@@ -40,11 +38,7 @@ func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
 		{"v1.37.0", binaries.Kept(dir, "v1.37.0"), "v1.36.3", "v1.36.3", false},
 		{"v1.37.0", binaries.Kept(dir, "v1.37.0"), "v1.37.0", "v1.37.0", true},
 	} {
-		for _, name := range binaries.Names() {
-			if err := errors.Join(os.MkdirAll(step.in, 0o755), os.WriteFile(filepath.Join(step.in, name), []byte("#!/bin/sh\necho Kubernetes "+step.put+"\n"), 0o755)); err != nil {
-				t.Fatal(err)
-			}
-		}
+		putKubernetes(t, step.in, step.put)
 		r.Cluster.Kubernetes.Version, r.Journal.Restart = step.configured, nil
 		if err := r.pinKubernetes(t.Context()); err != nil {
 			t.Fatal(err)
@@ -57,7 +51,7 @@ func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
 }
 
 // localInstaller renders, as the API server's unit, the file to which its program leads.
-type localInstaller struct{ installer }
+type localInstaller struct{ fakeHost }
 
 func (*localInstaller) Render(_ context.Context, p units.Plan) ([]units.File, error) {
 	for _, u := range p.Services {
@@ -71,20 +65,12 @@ func (*localInstaller) Render(_ context.Context, p units.Plan) ([]units.File, er
 
 // A strict umask may have closed the version's directory, and then the unit must start its program in another way.
 func TestUnitsAreRenderedForThePinnedProgram(t *testing.T) {
-	l, host := layout.Layout{Root: t.TempDir()}, &localInstaller{}
-	m := New(Config{Layout: l, Progress: io.Discard})
-	m.Cluster, m.Host, m.Hactl, m.Podmaster = testCluster(), host, "/usr/bin/hactl", "/usr/bin/podmaster"
-	k, packaged := &m.Cluster.Kubernetes, l.Under(binaries.Packaged)
-	m.Self, k.BinDir = m.Cluster.Masters[0], l.Under("/opt/hactl/kube")
-	err := errors.Join(l.MkdirAll(), os.MkdirAll(packaged, 0o755))
-	for _, name := range binaries.Names() {
-		err = errors.Join(err, os.WriteFile(filepath.Join(packaged, name), []byte("#!/bin/sh\necho Kubernetes "+k.Version+"\n"), 0o755))
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	m.Journal, _ = open(t, l, journal.CommandBootstrap)
-	_, err = m.units(t.Context())
+	host := &localInstaller{}
+	m := duringBootstrap(t, host, 2)
+	k := &m.Cluster.Kubernetes
+	k.BinDir = m.Layout.Under("/opt/hactl/kube")
+	putKubernetes(t, m.Layout.Under(binaries.Packaged), k.Version)
+	_, err := m.units(t.Context())
 	if got := string(host.files[apiServerUnit]); err != nil || filepath.Dir(got) != binaries.Kept(k.BinDir, k.Version) {
 		t.Errorf("the unit is for %q: %v", got, err)
 	}

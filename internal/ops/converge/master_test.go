@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/failover/fencer"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
@@ -52,16 +53,28 @@ func (s starting) Start(_ context.Context, unit string) error { s.told(unit); re
 // The agent now uses the rendezvous's port. If the command is interrupted and runs again, it must
 // not need it.
 func TestASpareIsKnownBeforeItsAgentStarts(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	known := false
-	r := New(Config{
-		Layout: l, Host: starting{told: func(string) { known = journal.ReadSpare(l) != nil }},
-		Report: func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errors.ErrUnsupported },
-	})
-	j, _ := open(t, l, journal.CommandBootstrap)
-	defer j.Close()
-	r.Journal = j
+	r, known := duringBootstrap(t, nil, 1), false
+	r.Host = starting{told: func(string) { known = journal.ReadSpare(r.Layout) != nil }}
+	r.Report = func(context.Context, *config.Cluster) (*status.Report, error) { return nil, errors.ErrUnsupported }
 	if _, err := r.StandBy(t.Context(), journal.SpareRecord{}); err != nil || !known {
 		t.Errorf("known: %v, %v", known, err)
+	}
+}
+
+// A fencer that is stopped while there is no API stops pods.
+func TestARestoreLeavesTheFencerRunning(t *testing.T) {
+	sd := &fakeHost{have: []string{etcdUnit, fencer.Unit}}
+	_, err := New(Config{Layout: layout.Layout{Root: t.TempDir()}, Host: sd}).StopAll(t.Context())
+	if got := strings.Join(sd.calls, ", "); err != nil || got != "stop hactl-upgrade.service, stop "+etcdUnit {
+		t.Errorf("%s (%v)", got, err)
+	}
+}
+
+// The agent would start the upgrade again, and the upgrade must be gone before it can miss the API server.
+func TestARestoreEndsThisMastersUpgrade(t *testing.T) {
+	sd := &fakeHost{have: []string{apiServerUnit, "hactl-agent.service"}}
+	_, err := New(Config{Layout: layout.Layout{Root: t.TempDir()}, Host: sd}).StopAll(t.Context())
+	if got := strings.Join(sd.calls, ", "); err != nil || got != "stop hactl-agent.service, stop hactl-upgrade.service, stop "+apiServerUnit {
+		t.Errorf("%s (%v)", got, err)
 	}
 }

@@ -24,16 +24,12 @@ import (
 // The named units restart with the new binaries, one at a time, and the others keep running.
 func TestRestartOfNamedUnits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l, sd := layout.Layout{Root: t.TempDir()}, &runner{}
-		r := New(Config{Layout: l, Host: sd})
-		r.Cluster = &config.Cluster{Masters: make([]config.Master, 3)}
+		sd := &fakeHost{}
+		r := duringBootstrap(t, sd, 3)
 		r.takeTurn = func(_ context.Context, unit string) (func(), error) {
 			sd.calls = append(sd.calls, "turn of "+unit)
 			return func() { sd.calls = append(sd.calls, "end of turn") }, nil
 		}
-		j, _ := open(t, l, journal.CommandBootstrap)
-		defer j.Close()
-		r.Journal = j
 		if err := r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}); err != nil {
 			t.Fatal(err)
 		}
@@ -42,8 +38,8 @@ func TestRestartOfNamedUnits(t *testing.T) {
 			"turn of podmaster@a.service", "restart podmaster@a.service", "end of turn",
 			"turn of podmaster@b.service", "restart podmaster@b.service", "end of turn", "start " + Target,
 		}
-		if !slices.Equal(sd.calls, want) || len(j.Restart) > 0 {
-			t.Errorf("%q, want\n%q; to be restarted still: %v", sd.calls, want, j.Restart)
+		if !slices.Equal(sd.calls, want) || len(r.Journal.Restart) > 0 {
+			t.Errorf("%q, want\n%q; to be restarted still: %v", sd.calls, want, r.Journal.Restart)
 		}
 	})
 }
@@ -53,7 +49,10 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := layout.Layout{Root: t.TempDir()}
 		r := New(Config{Layout: l})
-		other, _ := open(t, l, journal.CommandLeave)
+		other, _, err := journal.Open(l, journal.CommandLeave)
+		if err != nil {
+			t.Fatal(err)
+		}
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := r.awaitJournal(short); !errors.Is(err, steps.ErrLocked) {
@@ -91,7 +90,7 @@ func TestARestartRemovesNoEssentialAddon(t *testing.T) {
 			return "", err
 		}}}
 	}
-	err := Run(t.Context(), Config{Layout: installedMaster(t), Name: m1, AllowEven: true, Host: &runner{}}, serve)
+	err := Run(t.Context(), Config{Layout: installedMaster(t), Name: m1, AllowEven: true, Host: &fakeHost{}}, serve)
 	if err != nil || len(mayDisable) > 0 {
 		t.Errorf("may disable %q: %v", mayDisable, err)
 	}
@@ -99,7 +98,7 @@ func TestARestartRemovesNoEssentialAddon(t *testing.T) {
 
 // A master that has left its cluster meanwhile is not started again.
 func TestNoRestartAfterLeave(t *testing.T) {
-	l, sd := installedMaster(t), &runner{}
+	l, sd := installedMaster(t), &fakeHost{}
 	if err := local.CheckMaster(l, testCluster()); err != nil {
 		t.Errorf("a master: %v", err)
 	}
@@ -118,7 +117,7 @@ func TestNoRestartDuringARestore(t *testing.T) {
 	if err := checkpoint.Begin(l, "", "prod-1"); err != nil {
 		t.Fatal(err)
 	}
-	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: &runner{}}, func(*Master) []steps.Step { return nil })
+	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: &fakeHost{}}, func(*Master) []steps.Step { return nil })
 	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) {
 		t.Errorf("%v; the journal: %v", err, begun)
 	}

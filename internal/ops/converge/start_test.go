@@ -8,10 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -81,16 +78,8 @@ func TestASocketIsReopenedAfterAKill(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				socket, service := unit+".socket", unit+".service"
 				sd := &sockets{files: map[string]string{socket: "old", service: "old"}, killAt: kill.killAt, drains: kill.drains}
-				l := layout.Layout{Root: t.TempDir()}
-				r := New(Config{Layout: l, Host: sd})
-				r.Cluster = &config.Cluster{Masters: make([]config.Master, 3)}
-				r.takeTurn = func(context.Context, string) (func(), error) { return func() {}, nil }
-				j, _ := open(t, l, journal.CommandBootstrap)
-				defer j.Close()
-				r.Journal, r.order = j, []string{socket, service}
-				if err := j.MustRestart(socket, false); err != nil {
-					t.Fatal(err)
-				}
+				r := duringBootstrap(t, sd, 3)
+				r.order, r.Journal.Restart = []string{socket, service}, []string{socket}
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				if _, err := r.start(ctx); !errors.Is(err, errKilled) {
@@ -100,6 +89,22 @@ func TestASocketIsReopenedAfterAKill(t *testing.T) {
 					t.Errorf("%s, after a kill at %d: %v; running: %v", socket, kill.killAt, err, sd.files)
 				}
 			})
+		}
+	}
+}
+
+func TestASingletonGoesWithItsEntry(t *testing.T) {
+	const kept, gone = "podmaster@kept.service", "podmaster@gone.service"
+	for want, rendered := range map[string][]string{
+		"stop " + gone + ", remove " + gone + ", start " + Target: {Socket, kept},
+		"start " + Target: {apiServerUnit}, // as in an upgrade of Kubernetes
+	} {
+		sd := &fakeHost{have: []string{Socket, etcdUnit, kept, gone, "podmaster@kube-scheduler.service", "podmaster@kube-controller-manager.service"}}
+		r := duringBootstrap(t, sd, 1)
+		r.order = rendered
+		_, err := r.start(t.Context())
+		if got := strings.Join(sd.calls, ", "); err != nil || got != want {
+			t.Errorf("%s (%v), want %s", got, err, want)
 		}
 	}
 }

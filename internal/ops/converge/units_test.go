@@ -13,7 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -173,31 +172,6 @@ func TestAUnitChangesWithTheFilesThatItReads(t *testing.T) {
 	}
 }
 
-// runner is a fake systemd whose units are running. A reload gives them a new process, unless it
-// is stubborn.
-type runner struct {
-	recorder
-	stubborn bool
-	pid      int
-}
-
-func (r *runner) State(context.Context, string) (units.State, error) {
-	return units.State{Active: units.Active, MainPID: 100 + r.pid}, nil
-}
-
-func (r *runner) Restart(_ context.Context, name string, _ bool) error {
-	r.calls = append(r.calls, "restart "+name)
-	return nil
-}
-
-func (r *runner) Reload(_ context.Context, name string) error {
-	r.calls = append(r.calls, "reload "+name)
-	if !r.stubborn {
-		r.pid++
-	}
-	return nil
-}
-
 // If possible, a balancer reloads a changed configuration. If it must restart, its socket
 // stays open, unless that has changed, too.
 func TestBalancersAreUpgradedInPlace(t *testing.T) {
@@ -221,22 +195,16 @@ func TestBalancersAreUpgradedInPlace(t *testing.T) {
 		{"another unit changed", 3, "hactl-agent.service", false, false, "restart hactl-agent.service"},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l := layout.Layout{Root: t.TempDir()}
-			sd := &runner{stubborn: c.stubborn}
-			r := New(Config{Layout: l, Host: sd})
-			r.Cluster = &config.Cluster{Masters: make([]config.Master, c.masters)}
-			r.takeTurn = func(context.Context, string) (func(), error) { return func() {}, nil }
-			j, _ := open(t, l, journal.CommandBootstrap)
-			defer j.Close()
-			r.Journal = j
-			if err := j.MustRestart(c.unit, c.inPlace); err != nil {
+			sd := &fakeHost{stubborn: c.stubborn}
+			r := duringBootstrap(t, sd, c.masters)
+			if err := r.Journal.MustRestart(c.unit, c.inPlace); err != nil {
 				t.Fatal(err)
 			}
 			if err := r.BringUp(t.Context(), c.unit); err != nil {
 				t.Fatal(err)
 			}
-			if got := strings.Join(sd.calls, ", "); got != c.want || len(j.Restart) > 0 {
-				t.Errorf("%s: %s, want %s; to be restarted still: %v", c.what, got, c.want, j.Restart)
+			if got := strings.Join(sd.calls, ", "); got != c.want || len(r.Journal.Restart) > 0 {
+				t.Errorf("%s: %s, want %s; to be restarted still: %v", c.what, got, c.want, r.Journal.Restart)
 			}
 		})
 	}
@@ -244,7 +212,7 @@ func TestBalancersAreUpgradedInPlace(t *testing.T) {
 
 // full is a fake systemd on a master whose etcd has no space left: no podmaster gets a term, and
 // each one exits whenever it starts.
-type full struct{ runner }
+type full struct{ fakeHost }
 
 func (f *full) State(_ context.Context, name string) (units.State, error) {
 	if strings.HasPrefix(name, master.Podmaster) {
@@ -266,25 +234,19 @@ func TestPodmastersDoNotBlockBootstrapWithoutSpace(t *testing.T) {
 	const scheduler, controllers = "podmaster@kube-scheduler.service", "podmaster@kube-controller-manager.service"
 	for alarm, done := range map[string]bool{"NOSPACE": true, "": false} {
 		synctest.Test(t, func(t *testing.T) {
-			l := layout.Layout{Root: t.TempDir()}
-			r := New(Config{Layout: l, Host: &full{}, Report: func(context.Context, *config.Cluster) (*status.Report, error) {
+			r := duringBootstrap(t, &full{}, 3)
+			r.Report = func(context.Context, *config.Cluster) (*status.Report, error) {
 				return &status.Report{Etcd: status.Etcd{Members: []status.Member{{Name: m1, Alarms: []string{alarm}}}}}, nil
-			}})
-			r.Cluster = &config.Cluster{Masters: make([]config.Master, 3)}
-			r.takeTurn = func(context.Context, string) (func(), error) { return func() {}, nil }
-			j, _ := open(t, l, journal.CommandBootstrap)
-			defer j.Close()
-			r.Journal, r.order = j, []string{"hactl-agent.service", scheduler, controllers}
-			if err := j.MustRestart(scheduler, false); err != nil { // only its unit changed
-				t.Fatal(err)
 			}
+			r.order = []string{"hactl-agent.service", scheduler, controllers}
+			r.Journal.Restart = []string{scheduler} // only its unit changed
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
 			if _, err := r.start(ctx); (err == nil) != done {
 				t.Errorf("alarm %q: %v, want done = %v", alarm, err, done)
 			}
-			if done && len(j.Restart) > 0 {
-				t.Errorf("to be restarted still: %v", j.Restart)
+			if done && len(r.Journal.Restart) > 0 {
+				t.Errorf("to be restarted still: %v", r.Journal.Restart)
 			}
 		})
 	}
@@ -323,5 +285,19 @@ func TestAChangedFingerprintOnlyReloads(t *testing.T) {
 	}
 	if sameButFingerprint([]byte(before), []byte(strings.Replace(before, "Nice=-5", "Nice=-6", 1))) || sameButFingerprint(nil, nil) {
 		t.Error("another sandbox, or a new unit, is taken for a reload")
+	}
+}
+
+// A member reads its switches only when it starts. The agent's need no restart of etcd.
+func TestADisabledAdditionRestartsTheMember(t *testing.T) {
+	without := func(off ...config.Addition) string {
+		c := config.Default()
+		c.Etcd.Disable = off
+		return fingerprint(c, layout.Layout{}, config.Master{}, units.Unit{Name: master.Etcd}, "v1")
+	}
+	for _, a := range config.Additions() {
+		if got, want := without(a) != without(), a != config.StandIn && a != config.AutoRebuild; got != want {
+			t.Errorf("%s: a new process is needed: %v, want %v", a, got, want)
+		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/must"
@@ -40,16 +39,14 @@ func TestVIPUnits(t *testing.T) {
 // vipHost is a systemd on which hactl-vip says status until it is restarted. The restart of a holder ends
 // only once that of the API server has begun.
 type vipHost struct {
-	runner
+	fakeHost
 	mu       sync.Mutex
 	status   string
 	stopping chan struct{}
 }
 
-func (*vipHost) Rendered() ([]string, error) { return nil, nil }
-
 func (h *vipHost) State(ctx context.Context, name string) (units.State, error) {
-	s, err := h.runner.State(ctx, name)
+	s, err := h.fakeHost.State(ctx, name)
 	s.Status = h.status
 	return s, err
 }
@@ -64,7 +61,7 @@ func (h *vipHost) Restart(ctx context.Context, name string, force bool) error {
 	if name == apiServerUnit {
 		close(h.stopping)
 	}
-	return h.runner.Restart(ctx, name, force)
+	return h.fakeHost.Restart(ctx, name, force)
 }
 
 func TestAHolderRestartsWithItsAPIServer(t *testing.T) {
@@ -74,15 +71,13 @@ func TestAHolderRestartsWithItsAPIServer(t *testing.T) {
 		"stands by":        "reload hactl-lb, turn of hactl-vip, restart hactl-vip",
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			l, sd := layout.Layout{Root: t.TempDir()}, &vipHost{status: status, stopping: make(chan struct{})}
-			r := New(Config{Layout: l, Host: sd})
-			r.Cluster = &config.Cluster{Masters: make([]config.Master, 3), FrontDoor: config.FrontDoor{VIP: "10.0.0.10"}}
+			sd := &vipHost{status: status, stopping: make(chan struct{})}
+			r := duringBootstrap(t, sd, 3)
+			r.Cluster.FrontDoor.VIP = "10.0.0.10"
 			r.takeTurn = func(_ context.Context, unit string) (func(), error) {
 				sd.calls = append(sd.calls, "turn of "+unit)
 				return func() {}, nil
 			}
-			r.Journal, _ = open(t, l, journal.CommandBootstrap)
-			defer r.Journal.Close()
 			r.order = []string{apiServerUnit, balancer, vipUnit}
 			r.Journal.Restart, r.Journal.InPlace = []string{balancer, vipUnit}, []string{balancer} // as in an upgrade
 			must.Get(r.start(t.Context()))(t)
