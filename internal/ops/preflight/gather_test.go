@@ -19,9 +19,11 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -206,10 +208,7 @@ func TestVolumesAreCountedOnce(t *testing.T) {
 	if want := uint64(200<<20 + walNeed + logsNeed); vs[0].Need != want {
 		t.Errorf("need %d, want %d", vs[0].Need, want)
 	}
-	if err := os.MkdirAll(filepath.Join(l.EtcdData(), "member"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(l.EtcdData(), "member", "db"), make([]byte, 1<<20), 0o600); err != nil {
+	if err := atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), "member", "db"), make([]byte, 1<<20), 0o600, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	if vs = lookVolumes(l, c); vs[0].Own < 1<<20 {
@@ -290,24 +289,9 @@ func TestOldInstallation(t *testing.T) {
 	if o := lookOld(l); o.Manifests != nil || o.EtcdData != "" || o.CAName+o.CAOrg != "" || o.CAErr != nil || o.Intent != nil || o.IntentErr != nil {
 		t.Errorf("found in an empty folder: %+v", o)
 	}
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	for _, file := range []string{filepath.Join(l.Kubernetes(), "manifests/kube-apiserver.yaml"), l.Under("/var/lib/etcd/member/snap/db"), filepath.Join(l.State(), "etcd-intent.json")} {
-		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte("{"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	l.Root = plant(t, tree{"/etc/kubernetes/manifests/kube-apiserver.yaml": "{", "/var/lib/etcd/member/snap/db": "{", "/var/lib/hactl/etcd-intent.json": "{"})
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "test"}))(t)
+	must.Get(store.EnsureCAs())(t)
 	o := lookOld(l)
 	if len(o.Manifests) != 1 || o.EtcdData != l.Under("/var/lib/etcd") || o.CAOrg != "test" || o.IntentErr == nil {
 		t.Errorf("%+v", o)
@@ -402,142 +386,74 @@ func TestClaims(t *testing.T) {
 
 // The following tests run on separate simulated machines: see insides.
 
+// findsInside expects that the named part finds each of want, whose problem and fix may be parts of the real ones.
+func findsInside(t *testing.T, name string, want ...Finding) (all []Finding) {
+	t.Helper()
+	inside(t, name, &all)
+	for _, w := range want {
+		if !slices.ContainsFunc(all, func(x Finding) bool {
+			return x.Check == w.Check && x.Level == w.Level && strings.Contains(x.Problem, w.Problem) && strings.Contains(x.Fix, w.Fix)
+		}) {
+			t.Errorf("%s: found %+v, want %+v", name, all, w)
+		}
+	}
+	return all
+}
+
 func TestASmallDisk(t *testing.T) {
-	var v []Finding
-	inside(t, "small disk", &v)
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return x.Check == CheckSpace && x.Level == Error && strings.Contains(x.Problem, "64 MiB free")
-	}) {
-		t.Errorf("found %+v", v)
-	}
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return x.Check == CheckFsync && x.Level == Warning && strings.Contains(x.Problem, "in memory")
-	}) {
-		t.Errorf("found %+v", v)
-	}
-}
-
-// diskFindings returns the findings about the disk below root.
-func diskFindings(root string) []Finding {
-	l := layout.Layout{Root: root}
-	f := Facts{Cluster: config.Default(), Fsync: measureFsync(context.Background(), l.EtcdData(), 20, time.Second), Volumes: lookVolumes(l, nil)}
-	fsync, space := verdict{Check: CheckFsync}, verdict{Check: CheckSpace}
-	judgeFsync(&f, &fsync)
-	judgeSpace(&f, &space)
-	return append(fsync.Findings, space.Findings...)
-}
-
-func insideSmallDisk() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "-o", "size=64M", "tmpfs", "/mnt"); err != nil {
-		return nil, err
-	}
-	return diskFindings("/mnt"), nil
+	findsInside(t, "small disk", Finding{Check: CheckSpace, Level: Error, Problem: "64 MiB free"}, Finding{Check: CheckFsync, Level: Warning, Problem: "in memory"})
 }
 
 func TestAFullDisk(t *testing.T) {
-	var v []Finding
-	inside(t, "full disk", &v)
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return x.Check == CheckFsync && x.Level == Error && strings.Contains(x.Problem, "no space left")
-	}) {
-		t.Errorf("found %+v", v)
-	}
-}
-
-func insideFullDisk() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "-o", "size=64K", "tmpfs", "/mnt"); err != nil {
-		return nil, err
-	}
-	return diskFindings("/mnt"), nil
+	findsInside(t, "full disk", Finding{Check: CheckFsync, Level: Error, Problem: "no space left"})
 }
 
 func TestAReadOnlyDisk(t *testing.T) {
-	var v []Finding
-	inside(t, "read-only", &v)
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return x.Check == CheckSpace && x.Level == Error && strings.Contains(x.Problem, "is read-only")
-	}) {
-		t.Errorf("found %+v", v)
-	}
+	findsInside(t, "read-only", Finding{Check: CheckSpace, Level: Error, Problem: "is read-only"})
 }
 
-func insideReadOnly() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "-o", "ro", "tmpfs", "/mnt"); err != nil {
-		return nil, err
+// insideDisk returns the findings about a disk with these mount options.
+func insideDisk(options string) func() (any, error) {
+	return func() (any, error) {
+		if err := run("mount -t tmpfs -o " + options + " tmpfs /mnt"); err != nil {
+			return nil, err
+		}
+		l := layout.Layout{Root: "/mnt"}
+		f := Facts{Cluster: config.Default(), Fsync: measureFsync(context.Background(), l.EtcdData(), 20, time.Second), Volumes: lookVolumes(l, nil)}
+		return evaluate(&f, []check{{CheckFsync, nil, judgeFsync}, {CheckSpace, nil, judgeSpace}}), nil
 	}
-	return diskFindings("/mnt"), nil
 }
 
 // the Kubernetes binaries exist, but cannot run.
 func TestProgramsOnANoexecDisk(t *testing.T) {
-	var v []Finding
-	inside(t, "noexec", &v)
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return strings.Contains(x.Problem, "/mnt/kube/kube-apiserver cannot run: /mnt is mounted noexec") && strings.Contains(x.Fix, "remount,exec /mnt")
-	}) {
-		t.Errorf("found %+v", v)
-	}
+	findsInside(t, "noexec", Finding{Check: CheckPrograms, Level: Error, Problem: "/mnt/kube/kube-apiserver cannot run: /mnt is mounted noexec", Fix: "remount,exec /mnt"})
 }
 
 func insideNoexec() (any, error) {
-	for _, args := range [][]string{
-		{"mount", "-t", "tmpfs", "-o", "noexec", "tmpfs", "/mnt"},
-		{"mkdir", "/mnt/kube"},
-		{"cp", "/bin/true", "/mnt/kube/kube-apiserver"},
-	} {
-		if err := run(args...); err != nil {
-			return nil, err
-		}
+	if err := run("mount -t tmpfs -o noexec tmpfs /mnt", "mkdir /mnt/kube", "cp /bin/true /mnt/kube/kube-apiserver"); err != nil {
+		return nil, err
 	}
 	f := Facts{Programs: []Program{lookProgram(context.Background(), "/mnt/kube/kube-apiserver", true)}}
-	v := verdict{Check: CheckPrograms}
-	judgePrograms(&f, &v)
-	return v.Findings, nil
+	return evaluate(&f, []check{{CheckPrograms, nil, judgePrograms}}), nil
 }
 
-func TestNoDBus(t *testing.T) {
-	var v []Finding
-	inside(t, "no bus", &v)
-	if len(v) != 1 || v[0].Check != CheckDBus || v[0].Level != Error {
-		t.Errorf("found %+v", v)
-	}
-}
-
-func systemdFindings() []Finding {
-	f := Facts{Systemd: lookSystemd(context.Background())}
-	s, d := verdict{Check: CheckSystemd}, verdict{Check: CheckDBus}
-	judgeSystemd(&f, &s)
-	if withoutSystemd(&f) == "" {
-		judgeDBus(&f, &d)
-	}
-	return append(s.Findings, d.Findings...)
-}
-
-// insideNoBus is a machine that was booted by systemd (which this directory indicates), but whose
-// message bus does not run.
-func insideNoBus() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "tmpfs", "/run"); err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll("/run/systemd/system", 0o755); err != nil {
-		return nil, err
-	}
-	return systemdFindings(), nil
-}
-
-func TestNoSystemd(t *testing.T) {
-	var v []Finding
-	inside(t, "no systemd", &v)
-	if len(v) != 1 || v[0].Check != CheckSystemd || v[0].Level != Error {
-		t.Errorf("found %+v", v)
+func TestNoSystemdOrNoDBus(t *testing.T) {
+	for name, check := range map[string]string{"no systemd": CheckSystemd, "no bus": CheckDBus} {
+		if all := findsInside(t, name, Finding{Check: check, Level: Error}); len(all) != 1 {
+			t.Errorf("%s: found %+v", name, all)
+		}
 	}
 }
 
-func insideNoSystemd() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "tmpfs", "/run"); err != nil {
-		return nil, err
+// insideSystemd returns the findings about systemd after these commands have filled an empty /run.
+func insideSystemd(commands ...string) func() (any, error) {
+	return func() (any, error) {
+		if err := run(append([]string{"mount -t tmpfs tmpfs /run"}, commands...)...); err != nil {
+			return nil, err
+		}
+		f := Facts{Systemd: lookSystemd(context.Background())}
+		return evaluate(&f, []check{{CheckSystemd, nil, judgeSystemd}, {CheckDBus, withoutSystemd, judgeDBus}}), nil
 	}
-	return systemdFindings(), nil
 }
 
 // duplicates returns the result of a probe for the machine's own address.
@@ -584,15 +500,10 @@ func newNeighbour() (*neighbour, error) {
 	if err := n.cmd.Start(); err != nil {
 		return nil, err
 	}
-	for _, args := range [][]string{
-		{"ip", "link", "add", "name", "here", "type", "veth", "peer", "name", "there", "address", testMAC, "netns", fmt.Sprint(n.cmd.Process.Pid)},
-		{"ip", "address", "add", "10.9.9.1/24", "dev", "here"},
-		{"ip", "link", "set", "here", "up"},
-	} {
-		if err := run(args...); err != nil {
-			n.end()
-			return nil, err
-		}
+	link := fmt.Sprintf("ip link add name here type veth peer name there address %s netns %d", testMAC, n.cmd.Process.Pid)
+	if err := run(link, "ip address add 10.9.9.1/24 dev here", "ip link set here up"); err != nil {
+		n.end()
+		return nil, err
 	}
 	return n, n.do("ip link set there up")
 }
@@ -612,7 +523,7 @@ func (n *neighbour) end() { n.stdin.Close(); _ = n.cmd.Wait() }
 func insideNeighbour() (any, error) {
 	commands := bufio.NewScanner(os.Stdin)
 	for commands.Scan() {
-		if err := run(strings.Fields(commands.Text())...); err != nil {
+		if err := run(commands.Text()); err != nil {
 			return nil, err
 		}
 		fmt.Print(".")
@@ -672,16 +583,8 @@ func TestAWholeMachine(t *testing.T) {
 }
 
 func insideWhole() (any, error) {
-	for _, args := range [][]string{
-		{"mount", "-t", "tmpfs", "tmpfs", "/run"},
-		{"mount", "-t", "tmpfs", "tmpfs", "/mnt"},
-		{"ip", "link", "set", "lo", "up"},
-		{"ip", "address", "add", "10.9.9.2/24", "dev", "lo"},
-		{"hostname", "m1"},
-	} {
-		if err := run(args...); err != nil {
-			return nil, err
-		}
+	if err := run("mount -t tmpfs tmpfs /run", "mount -t tmpfs tmpfs /mnt", "ip link set lo up", "ip address add 10.9.9.2/24 dev lo", "hostname m1"); err != nil {
+		return nil, err
 	}
 	c := config.Default()
 	c.Name = "prod"
@@ -698,10 +601,7 @@ func insideWhole() (any, error) {
 	}
 	defer u.Close()
 	old := layout.Layout{Root: "/mnt"}
-	if err := os.MkdirAll(filepath.Join(old.Kubernetes(), "manifests"), 0o755); err != nil {
-		return nil, err
-	}
-	if err := os.WriteFile(filepath.Join(old.Kubernetes(), "manifests/etcd.yaml"), nil, 0o600); err != nil {
+	if err := atomicfile.MkdirWrite(filepath.Join(old.Kubernetes(), "manifests/etcd.yaml"), nil, 0o600, 0o755); err != nil {
 		return nil, err
 	}
 	return NewReport(Gather(context.Background(), Config{Cluster: c, Layout: old}), nil), nil
@@ -709,21 +609,12 @@ func insideWhole() (any, error) {
 
 // A control plane that somebody else started is found by its processes.
 func TestAnotherControlPlaneRuns(t *testing.T) {
-	var v []Finding
-	inside(t, "old cluster", &v)
-	if !slices.ContainsFunc(v, func(x Finding) bool {
-		return x.Check == CheckOld && x.Level == Error && strings.Contains(x.Problem, "kube-apiserver (pid ")
-	}) {
-		t.Errorf("found %+v", v)
-	}
+	findsInside(t, "old cluster", Finding{Check: CheckOld, Level: Error, Problem: "kube-apiserver (pid "})
 }
 
 func insideOldCluster() (any, error) {
-	if err := run("mount", "-t", "tmpfs", "tmpfs", "/mnt"); err != nil {
-		return nil, err
-	}
 	const program = "/mnt/kube-apiserver"
-	if err := run("cp", "/bin/cat", program); err != nil {
+	if err := run("mount -t tmpfs tmpfs /mnt", "cp /bin/cat "+program); err != nil {
 		return nil, err
 	}
 	cmd := exec.Command("sh", "-c", program+"; :") // it reads until its input ends, and is not our child
@@ -755,9 +646,7 @@ func insideOldCluster() (any, error) {
 		return nil, fmt.Errorf("somebody else's API server counts as ours: %q", v)
 	}
 	f := Facts{Old: lookOld(layout.Layout{Root: "/mnt"})}
-	v := verdict{Check: CheckOld}
-	judgeOld(&f, &v)
-	return v.Findings, nil
+	return evaluate(&f, []check{{CheckOld, nil, judgeOld}}), nil
 }
 
 // If a process releases a port while preflight looks for it, like an agent that restarts, the

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"net/netip"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -21,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // good returns the facts of a machine without any problem.
@@ -119,6 +118,10 @@ var faults = []fault{
 	{"an address that a copy must not take", func(f *Facts) {
 		f.Addresses, f.Old.Intent = []netip.Addr{netip.MustParseAddr("10.0.0.9")}, intent("prod", "m1", etcddata.Used)
 	}, CheckAddress, Error, "10.245.1.11, the address of master m1, is on no interface", "if this disk is a copy of its disk, give this machine its own name and address"},
+	{"a public address", func(f *Facts) { f.Master.Address = "203.0.113.7" }, CheckAddress, Error, "203.0.113.7", "address: 10.245.1.11, ssh: {host: 203.0.113.7}"},
+	{"a wrong second address", func(f *Facts) { // otherwise it would look like a closed port of the pod network
+		f.Cluster.MastersAsNodes, f.Master.SecondAddress = config.MastersSchedulable, "fd00::11"
+	}, CheckAddress, Error, "fd00::11", "secondAddress"},
 	{"two of one address", func(f *Facts) { f.Peers[0].Address = "10.245.1.11" }, CheckAddress, Error, "master m2 says that 10.245.1.11 is its address too", "masters"},
 	{"answered by another", func(f *Facts) { f.Duplicates = []string{"02:00:00:00:00:01"} }, CheckAddress, Error, "another machine in the network has 10.245.1.11 too: 02:00:00:00:00:01", "ip neighbour"},
 	{"the network cannot be asked", func(f *Facts) { f.DuplicatesErr = errors.New("only root") }, CheckAddress, Warning, "could not be checked", "root"},
@@ -328,19 +331,7 @@ func TestEveryFaultOfTheConfigurationIsAFinding(t *testing.T) {
 
 // The names of hactl's own units are repeated here, because this package cannot import master.
 func TestOwnUnitsAreTheMasters(t *testing.T) {
-	c := good(t).Cluster
-	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(filepath.Join(l.Root, "etc"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	h, err := master.New(c, "m1", l, master.Binaries{Hactl: "/opt/hactl", Podmaster: "/opt/podmaster"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(master.CommandLines(good(t).Cluster, "m1", layout.Layout{Root: t.TempDir()}))(t)
 	if len(units) < 6 {
 		t.Fatalf("only %d units", len(units))
 	}

@@ -1,30 +1,12 @@
 package preflight
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 )
 
-// fakeRoot returns a directory with these files.
-func fakeRoot(t *testing.T, files map[string]string) string {
-	t.Helper()
-	root := t.TempDir()
-	for name, text := range files {
-		path := filepath.Join(root, name)
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return root
-}
-
 func TestKernels(t *testing.T) {
-	hardened := fakeRoot(t, map[string]string{
+	hardened := plant(t, tree{
 		"proc/sys/kernel/osrelease":                 "5.14.0-427.el9\n",
 		"proc/sys/user/max_user_namespaces":         "0\n",
 		"proc/sys/net/ipv4/ip_local_port_range":     "1024\t65000\n",
@@ -36,7 +18,7 @@ func TestKernels(t *testing.T) {
 	if got := lookKernel(hardened); got != want {
 		t.Errorf("got  %+v\nwant %+v", got, want)
 	}
-	usual := fakeRoot(t, map[string]string{
+	usual := plant(t, tree{
 		"proc/sys/kernel/osrelease":                 "6.1.0",
 		"proc/sys/user/max_user_namespaces":         "95000\n",
 		"proc/sys/net/ipv4/ip_local_port_range":     "32768\t60999\n",
@@ -57,7 +39,7 @@ func TestThisKernelHasPidfd(t *testing.T) {
 }
 
 func TestMountOf(t *testing.T) {
-	mounts := readMounts(fakeRoot(t, map[string]string{"proc/mounts": `/dev/a / ext4 rw 0 0
+	mounts := readMounts(plant(t, tree{"proc/mounts": `/dev/a / ext4 rw 0 0
 /dev/b /opt ext4 rw,nosuid,noexec 0 0
 /dev/c /opt/my\040kube ext4 rw 0 0
 /dev/d /srv ext4 rw 0 0

@@ -19,14 +19,14 @@ const insideEnv = "HACTL_PREFLIGHT_TEST_INSIDE"
 
 // insides are these parts by name. Their results are passed to the test as JSON.
 var insides = map[string]func() (any, error){
-	"small disk":  insideSmallDisk,
-	"full disk":   insideFullDisk,
-	"no bus":      insideNoBus,
-	"no systemd":  insideNoSystemd,
+	"small disk":  insideDisk("size=64M"),
+	"full disk":   insideDisk("size=64K"),
+	"no bus":      insideSystemd("mkdir -p /run/systemd/system"), // systemd has booted it, but its message bus does not run
+	"no systemd":  insideSystemd(),
 	"two of us":   insideTwoOfUs,
 	"neighbour":   insideNeighbour,
 	"whole":       insideWhole,
-	"read-only":   insideReadOnly,
+	"read-only":   insideDisk("ro"),
 	"noexec":      insideNoexec,
 	"firewall":    insideFirewall,
 	"old cluster": insideOldCluster,
@@ -74,10 +74,13 @@ func insideCommand(name string) *exec.Cmd {
 	return cmd
 }
 
-// run runs a command inside, such as ip.
-func run(args ...string) error {
-	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
+// run runs commands inside, such as ip. Their arguments have no spaces.
+func run(commands ...string) error {
+	for _, command := range commands {
+		args := strings.Fields(command)
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w: %s", command, err, out)
+		}
 	}
 	return nil
 }

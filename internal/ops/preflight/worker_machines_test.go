@@ -166,23 +166,6 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 	}
 }
 
-func TestAMastersPublicAddress(t *testing.T) {
-	f := good(t)
-	f.Master.Address = "203.0.113.7"
-	if found := evaluate(&f, []check{{CheckAddress, nil, judgeAddress}}); len(found) != 1 || !strings.Contains(found[0].Fix, "address: 10.245.1.11, ssh: {host: 203.0.113.7}") {
-		t.Errorf("%+v", found)
-	}
-}
-
-// Otherwise it would look like a closed port of the pod network.
-func TestAMastersWrongSecondAddress(t *testing.T) {
-	f := good(t)
-	f.Cluster.MastersAsNodes, f.Master.SecondAddress = config.MastersSchedulable, "fd00::11"
-	if found := evaluate(&f, []check{{CheckAddress, nil, judgeAddress}}); len(found) != 1 || !strings.Contains(found[0].Problem, "fd00::11") {
-		t.Errorf("%+v", found)
-	}
-}
-
 func TestUnresolved(t *testing.T) {
 	const (
 		apt = "The following packages have unmet dependencies:\n hactl-node : Depends: containerd (>= 1.6) but it is not installable or\n" +
