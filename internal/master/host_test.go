@@ -1,8 +1,10 @@
 package master
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -59,7 +61,6 @@ func TestUnits(t *testing.T) {
 	}
 }
 
-// A frozen podmaster must be dead before another one can take over its term.
 func TestOnlyTheAPIServerGetsTheProxyAndOnlyIfAsked(t *testing.T) {
 	for _, asked := range []bool{true, false} {
 		h := testHost(t)
@@ -77,6 +78,7 @@ func TestOnlyTheAPIServerGetsTheProxyAndOnlyIfAsked(t *testing.T) {
 	}
 }
 
+// A frozen podmaster must be dead before another one can take over its term.
 func TestWatchdogFiresWithinTheTTL(t *testing.T) {
 	h := testHost(t)
 	units, err := h.Units()
@@ -225,4 +227,34 @@ func snapshot(t *testing.T, dir string) string {
 		t.Fatal(err)
 	}
 	return b.String()
+}
+
+// An older podmaster must run the same unit, and nothing else may restart, least of all the controller manager.
+func TestAWarmSchedulerIsOneVariable(t *testing.T) {
+	h := testHost(t)
+	want, err := h.Units()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, u := range want {
+		if u.Name == Podmaster+config.KubeScheduler {
+			want[i].Env = append(u.Env, "PODMASTER_WARM_SCHEDULER=true")
+		}
+	}
+	h.config.Kubernetes.SchedulerStandby = config.StandbyWarm
+	if got, err := h.Units(); err != nil || !reflect.DeepEqual(got, want) {
+		t.Errorf("%v\n got %+v\nwant %+v", err, got, want)
+	}
+}
+
+// With more masters, a holder that waited for its own balancer would keep the others from working.
+func TestOnlyTheOnlyMasterWaitsForItsAPIServer(t *testing.T) {
+	h := testHost(t)
+	for masters, want := range map[int]int{1: 2, 3: 0} {
+		h.config.Masters = slices.Repeat([]config.Master{h.self}, masters)
+		all, err := h.Units()
+		if got := strings.Count(fmt.Sprint(all), "PODMASTER_NEEDS_URL=http://"); err != nil || got != want {
+			t.Errorf("%d masters: %d singletons wait, want %d; %v", masters, got, want, err)
+		}
+	}
 }

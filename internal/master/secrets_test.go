@@ -3,6 +3,7 @@ package master
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -104,10 +105,7 @@ func TestSecretsAreNeverReplaced(t *testing.T) {
 	_, ours := newSecrets(t)
 	l, theirs := newSecrets(t)
 	for name := range ours {
-		mixed := rendezvous.Secrets{}
-		for n, data := range theirs {
-			mixed[n] = data
-		}
+		mixed := maps.Clone(theirs)
 		if strings.HasSuffix(name, "encryption.yaml") || strings.HasSuffix(name, "gossip.key") {
 			mixed[name] = ours[name]
 		} else {
@@ -157,10 +155,7 @@ func TestForeignSecretsAreRefused(t *testing.T) {
 		"CA set's sa.pub":   func(s rendezvous.Secrets) { s["etc/kubernetes/pki/sa.pub"] = []byte("x") },
 		"CA set's front-pr": func(s rendezvous.Secrets) { s["etc/kubernetes/pki/front-proxy-ca.crt"] = []byte("x") },
 	} {
-		s := rendezvous.Secrets{}
-		for name, data := range good {
-			s[name] = data
-		}
+		s := maps.Clone(good)
 		spoil(s)
 		l := layout.Layout{Root: t.TempDir()}
 		if err := WriteSecrets(l, prod(), s); err == nil || !strings.Contains(err.Error(), want) {

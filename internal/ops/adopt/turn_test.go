@@ -2,9 +2,7 @@ package adopt
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
-	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -70,17 +68,7 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 	if err := h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}); err != nil {
 		t.Fatal(err)
 	}
-	cert, err := tls.LoadX509KeyPair(filepath.Join(l.PKI(), "apiserver.crt"), filepath.Join(l.PKI(), "apiserver.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", m.Cluster.APIServerAddress(s.self))
-	if err != nil {
-		t.Fatal(err)
-	}
-	bridge := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), TLSConfig: &tls.Config{Certificates: []tls.Certificate{cert}}}
-	go func() { _ = bridge.ServeTLS(ln, "", "") }()
-	t.Cleanup(func() { _ = bridge.Close() })
+	serveAPI(t, s, m.Cluster.APIServerAddress(s.self), func(http.ResponseWriter, *http.Request) {}) // the bridge
 	return s, h
 }
 
@@ -161,12 +149,8 @@ func TestNothingStopsWhileAnotherCommandRuns(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(unlock)
-		ctx, giveUp := context.WithCancel(t.Context())
-		s.cfg.Progress = writerFunc(func(line string) {
-			if strings.Contains(line, "waiting") {
-				giveUp()
-			}
-		})
+		ctx, progress := hosttest.CancelAt(t.Context(), "waiting")
+		s.cfg.Progress = progress
 		if _, err := take(s, ctx); err == nil {
 			t.Errorf("%s has succeeded", name)
 		}
@@ -185,5 +169,24 @@ func TestThePortIsTakenAfterAStartThatFailed(t *testing.T) {
 	}
 	if want := []string{converge.Socket, systemd.FileName(master.Balancer)}; !slices.Equal(h.started, want) {
 		t.Errorf("started %v, want %v", h.started, want)
+	}
+}
+
+// unanswering is a host whose units run, although the calls to start them fail. Any other call panics.
+type unanswering struct{ units.Host }
+
+func (unanswering) Start(context.Context, string) error { return context.DeadlineExceeded }
+
+func (unanswering) State(context.Context, string) (units.State, error) {
+	return units.State{Active: units.Active}, nil
+}
+
+// It is not this master's turn yet, so another member may be down.
+func TestAServingMemberIsNotStoppedBecauseItsStartFailed(t *testing.T) {
+	s := withKeys(t, kubeadms("192.0.2.1"))
+	s.cluster.Masters, s.before.Etcd, s.cfg.Host = nil, "3.6", unanswering{} // no member answers
+	put(t, filepath.Join(s.layout.EtcdData(), "member/wal/0"), "log")
+	if needed, err := s.prepareDowngrade(t.Context()); !needed || err != nil {
+		t.Error(needed, err)
 	}
 }

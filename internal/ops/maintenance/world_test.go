@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/hosttest"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -151,24 +152,12 @@ func (w *world) report(ctx context.Context) (*status.Report, error) {
 	return r, err
 }
 
-// interrupter ends a command when it prints a text.
-type interrupter struct {
-	at     string
-	cancel context.CancelFunc
-}
-
-func (i interrupter) Write(line []byte) (int, error) {
-	if i.at != "" && strings.Contains(string(line), i.at) {
-		i.cancel()
-	}
-	return len(line), nil
-}
-
 // do runs a command, and interrupts it when it prints stopAt, unless that is empty.
 func (w *world) do(command func(*session, context.Context) (*Result, error), o Options, stopAt string) (*Result, error) {
-	ctx, cancel := context.WithCancel(w.Context())
-	defer cancel()
-	o.Progress = interrupter{stopAt, cancel}
+	ctx := w.Context()
+	if stopAt != "" {
+		ctx, o.Progress = hosttest.CancelAt(ctx, stopAt)
+	}
 	s := newSession(o, &config.Cluster{Name: "prod", Masters: []config.Master{{Name: "m1"}, {Name: "m2"}, {Name: "m3"}}})
 	s.etcd, s.api, s.report, s.pause = w.etcd, apiclient.Over(w.server.Client(), w.server.URL), w.report, time.Millisecond
 	return command(s, ctx)

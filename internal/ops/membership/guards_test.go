@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -47,13 +48,24 @@ func TestAnExcludedMasterThatAnswersPreventsANewCluster(t *testing.T) {
 	}
 }
 
-// cards is a rendezvous that only provides cards.
-type cards struct {
+// fakeRendezvous has these machines, and this conflict until it ends.
+type fakeRendezvous struct {
 	Rendezvous
-	seen []rendezvous.Seen
+	seen         []rendezvous.Seen
+	unmet        []rendezvous.Unmet
+	conflict     rendezvous.Conflict
+	conflictEnds time.Time
 }
 
-func (c cards) Cards() ([]rendezvous.Seen, <-chan struct{}) { return c.seen, nil }
+func (f fakeRendezvous) Cards() ([]rendezvous.Seen, <-chan struct{}) { return f.seen, nil }
+func (f fakeRendezvous) Unmet() []rendezvous.Unmet                   { return f.unmet }
+
+func (f fakeRendezvous) Conflicts() error {
+	if time.Now().Before(f.conflictEnds) {
+		return errors.Join(rendezvous.Conflict{Transient: true}, f.conflict)
+	}
+	return nil
+}
 
 func TestSecretsAreOnlySharedWhileTheClusterIsCreated(t *testing.T) {
 	c := testCluster()
@@ -62,8 +74,8 @@ func TestSecretsAreOnlySharedWhileTheClusterIsCreated(t *testing.T) {
 		t.Fatal(err)
 	}
 	must.Get(master.EnsureSecrets(l, c))(t)
-	seen := func(p rendezvous.Phase) cards {
-		return cards{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m2, Phase: p}}}}
+	seen := func(p rendezvous.Phase) fakeRendezvous {
+		return fakeRendezvous{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m2, Phase: p}}}}
 	}
 	good, old := pki.NewToken(time.Now().Add(time.Hour)), pki.NewToken(time.Now().Add(-time.Second))
 	for _, x := range []struct {

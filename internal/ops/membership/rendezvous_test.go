@@ -17,13 +17,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 )
 
-type unmetOnly struct {
-	Rendezvous
-	unmet []rendezvous.Unmet
-}
-
-func (m unmetOnly) Unmet() []rendezvous.Unmet { return m.unmet }
-
 // The message distinguishes masters that are not there yet, have another token, or cannot be
 // reached.
 func TestWhichMastersAreMissingAndWhy(t *testing.T) {
@@ -41,25 +34,11 @@ func TestWhichMastersAreMissingAndWhy(t *testing.T) {
 		{[]rendezvous.Unmet{stranger, blocked}, "at 10.0.0.3:7947 a machine responds that has another token, or another cluster name; " + firewall, true},
 	} {
 		r := candidate(converge.Config{})
-		r.Self, r.rendezvous = config.Master{Name: m1}, unmetOnly{unmet: c.unmet}
+		r.Self, r.rendezvous = config.Master{Name: m1}, fakeRendezvous{unmet: c.unmet}
 		if why, hint := r.whyMissing(); why != c.why || (hint != "") != c.hint {
 			t.Errorf("%+v: %q, hint %q", c.unmet, why, hint)
 		}
 	}
-}
-
-// conflictUntil is a rendezvous at which there is a conflict for some time.
-type conflictUntil struct {
-	cards
-	conflict rendezvous.Conflict
-	end      time.Time
-}
-
-func (c conflictUntil) Conflicts() error {
-	if time.Now().Before(c.end) {
-		return errors.Join(rendezvous.Conflict{Transient: true}, c.conflict)
-	}
-	return nil
 }
 
 // A machine that has lost its disk can be back before the others have noticed that it was gone.
@@ -76,7 +55,7 @@ func TestAReplacedMachineIsNoSecondOne(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			r, end := candidate(converge.Config{Progress: io.Discard}), time.Now().Add(c.lasts)
-			r.rendezvous = conflictUntil{conflict: rendezvous.Conflict{Transient: c.mayPass}, end: end}
+			r.rendezvous = fakeRendezvous{conflict: rendezvous.Conflict{Transient: c.mayPass}, conflictEnds: end}
 			if _, _, err := r.participants(t.Context()); (err != nil) != c.refused || time.Now().Before(end) != c.refused {
 				t.Errorf("%s: %v, %v before it had passed", c.what, err, time.Until(end))
 			}
@@ -154,7 +133,7 @@ func TestCompanionsRunTheSameCommand(t *testing.T) {
 		t.Errorf("without a rendezvous: %v", got)
 	}
 	r.Self.Name = m1
-	r.rendezvous = cards{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m1}}, {Card: rendezvous.Card{Name: m2}}, {Card: rendezvous.Card{Name: m3, Serving: true}}}}
+	r.rendezvous = fakeRendezvous{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m1}}, {Card: rendezvous.Card{Name: m2}}, {Card: rendezvous.Card{Name: m3, Serving: true}}}}
 	if got := r.Companions(); !slices.Equal(got, []string{m2}) {
 		t.Errorf("%v, want m2", got)
 	}
