@@ -174,7 +174,7 @@ func TestRealFsync(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v %v", left, err)
 	}
-	if f := measureFsync(t.Context(), dir, 1000000, time.Nanosecond); f.Err != nil || f.Writes != 1 {
+	if f := measureFsync(t.Context(), dir, 1000, time.Nanosecond); f.Err != nil || f.Writes != 1 {
 		t.Errorf("out of time: %+v, want one write", f)
 	}
 	ctx, cancel := context.WithCancel(t.Context())
