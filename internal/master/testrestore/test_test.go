@@ -11,11 +11,15 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/nacl/secretbox"
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/test/must"
 )
 
 const secretKey = "/registry/secrets/default/s"
@@ -107,6 +111,20 @@ func cluster() *config.Cluster {
 	return c
 }
 
+// newerNode returns a node as a newer API server stores it: with fields of many types, and one that is unknown.
+func newerNode(t *testing.T) string {
+	var n corev1.Node
+	if err := yaml.UnmarshalStrict([]byte(`
+metadata: {name: w1, creationTimestamp: "2027-01-01T00:00:00Z", managedFields: [{manager: kubelet, fieldsV1: {"f:status": {}}}]}
+spec: {podCIDRs: [10.244.3.0/24], taints: [{key: a, effect: NoSchedule}]}
+status: {capacity: {memory: 4Gi}, conditions: [{type: Ready, status: "True"}], nodeInfo: {kubeletVersion: v1.99.1}}`), &n); err != nil {
+		t.Fatal(err)
+	}
+	const field15 = "\x7a\x03new"
+	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Node"}, Raw: append(must.Get(n.Marshal())(t), field15...)}
+	return protobufMagic + string(must.Get(envelope.Marshal())(t))
+}
+
 func TestWhatKeepsAClusterFromServing(t *testing.T) {
 	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, cluster())
 	if err != nil {
@@ -136,6 +154,7 @@ func TestWhatKeepsAClusterFromServing(t *testing.T) {
 		"nor by that controller":  {key: node, value: outside, change: manager("controllers", "*,-nodeipam")},
 		"the flag has the range":  {key: node, value: outside, change: manager("cluster-cidr", "10.233.64.0/18")},
 		"a newer kubelet":         {key: node, value: `{"kind": "Node", "status": {"nodeInfo": {"kubeletVersion": "v1.99.1+k3s1"}}}`, refusal: "Kubernetes v1.99"},
+		"its whole node":          {key: node, value: newerNode(t), refusal: "Kubernetes v1.99"},
 		"a newer kubeadm":         {key: "/registry/configmaps/kube-system/kubeadm-config", value: "kubernetesVersion: v1.99.0\n", refusal: "kubeadm-config"},
 		"a newer backup":          {key: node, change: func(c *Config) { c.WrittenBy = "v1.99.0" }, refusal: "manifest"},
 		"another service range":   {key: service, value: elsewhere, refusal: "serviceCIDR"},
