@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // The CAs of a set, by file name without extension.
@@ -60,7 +61,6 @@ func SharedFiles() []string { return append(caFiles(), GossipKeyFile) }
 
 // authority is a CA with its key, unless that is kept elsewhere.
 type authority struct {
-	name string
 	cert *x509.Certificate
 	key  crypto.Signer // nil: kept elsewhere
 }
@@ -169,7 +169,7 @@ func are(names []string) string {
 func (s *Store) orphanedLeaves() []string {
 	var left []string
 	for _, stem := range leafNames {
-		if ok, _ := exists(s.file(stem + ".crt")); ok {
+		if ondisk.Exists(s.file(stem + ".crt")) {
 			left = append(left, stem+".crt")
 		}
 	}
@@ -193,7 +193,7 @@ func (s *Store) completeCA(name, commonName string) ([]Change, error) {
 	var changes []Change
 	keyFile, certFile := s.file(name+".key"), s.file(name+".crt")
 	key, err := readKey(keyFile)
-	own, _ := exists(certFile) // the user's own CA: one that is created here has its key first
+	own := ondisk.Exists(certFile) // the user's own CA: one that is created here has its key first
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && own:
 		if err := s.write(keyFile, []byte(externalKeyText), 0o600); err != nil {
@@ -211,10 +211,9 @@ func (s *Store) completeCA(name, commonName string) ([]Change, error) {
 	if err := tighten(keyFile, 0o600); err != nil {
 		return changes, err
 	}
-	if ok, err := exists(certFile); err != nil || !ok {
-		if err != nil {
-			return changes, err
-		}
+	if ok, err := exists(certFile); err != nil {
+		return changes, err
+	} else if !ok {
 		der, err := s.selfSign(key, commonName)
 		if err != nil {
 			return changes, fmt.Errorf("sign %s: %w", certFile, err)
@@ -298,7 +297,7 @@ func (s *Store) authority(name string) (*authority, error) {
 		return nil, exitcode.Errorf(exitcode.Refused, "%s cannot be used: it expired on %s", certFile, cert.NotAfter.UTC().Format(time.RFC3339)).
 			WithHint("check the clock; if it is right, run hactl cert renew-ca on every master")
 	}
-	return &authority{name: name, cert: cert, key: key}, nil
+	return &authority{cert: cert, key: key}, nil
 }
 
 // signer returns the CA certificate for key, since the file has several during a rotation. If the
@@ -318,19 +317,11 @@ func signer(certs []*x509.Certificate, key crypto.Signer) (*x509.Certificate, er
 
 // createKey writes a new key to path, and returns it.
 func (s *Store) createKey(path string) (crypto.Signer, error) {
-	key, err := newKey()
+	key, text, err := newKeyPEM()
 	if err != nil {
 		return nil, err
 	}
-	return key, s.writeKey(path, key)
-}
-
-func (s *Store) writeKey(path string, key crypto.Signer) error {
-	data, err := encodeKey(key)
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	return s.write(path, data, 0o600)
+	return key, s.write(path, text, 0o600)
 }
 
 func (s *Store) selfSign(key crypto.Signer, commonName string, uris ...*url.URL) ([]byte, error) {

@@ -56,25 +56,17 @@ func (u *unsigned) Error() string {
 // Usable reports whether err is only about certificates that are due but still valid until they
 // are signed again.
 func Usable(err error) bool {
-	if err == nil {
+	switch x := err.(type) { //nolint:errorlint // each one that was joined is looked at
+	case nil:
 		return true
-	}
-	if u, ok := err.(*unsigned); ok { //nolint:errorlint // each one that was joined is looked at
-		return u.usable
-	}
-	switch x := err.(type) { //nolint:errorlint // as above
+	case *unsigned:
+		return x.usable
 	case interface{ Unwrap() []error }:
 		return !slices.ContainsFunc(x.Unwrap(), func(e error) bool { return !Usable(e) })
 	case interface{ Unwrap() error }:
 		return x.Unwrap() != nil && Usable(x.Unwrap())
 	}
 	return false
-}
-
-// unsignedHint adds what to do about a certificate that has to be signed.
-func (s *Store) unsignedHint(err error) error {
-	return exitcode.Errorf(exitcode.Refused, "%w", err).
-		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)", s.file(RequestsDir))
 }
 
 // signExternally returns the certificate, in PEM, that the CA's owner has signed for key, or requests one.
@@ -100,7 +92,8 @@ func (s *Store) signExternally(want leaf, key crypto.Signer, roots []*x509.Certi
 	if err := s.request(want, key, stem+".csr"); err != nil {
 		return nil, fmt.Errorf("ask for a certificate: %w", err)
 	}
-	return nil, &unsigned{stem + ".csr", usable}
+	return nil, exitcode.Errorf(exitcode.Refused, "%w", &unsigned{stem + ".csr", usable}).
+		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)", s.file(RequestsDir))
 }
 
 // removeRequest removes the files of a request that has been answered.

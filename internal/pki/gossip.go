@@ -15,6 +15,10 @@ import (
 // GossipKeyFile is the key for the masters' gossip, below Config.Dir.
 const GossipKeyFile = "hactl/gossip.key"
 
+// RecoveryKeyFile is the key that opens the cluster's backups, below Config.Dir. All masters have
+// the same one, from etcd.
+const RecoveryKeyFile = "hactl/recovery.key"
+
 const (
 	blockGossip = "HACTL GOSSIP KEY"
 	gossipBytes = 32

@@ -134,13 +134,9 @@ func (s *Store) issue(want leaf, key crypto.Signer, whyKey, why string) ([]Chang
 // certify returns a certificate for key, in PEM, signed here or by the CA's owner.
 func (s *Store) certify(ca *authority, want leaf, key crypto.Signer, usable bool) ([]byte, error) {
 	if ca.key == nil {
-		text, err := s.signExternally(want, key, []*x509.Certificate{ca.cert}, usable)
-		if waits := (*unsigned)(nil); errors.As(err, &waits) {
-			return nil, s.unsignedHint(err)
-		}
-		return text, err
+		return s.signExternally(want, key, []*x509.Certificate{ca.cert}, usable)
 	}
-	der, err := s.sign(ca, want, key)
+	der, err := s.sign(ca, want, key, leafLifetime)
 	if err != nil {
 		return nil, fmt.Errorf("sign %s: %w", want.name, err)
 	}
@@ -161,13 +157,8 @@ func plain(err error) string {
 	return "unreadable: " + err.Error()
 }
 
-// sign signs a certificate for key, with the usual lifetime.
-func (s *Store) sign(ca *authority, want leaf, key crypto.Signer) ([]byte, error) {
-	return s.signFor(leafLifetime, ca, want, key)
-}
-
-// signFor signs a certificate for key, which is valid for no longer than its CA.
-func (s *Store) signFor(lifetime time.Duration, ca *authority, want leaf, key crypto.Signer) ([]byte, error) {
+// sign signs a certificate for key, which is valid for no longer than its CA.
+func (s *Store) sign(ca *authority, want leaf, key crypto.Signer, lifetime time.Duration) ([]byte, error) {
 	serial, err := newSerial()
 	if err != nil {
 		return nil, err

@@ -26,18 +26,34 @@ func (s *Store) reissueReason(want leaf, have *x509.Certificate, key crypto.Sign
 		return "not valid before " + day(have.NotBefore)
 	case now.After(have.NotAfter):
 		return "expired " + day(have.NotAfter)
-	case now.After(s.renewAt(have)) && have.NotAfter.Before(lastRoot):
+	case now.After(renewAt(have)) && have.NotAfter.Before(lastRoot):
 		return "expires " + day(have.NotAfter) // and a new one would be valid for longer
 	}
 	return s.specMismatch(want, have, roots)
 }
 
-// renewAt returns when a certificate is reissued: RenewBefore its expiry, or up to half of that
+// pairReissueReason is reissueReason for a pair in PEM, which must also be readable and from the current CA.
+func (s *Store) pairReissueReason(want leaf, have Pair, roots []*x509.Certificate) string {
+	certs, err := parseCerts(have.Cert)
+	if err != nil {
+		return plain(err)
+	}
+	key, err := parseKey(have.Key)
+	if err != nil {
+		return plain(err)
+	}
+	if why := s.reissueReason(want, certs[0], key, roots); why != "" {
+		return why
+	}
+	return s.signedByFormerCA(want.ca, certs[0], roots)
+}
+
+// renewAt returns when a certificate is reissued: DefaultRenewBefore its expiry, or up to half of that
 // time earlier. The serial number decides how much earlier, so that certificates of different
 // masters, which were issued together, are not all renewed at the same moment.
-func (s *Store) renewAt(c *x509.Certificate) time.Time {
-	early := new(big.Int).Mod(c.SerialNumber, big.NewInt(int64(s.renewBefore/2)+1))
-	return c.NotAfter.Add(-s.renewBefore - time.Duration(early.Int64()))
+func renewAt(c *x509.Certificate) time.Time {
+	early := new(big.Int).Mod(c.SerialNumber, big.NewInt(int64(DefaultRenewBefore/2)+1))
+	return c.NotAfter.Add(-DefaultRenewBefore - time.Duration(early.Int64()))
 }
 
 // specMismatch returns how the certificate have differs from want, regardless of its validity; "" if it
@@ -54,12 +70,8 @@ func (s *Store) specMismatch(want leaf, have *x509.Certificate, roots []*x509.Ce
 	case !slices.Equal(named, wanted):
 		return "has other names: " + difference(named, wanted)
 	}
-	pool := x509.NewCertPool()
-	for _, c := range roots {
-		pool.AddCert(c)
-	}
 	// Its validity does not matter here, so it is verified for the time of its issue.
-	if _, err := have.Verify(x509.VerifyOptions{Roots: pool, CurrentTime: have.NotBefore, KeyUsages: want.usages}); err != nil {
+	if _, err := have.Verify(x509.VerifyOptions{Roots: certPool(roots), CurrentTime: have.NotBefore, KeyUsages: want.usages}); err != nil {
 		return "not signed by " + want.ca + ".crt"
 	}
 	return ""
@@ -110,11 +122,7 @@ func sortNames(names []string) (dns, ips []string) {
 	return sorted(dns), sorted(ips)
 }
 
-func sorted(s []string) []string {
-	s = slices.Clone(s)
-	slices.Sort(s)
-	return slices.Compact(s)
-}
+func sorted(s []string) []string { return slices.Compact(slices.Sorted(slices.Values(s))) }
 
 func addresses(c *x509.Certificate) []string {
 	var ips []string

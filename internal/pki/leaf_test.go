@@ -103,7 +103,7 @@ func TestRenewalsAreSpread(t *testing.T) {
 	}
 	first, last := clk.t.Add(leafLifetime), time.Time{}
 	for _, name := range leafNames {
-		at := s.renewAt(leafCert(t, s, name))
+		at := renewAt(leafCert(t, s, name))
 		if at.Before(first) {
 			first = at
 		}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // leafLeases is the certificate of podmasters, which etcd's members limit to leases (design/decisions/0048). It is in
@@ -15,15 +17,14 @@ const LeasesFile = leafLeases + ".pem"
 
 // LacksLeases reports whether the master with this PKI directory has no LeasesFile, and cannot sign one itself.
 func LacksLeases(dir string) bool {
-	has, _ := exists(filepath.Join(dir, LeasesFile))
-	return !has && HasExternalKey(dir, caEtcd+".key")
+	return !ondisk.Exists(filepath.Join(dir, LeasesFile)) && HasExternalKey(dir, caEtcd+".key")
 }
 
 // skipsLeases reports whether leafLeases is not even requested. That is so on a master from an older release, because
 // an upgrade must not wait for a signature.
 func (s *Store) skipsLeases() bool {
-	older, _ := exists(s.file("etcd/healthcheck-client.crt"))
-	asked, _ := exists(s.file(leafLeases + ".key"))
+	older := ondisk.Exists(s.file("etcd/healthcheck-client.crt"))
+	asked := ondisk.Exists(s.file(leafLeases + ".key"))
 	return older && !asked && LacksLeases(s.dir)
 }
 

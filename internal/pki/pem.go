@@ -60,12 +60,7 @@ func encodeCert(der []byte) []byte {
 // parseCerts parses all certificates of a PEM text. There must be at least one.
 func parseCerts(data []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
-	for rest := data; ; {
-		var b *pem.Block
-		b, rest = pem.Decode(rest)
-		if b == nil {
-			break
-		}
+	for b, rest := pem.Decode(data); b != nil; b, rest = pem.Decode(rest) {
 		if b.Type != blockCert {
 			continue
 		}
@@ -109,12 +104,7 @@ func parseKey(data []byte) (crypto.Signer, error) {
 	if string(data) == externalKeyText {
 		return nil, errExternalKey
 	}
-	for rest := data; ; {
-		var b *pem.Block
-		b, rest = pem.Decode(rest)
-		if b == nil {
-			return nil, NoPEM("private key", data)
-		}
+	for b, rest := pem.Decode(data); b != nil; b, rest = pem.Decode(rest) {
 		if b.Type == "ENCRYPTED PRIVATE KEY" || b.Headers["DEK-Info"] != "" {
 			return nil, errPassphrase
 		}
@@ -139,30 +129,30 @@ func parseKey(data []byte) (crypto.Signer, error) {
 		}
 		return signer, nil
 	}
+	return nil, NoPEM("private key", data)
 }
 
-func readCerts(path string) ([]*x509.Certificate, error) {
+func readCerts(path string) ([]*x509.Certificate, error) { return readPEM(path, parseCerts) }
+
+func readKey(path string) (crypto.Signer, error) { return readPEM(path, parseKey) }
+
+func readPEM[T any](path string, parse func([]byte) (T, error)) (value T, err error) {
 	data, err := os.ReadFile(path)
 	if err != nil {
-		return nil, err
+		return value, err
 	}
-	certs, err := parseCerts(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+	if value, err = parse(data); err != nil {
+		return value, fmt.Errorf("%s: %w", path, err)
 	}
-	return certs, nil
+	return value, nil
 }
 
-func readKey(path string) (crypto.Signer, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
+func certPool(certs []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, c := range certs {
+		pool.AddCert(c)
 	}
-	key, err := parseKey(data)
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return key, nil
+	return pool
 }
 
 // matchesKey reports whether cert belongs to key.

@@ -269,14 +269,8 @@ func TestConcurrentEnsureMakesOneSet(t *testing.T) {
 }
 
 func TestNewRefuses(t *testing.T) {
-	for name, cfg := range map[string]Config{
-		"no folder":     {},
-		"negative lead": {Dir: "/x", RenewBefore: -1},
-		"lead too long": {Dir: "/x", RenewBefore: leafLifetime/2 + 1},
-	} {
-		if _, err := New(cfg); err == nil {
-			t.Errorf("%s: no error", name)
-		}
+	if _, err := New(Config{}); err == nil {
+		t.Error("no folder: no error")
 	}
 	s, _ := newStore(t, t.TempDir())
 	if _, err := s.EnsureLeaves(Leaves{Self: Master{Address: "x"}, ServiceIP: ""}); err == nil ||

@@ -29,8 +29,10 @@ func (s *Store) RenewServer(name string, have Pair) (Pair, error) {
 	return s.renew(leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: name}, usages: serverOnly, names: []string{name}}, have)
 }
 
+// renew returns have if it can be kept, by the rules for a master's own certificates, and otherwise a new pair.
 func (s *Store) renew(want leaf, have Pair) (Pair, error) {
-	if s.canKeep(want, have) {
+	roots, err := readCerts(s.file(want.ca + ".crt"))
+	if err == nil && s.pairReissueReason(want, have, roots) == "" {
 		return have, nil
 	}
 	return s.newPair(want, leafLifetime)
@@ -49,23 +51,9 @@ func (s *Store) newPair(want leaf, lifetime time.Duration) (Pair, error) {
 	if err != nil {
 		return Pair{}, err
 	}
-	der, err := s.signFor(lifetime, ca, want, signer)
+	der, err := s.sign(ca, want, signer, lifetime)
 	if err != nil {
 		return Pair{}, fmt.Errorf("issue a certificate for %s: %w", want.name, err)
 	}
 	return Pair{encodeCert(der), key}, nil
-}
-
-// canKeep reports whether have can be kept, by the rules for a master's own certificates.
-func (s *Store) canKeep(want leaf, have Pair) bool {
-	certs, err := parseCerts(have.Cert)
-	if err != nil {
-		return false
-	}
-	key, err := parseKey(have.Key)
-	if err != nil {
-		return false
-	}
-	roots, err := readCerts(s.file(want.ca + ".crt"))
-	return err == nil && s.reissueReason(want, certs[0], key, roots) == "" && s.signedByFormerCA(want.ca, certs[0], roots) == ""
 }

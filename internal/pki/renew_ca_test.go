@@ -84,7 +84,7 @@ func TestRenewAnIntermediateCA(t *testing.T) {
 		}
 		return file
 	}
-	if err := os.Rename(issue("ours", key.Public(), 2, true), s.file("ca.crt")); err != nil || s.writeKey(s.file("ca.key"), key) != nil {
+	if err := os.Rename(issue("ours", key.Public(), 2, true), s.file("ca.crt")); err != nil || s.write(s.file("ca.key"), must.Get(encodeKey(key))(t), 0o600) != nil {
 		t.Fatal(err)
 	}
 	mustEnsure(t, s, t.TempDir())

@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/flock"
 )
 
@@ -29,10 +29,6 @@ const (
 type Config struct {
 	Dir     string // the directory of keys and certificates, such as /etc/kubernetes/pki; created if missing
 	Cluster string // the cluster's name: the organization in the CAs' subjects
-	// RenewBefore is how long before its expiry a certificate is renewed at the latest; each has
-	// its own time, up to half as much earlier. Default DefaultRenewBefore; more means more
-	// frequent renewals, less means less time to notice that they fail.
-	RenewBefore time.Duration
 	// Bound says that RBAC gives the administrators' and the API server's client certificates
 	// their rights. Otherwise they are in system:masters, which works without RBAC, but has more
 	// rights than they should have.
@@ -45,7 +41,6 @@ type Config struct {
 // Store is one master's directory of keys and certificates.
 type Store struct {
 	dir, cluster string
-	renewBefore  time.Duration
 	bound, rbac  bool
 	now          func() time.Time
 	write        func(path string, data []byte, perm fs.FileMode) error // tests interrupt writes here
@@ -53,17 +48,9 @@ type Store struct {
 
 // New returns the Store of cfg.Dir. It does not access the directory.
 func New(cfg Config) (*Store, error) {
-	var errs []error
 	if cfg.Dir == "" {
-		errs = append(errs, errors.New("pki: Dir: missing"))
+		return nil, errors.New("pki: Dir: missing")
 	}
-	if cfg.RenewBefore < 0 || cfg.RenewBefore > leafLifetime/2 {
-		errs = append(errs, fmt.Errorf("pki: RenewBefore: %s: must be from 0 to half a leaf's life of %s", cfg.RenewBefore, leafLifetime))
-	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	cfg.RenewBefore = cmp.Or(cfg.RenewBefore, DefaultRenewBefore)
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
@@ -71,7 +58,7 @@ func New(cfg Config) (*Store, error) {
 	if cfg.DryRun {
 		write = func(string, []byte, fs.FileMode) error { return nil }
 	}
-	return &Store{dir: cfg.Dir, cluster: cfg.Cluster, renewBefore: cfg.RenewBefore, bound: cfg.Bound, rbac: cfg.RBAC, now: cfg.Now, write: write}, nil
+	return &Store{dir: cfg.Dir, cluster: cfg.Cluster, bound: cfg.Bound, rbac: cfg.RBAC, now: cfg.Now, write: write}, nil
 }
 
 // Change is something that Ensure or Renew did or, in a dry run, would do.
@@ -156,4 +143,16 @@ func exists(path string) (bool, error) {
 		return false, nil
 	}
 	return err == nil, err
+}
+
+// WithHint adds the next command to type to an error that says that the keys are missing or
+// unreadable. It returns other errors, and nil, unchanged.
+func WithHint(err error) error {
+	switch {
+	case errors.Is(err, fs.ErrPermission):
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("sudo hactl …: only root can read the keys")
+	case errors.Is(err, fs.ErrNotExist):
+		return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("is this a master? hactl bootstrap creates them; for a master of hactl dev, use --root DIR")
+	}
+	return err
 }

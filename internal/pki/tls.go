@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 )
 
 // Files are the PEM files for one side of a TLS connection. They are read again when they change,
@@ -137,11 +136,7 @@ func loadPool(file string) func() (*x509.CertPool, error) {
 		if err != nil {
 			return nil, err
 		}
-		pool := x509.NewCertPool()
-		for _, c := range certs {
-			pool.AddCert(c)
-		}
-		return pool, nil
+		return certPool(certs), nil
 	}
 }
 
@@ -152,22 +147,14 @@ type reloader[T any] struct {
 	load  func() (T, error)
 
 	mu    sync.Mutex
-	seen  []stamp
+	seen  []os.FileInfo
 	value T
-}
-
-// stamp distinguishes versions of a file: a rename changes the inode, even within the clock's
-// resolution.
-type stamp struct {
-	mtime time.Time
-	size  int64
-	info  os.FileInfo
 }
 
 func newReloader[T any](load func() (T, error), files ...string) (*reloader[T], error) {
 	r := &reloader[T]{files: files, load: load}
-	// Take the stamps before loading, so that a change in between is noticed next time.
-	r.seen, _ = r.stamps()
+	// Look at the files before loading, so that a change in between is noticed next time.
+	r.seen, _ = r.stat()
 	var err error
 	r.value, err = load()
 	return r, err
@@ -178,8 +165,8 @@ func newReloader[T any](load func() (T, error), files ...string) (*reloader[T], 
 func (r *reloader[T]) get() T {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, err := r.stamps()
-	if err != nil || slices.EqualFunc(now, r.seen, sameStamp) {
+	now, err := r.stat()
+	if err != nil || slices.EqualFunc(now, r.seen, sameVersion) {
 		return r.value
 	}
 	if v, err := r.load(); err == nil {
@@ -188,20 +175,22 @@ func (r *reloader[T]) get() T {
 	return r.value
 }
 
-func (r *reloader[T]) stamps() ([]stamp, error) {
-	all := make([]stamp, len(r.files))
+func (r *reloader[T]) stat() ([]os.FileInfo, error) {
+	all := make([]os.FileInfo, len(r.files))
 	for i, f := range r.files {
 		fi, err := os.Stat(f)
 		if err != nil {
 			return nil, err
 		}
-		all[i] = stamp{fi.ModTime(), fi.Size(), fi}
+		all[i] = fi
 	}
 	return all, nil
 }
 
-func sameStamp(a, b stamp) bool {
-	return a.mtime.Equal(b.mtime) && a.size == b.size && os.SameFile(a.info, b.info)
+// sameVersion distinguishes versions of a file: a rename changes the inode, even within the clock's
+// resolution.
+func sameVersion(a, b os.FileInfo) bool {
+	return a.ModTime().Equal(b.ModTime()) && a.Size() == b.Size() && os.SameFile(a, b)
 }
 
 // FilesIn returns the certificate NAME.crt in dir, its key, and the CA beside them.

@@ -11,6 +11,7 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -44,16 +45,12 @@ var ErrTokenExpired = errors.New("the token expired")
 // NewToken creates a cluster's token, in its printable form. It expires at until, in whole
 // seconds; the zero time: never.
 func NewToken(until time.Time) string {
-	secret := make([]byte, tokenBytes)
-	_, _ = rand.Read(secret) // it never fails: without randomness the program exits
-	return token{secret: secret, until: unixOrNone(until)}.format()
-}
-
-func unixOrNone(t time.Time) int64 {
-	if t.IsZero() {
-		return 0
+	t := token{secret: make([]byte, tokenBytes)}
+	_, _ = rand.Read(t.secret) // it never fails: without randomness the program exits
+	if !until.IsZero() {
+		t.until = until.Unix()
 	}
-	return t.Unix()
+	return t.format()
 }
 
 // token is the content of the printable form.
@@ -115,15 +112,8 @@ func parseToken(text string) (token, error) {
 		return bad(fmt.Sprintf("it must contain %d bytes", tokenBytes))
 	}
 	// 32 random bytes have about 30 different values; typed ones have only a few.
-	var seen [256]bool
-	distinct := 0
-	for _, b := range t.secret {
-		if !seen[b] {
-			seen[b] = true
-			distinct++
-		}
-	}
-	if distinct < 16 {
+	distinct := slices.Compact(slices.Sorted(slices.Values(t.secret)))
+	if len(distinct) < 16 {
 		return bad("its bytes are not random")
 	}
 	return t, nil

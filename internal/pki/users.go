@@ -53,10 +53,9 @@ func KubeconfigNames() (names []string) {
 }
 
 // Kubeconfigs lists the kubeconfigs that every master has in directory.
-func Kubeconfigs(directory string) []string {
-	paths := make([]string, len(users))
-	for i, u := range users {
-		paths[i] = filepath.Join(directory, u.file+".conf")
+func Kubeconfigs(directory string) (paths []string) {
+	for _, u := range users {
+		paths = append(paths, filepath.Join(directory, u.file+".conf"))
 	}
 	return paths
 }
@@ -87,7 +86,7 @@ func (s *Store) EnsureKubeconfigs(directory, server string) ([]Change, error) {
 	var errs []error
 	for _, u := range users {
 		path := filepath.Join(directory, u.file+".conf")
-		want := Kubeconfig{Cluster: s.clusterName(), User: u.name, Server: server}
+		want := Kubeconfig{Cluster: cmp.Or(s.cluster, "kubernetes"), User: u.name, Server: server}
 		if u.program {
 			want = s.naming(want, u)
 		} else {
@@ -105,10 +104,6 @@ func (s *Store) EnsureKubeconfigs(directory, server string) ([]Change, error) {
 		changes = append(changes, Change{path, why})
 	}
 	return changes, errors.Join(errs...)
-}
-
-func (s *Store) clusterName() string {
-	return cmp.Or(s.cluster, "kubernetes")
 }
 
 // naming returns k with references to the files of u's certificate instead of their content.
@@ -196,16 +191,5 @@ func (s *Store) kubeconfigReissueReason(path string, want Kubeconfig, spec leaf,
 	case !bytes.Equal(have.CA, want.CA):
 		return "it has another CA"
 	}
-	certs, err := parseCerts(have.Cert)
-	if err != nil {
-		return plain(err)
-	}
-	key, err := parseKey(have.Key)
-	if err != nil {
-		return plain(err)
-	}
-	if why := s.reissueReason(spec, certs[0], key, roots); why != "" {
-		return why
-	}
-	return s.signedByFormerCA(caKubernetes, certs[0], roots)
+	return s.pairReissueReason(spec, Pair{have.Cert, have.Key}, roots)
 }
