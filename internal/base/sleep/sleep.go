@@ -3,6 +3,7 @@ package sleep
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -13,4 +14,28 @@ func For(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 	}
 	return ctx.Err() == nil
+}
+
+// Rounds yields at once, and then after each pause until ctx ends. A pause begins when a round has ended.
+func Rounds(ctx context.Context, pause time.Duration) func(yield func() bool) {
+	return func(yield func() bool) {
+		for yield() && For(ctx, pause) {
+		}
+	}
+}
+
+// Ticks yields the ticks of a time.Ticker until ctx ends.
+func Ticks(ctx context.Context, every time.Duration) iter.Seq[time.Time] {
+	return func(yield func(time.Time) bool) {
+		for ticks := time.Tick(every); ; {
+			select {
+			case <-ctx.Done():
+				return
+			case now := <-ticks:
+				if !yield(now) {
+					return
+				}
+			}
+		}
+	}
 }
