@@ -1,8 +1,11 @@
 package units
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/hactl/hactl/internal/config/layout"
 )
@@ -94,6 +97,20 @@ func ByName(files []File) map[string][]byte {
 		all[f.Name] = f.Text
 	}
 	return all
+}
+
+// Outdated implements Host.Outdated, given the host's Installed.
+func Outdated(want map[string][]byte, installed func(name string) ([]byte, error)) (names []string, err error) {
+	for _, name := range slices.Sorted(maps.Keys(want)) {
+		have, err := installed(name)
+		if err != nil {
+			return nil, err
+		}
+		if have == nil || !bytes.Equal(have, want[name]) {
+			names = append(names, name)
+		}
+	}
+	return names, nil
 }
 
 // StopInstalled stops units one after the other, and skips those that are not installed.

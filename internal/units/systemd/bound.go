@@ -82,15 +82,24 @@ func NewBound(ctx context.Context, cfg BindConfig) (*Bound, error) {
 // Close ends the connection to systemd.
 func (b *Bound) Close() { b.m.Close() }
 
-// check returns an error unless the installed unit can be bound. It also sets own and target.
-func (b *Bound) check(ctx context.Context) error {
+// properties returns those of the unit, and the connection over which they came.
+func (b *Bound) properties(ctx context.Context) (*dbus.Conn, map[string]any, error) {
 	conn, err := b.m.bus(ctx)
 	if err != nil {
-		return err
+		return nil, nil, err
 	}
 	props, err := conn.GetAllPropertiesContext(ctx, FileName(b.name))
 	if err != nil {
-		return fmt.Errorf("ask for %s: %w", b.name, err)
+		return nil, nil, fmt.Errorf("ask for %s: %w", b.name, err)
+	}
+	return conn, props, nil
+}
+
+// check returns an error unless the installed unit can be bound. It also sets own and target.
+func (b *Bound) check(ctx context.Context) error {
+	conn, props, err := b.properties(ctx)
+	if err != nil {
+		return err
 	}
 	str := func(k string) string { s, _ := props[k].(string); return s }
 	switch load := str("LoadState"); {
@@ -115,13 +124,9 @@ func (b *Bound) check(ctx context.Context) error {
 // groupOf returns the control group of a unit in a slice: "a-b.slice" is in "a.slice".
 func groupOf(slice, unit string) string {
 	path := "/"
-	name := strings.TrimSuffix(slice, ".slice")
-	if name == "-" {
-		name = ""
-	}
-	parts := strings.Split(name, "-")
-	for i := range parts {
-		if name != "" {
+	if name := strings.TrimSuffix(slice, ".slice"); name != "" && name != "-" {
+		parts := strings.Split(name, "-")
+		for i := range parts {
 			path = filepath.Join(path, strings.Join(parts[:i+1], "-")+".slice")
 		}
 	}
@@ -138,13 +143,9 @@ func (b *Bound) Target() Target { return b.target }
 // Bind writes the drop-in and loads it. It remains until the next boot, because a unit without
 // its owner must not start.
 func (b *Bound) Bind(ctx context.Context) error {
-	conn, err := b.m.bus(ctx)
+	conn, props, err := b.properties(ctx)
 	if err != nil {
 		return err
-	}
-	props, err := conn.GetAllPropertiesContext(ctx, FileName(b.name))
-	if err != nil {
-		return fmt.Errorf("ask for %s: %w", b.name, err)
 	}
 	mode, _ := props["KillMode"].(string)
 	file := dropInPath(b.name)
@@ -219,9 +220,8 @@ func (t Target) Permit(env []string) error {
 // Start starts the unit, and returns when systemd knows the result. Without a permit it fails. It
 // does not cancel a queued stop of the unit or of its owner.
 func (b *Bound) Start(ctx context.Context) error {
-	return b.m.job(ctx, "start", b.name, func(c *dbus.Conn, ch chan<- string) error {
-		_, err := c.StartUnitContext(ctx, FileName(b.name), "fail", ch)
-		return err
+	return b.m.job(ctx, "start", b.name, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		return c.StartUnitContext(ctx, FileName(b.name), "fail", ch)
 	})
 }
 
@@ -248,13 +248,9 @@ type BoundState struct {
 
 // State asks systemd for the unit's state.
 func (b *Bound) State(ctx context.Context) (BoundState, error) {
-	conn, err := b.m.bus(ctx)
+	_, props, err := b.properties(ctx)
 	if err != nil {
 		return BoundState{}, err
-	}
-	props, err := conn.GetAllPropertiesContext(ctx, FileName(b.name))
-	if err != nil {
-		return BoundState{}, fmt.Errorf("ask for %s: %w", b.name, err)
 	}
 	return boundState(b.name, props), nil
 }

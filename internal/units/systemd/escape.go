@@ -44,30 +44,31 @@ func word(s string, command bool) (string, error) {
 	plain := func(r rune) bool {
 		return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-_=./:@,+%$?&*[]", r))
 	}
-	bare := strings.TrimSuffix(strings.TrimPrefix(q, `"`), `"`)
-	if s != "" && strings.IndexFunc(s, func(r rune) bool { return !plain(r) }) < 0 {
-		return bare, nil
+	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
+		return q[1 : len(q)-1], nil
 	}
 	return q, nil
 }
 
-// words joins quoted words.
-func words(in []string, command bool) (string, error) {
-	out := make([]string, 0, len(in))
-	for _, s := range in {
+// words writes values, each as one word.
+func (r *renderer) words(key string, command bool, values ...string) {
+	var quoted []string
+	for _, s := range values {
 		w, err := word(s, command)
 		if err != nil {
-			return "", err
+			r.fault("%s: %w", key, err)
+			return
 		}
-		out = append(out, w)
+		quoted = append(quoted, w)
 	}
-	return strings.Join(out, " "), nil
+	r.set(key, strings.Join(quoted, " "))
 }
 
-// line writes s as the rest of a line of text, such as a description.
-func line(s string) (string, error) {
+// text writes s as the rest of a line of text, such as a description.
+func (r *renderer) text(key, s string) {
 	if !utf8.ValidString(s) || strings.ContainsFunc(s, unicode.IsControl) || strings.HasSuffix(s, `\`) {
-		return "", fmt.Errorf("%q does not fit into one line", s)
+		r.fault("%s: %q does not fit into one line", key, s)
+		return
 	}
-	return strings.ReplaceAll(s, "%", "%%"), nil
+	r.set(key, strings.ReplaceAll(s, "%", "%%"))
 }

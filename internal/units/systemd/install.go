@@ -56,17 +56,7 @@ func MajorVersion(version string) int {
 
 // Outdated lists the files in want that are missing or differ, by name.
 func (m *Manager) Outdated(want map[string][]byte) ([]string, error) {
-	var changed []string
-	for _, name := range slices.Sorted(maps.Keys(want)) {
-		have, err := os.ReadFile(filepath.Join(UnitDir, name))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
-		if err != nil || !bytes.Equal(have, want[name]) {
-			changed = append(changed, name)
-		}
-	}
-	return changed, nil
+	return units.Outdated(want, m.Installed)
 }
 
 // Installed returns the unit file with that name, or nil if there is none.
@@ -218,9 +208,16 @@ func (m *Manager) reload(ctx context.Context) error {
 // Reload makes a unit load its changed configuration without a restart, with its ExecReload. It
 // returns after the unit was told, not when it has finished.
 func (m *Manager) Reload(ctx context.Context, unit string) error {
-	return m.job(ctx, "reload", unit, func(c *dbus.Conn, ch chan<- string) error {
-		_, err := c.ReloadUnitContext(ctx, FileName(unit), "replace", ch)
-		return err
+	return m.job(ctx, "reload", unit, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		return c.ReloadUnitContext(ctx, FileName(unit), "replace", ch)
+	})
+}
+
+// StopSocket stops a service's socket unit, which would otherwise start the service again.
+// Starting the service also starts the socket.
+func (m *Manager) StopSocket(ctx context.Context, unit string) error {
+	return m.job(ctx, "stop the socket of", unit, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		return c.StopUnitContext(ctx, unit+".socket", "replace", ch)
 	})
 }
 
@@ -256,9 +253,7 @@ func RenderTarget(name, description string, units ...string) ([]byte, error) {
 	if !unitName.MatchString(name) || len(units) == 0 {
 		r.fault("not a unit's name, or without units")
 	}
-	r.comment(rendered)
-	r.section("Unit")
-	r.text("Description", description)
+	r.header(rendered, description)
 	r.comment("Started together, and not waited for.")
 	r.set("DefaultDependencies", "no")
 	r.set("Conflicts", "shutdown.target")
@@ -266,8 +261,5 @@ func RenderTarget(name, description string, units ...string) ([]byte, error) {
 	r.words("Wants", false, units...)
 	r.section("Install")
 	r.set("WantedBy", "multi-user.target")
-	if err := errors.Join(r.errs...); err != nil {
-		return nil, err
-	}
-	return r.out.Bytes(), nil
+	return r.result()
 }

@@ -192,17 +192,15 @@ func (m *Manager) state(ctx context.Context, conn *dbus.Conn, unit string) (unit
 
 // Start starts the unit and returns when it is active.
 func (m *Manager) Start(ctx context.Context, unit string) error {
-	return m.explainedJob(ctx, "start", unit, func(c *dbus.Conn, ch chan<- string) error {
-		_, err := c.StartUnitContext(ctx, FileName(unit), "replace", ch)
-		return err
+	return m.explainedJob(ctx, "start", unit, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		return c.StartUnitContext(ctx, FileName(unit), "replace", ch)
 	})
 }
 
 // Stop stops the unit and returns when its processes are gone.
 func (m *Manager) Stop(ctx context.Context, unit string) error {
-	err := m.job(ctx, "stop", unit, func(c *dbus.Conn, ch chan<- string) error {
-		_, err := c.StopUnitContext(ctx, FileName(unit), "replace", ch)
-		return err
+	err := m.job(ctx, "stop", unit, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		return c.StopUnitContext(ctx, FileName(unit), "replace", ch)
 	})
 	if err == nil {
 		return m.resetFailed(ctx, unit) // a unit that was stopped with SIGKILL counts as stopped, not as failed
@@ -216,17 +214,17 @@ func (m *Manager) Stop(ctx context.Context, unit string) error {
 // Restart stops the unit, with force by SIGKILL, and starts it. It returns when the unit is
 // active.
 func (m *Manager) Restart(ctx context.Context, unit string, force bool) error {
-	return m.explainedJob(ctx, "restart", unit, func(c *dbus.Conn, ch chan<- string) error {
-		_, err := c.RestartUnitContext(ctx, FileName(unit), "replace", ch)
+	return m.explainedJob(ctx, "restart", unit, func(c *dbus.Conn, ch chan<- string) (int, error) {
+		id, err := c.RestartUnitContext(ctx, FileName(unit), "replace", ch)
 		if err != nil || !force {
-			return err
+			return id, err
 		}
 		// The job has sent SIGTERM, which a hung process ignores.
 		err = c.KillUnitWithTarget(ctx, FileName(unit), dbus.All, int32(syscall.SIGKILL))
 		if err != nil {
 			m.log.Debug("nothing left to kill", "unit", unit, "err", err)
 		}
-		return nil
+		return id, nil
 	})
 }
 
@@ -273,7 +271,7 @@ func (m *Manager) resetFailed(ctx context.Context, unit string) error {
 }
 
 // explainedJob is job with the unit's own error. That takes time, which a podmaster's handover does not have.
-func (m *Manager) explainedJob(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) error) error {
+func (m *Manager) explainedJob(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) (int, error)) error {
 	err := m.job(ctx, what, unit, queue)
 	if err == nil || errors.Is(err, units.ErrNoUnit) || errors.Is(err, ErrNoSystemd) {
 		return err
@@ -285,7 +283,7 @@ func (m *Manager) explainedJob(ctx context.Context, what, unit string, queue fun
 }
 
 // job queues a job, and waits for its result.
-func (m *Manager) job(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) error) error {
+func (m *Manager) job(ctx context.Context, what, unit string, queue func(*dbus.Conn, chan<- string) (int, error)) error {
 	if err := m.resetFailed(ctx, unit); err != nil {
 		return err
 	}
@@ -295,7 +293,7 @@ func (m *Manager) job(ctx context.Context, what, unit string, queue func(*dbus.C
 	}
 	defer m.touched(unit) // because its signals may arrive after the job's result
 	result := make(chan string, 1)
-	if err := queue(conn, result); err != nil {
+	if _, err := queue(conn, result); err != nil {
 		return fmt.Errorf("%s %s: %w", what, unit, err)
 	}
 	for {

@@ -57,12 +57,14 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 		r.fault("exec: %q does not begin with an absolute path", u.Exec)
 	}
 	box.fit(u, opt)
-	r.comment(rendered + " Add a drop-in instead: systemctl edit " + FileName(u.Name))
-	r.section("Unit")
-	r.text("Description", u.Description)
+	r.header(rendered+" Add a drop-in instead: systemctl edit "+FileName(u.Name), u.Description)
 	r.set("Documentation", "https://github.com/hactl/hactl")
 	r.set("Wants", "network-online.target")
-	r.set("After", strings.Join(append([]string{"network-online.target", "time-sync.target"}, services(u.After)...), " "))
+	after := "network-online.target time-sync.target"
+	for _, name := range u.After {
+		after += " " + FileName(name)
+	}
+	r.set("After", after)
 	r.set("StartLimitIntervalSec", "0")
 	r.partOf(opt.Target)
 	r.section("Service")
@@ -79,18 +81,7 @@ func Render(u units.Unit, box Sandbox, opt Options) ([]byte, error) {
 	if opt.Fingerprint != "" {
 		r.words("Fingerprint", false, opt.Fingerprint)
 	}
-	if err := errors.Join(r.errs...); err != nil {
-		return nil, err
-	}
-	return r.out.Bytes(), nil
-}
-
-func services(units []string) []string {
-	out := make([]string, 0, len(units))
-	for _, u := range units {
-		out = append(out, FileName(u))
-	}
-	return out
+	return r.result()
 }
 
 // renderer collects the lines of a unit file, and errors.
@@ -104,6 +95,21 @@ func (r *renderer) fault(format string, args ...any) {
 	r.errs = append(r.errs, fmt.Errorf("unit %q: %w", r.unit, fmt.Errorf(format, args...)))
 }
 
+// result returns the file, or all errors.
+func (r *renderer) result() ([]byte, error) {
+	if err := errors.Join(r.errs...); err != nil {
+		return nil, err
+	}
+	return r.out.Bytes(), nil
+}
+
+// header begins a file, and its section Unit.
+func (r *renderer) header(comment, description string) {
+	r.comment(comment)
+	r.section("Unit")
+	r.text("Description", description)
+}
+
 func (r *renderer) comment(s string) { fmt.Fprintf(&r.out, "# %s\n", s) }
 
 func (r *renderer) section(name string) { fmt.Fprintf(&r.out, "\n[%s]\n", name) }
@@ -115,22 +121,6 @@ func (r *renderer) on(keys ...string) {
 	for _, k := range keys {
 		r.set(k, "yes")
 	}
-}
-
-func (r *renderer) text(key, value string) {
-	s, err := line(value)
-	if err != nil {
-		r.fault("%s: %w", key, err)
-	}
-	r.set(key, s)
-}
-
-func (r *renderer) words(key string, command bool, values ...string) {
-	s, err := words(values, command)
-	if err != nil {
-		r.fault("%s: %w", key, err)
-	}
-	r.set(key, s)
 }
 
 // span writes a duration. Negative ones are errors.
@@ -430,9 +420,7 @@ func RenderSocket(unit, description, target string, addresses ...string) ([]byte
 	if len(addresses) == 0 {
 		r.fault("no address to listen on")
 	}
-	r.comment(rendered + " Add a drop-in instead: systemctl edit " + unit + ".socket")
-	r.section("Unit")
-	r.text("Description", description)
+	r.header(rendered+" Add a drop-in instead: systemctl edit "+unit+".socket", description)
 	r.partOf(target)
 	r.section("Socket")
 	if len(addresses) == 1 && filepath.IsAbs(addresses[0]) {
@@ -443,10 +431,7 @@ func RenderSocket(unit, description, target string, addresses ...string) ([]byte
 	}
 	r.section("Install")
 	r.set("WantedBy", "sockets.target")
-	if err := errors.Join(r.errs...); err != nil {
-		return nil, err
-	}
-	return r.out.Bytes(), nil
+	return r.result()
 }
 
 func (r *renderer) listenTCP(addresses []string) {

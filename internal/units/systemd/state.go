@@ -17,24 +17,17 @@ func stateOf(unit string, props map[string]any) units.State {
 		}
 		return time.Time{}
 	}
-	s := units.State{Name: unit, Status: str("StatusText"), LastExit: lastExit(props)}
-	if pid, ok := props["MainPID"].(uint32); ok {
-		s.MainPID = int(pid)
+	pid, _ := props["MainPID"].(uint32)
+	restarts, _ := props["NRestarts"].(uint32)
+	s := units.State{
+		Name: unit, Active: units.Inactive, Status: str("StatusText"), MainPID: int(pid),
+		Since: at("StateChangeTimestamp"), Restarts: int(restarts), LastExit: lastExit(props),
 	}
-	if n, ok := props["NRestarts"].(uint32); ok {
-		s.Restarts = int(n)
-	}
-	switch str("ActiveState") {
-	case "active", "reloading", "refreshing":
+	switch state := str("ActiveState"); state {
+	case units.Active, "reloading", "refreshing":
 		s.Active, s.Since = units.Active, at("ActiveEnterTimestamp")
-	case "activating":
-		s.Active, s.Since = units.Activating, at("StateChangeTimestamp")
-	case "deactivating":
-		s.Active, s.Since = units.Deactivating, at("StateChangeTimestamp")
-	case "failed":
-		s.Active, s.Since = units.Failed, at("StateChangeTimestamp")
-	default:
-		s.Active, s.Since = units.Inactive, at("StateChangeTimestamp")
+	case units.Activating, units.Deactivating, units.Failed:
+		s.Active = state
 	}
 	return s
 }

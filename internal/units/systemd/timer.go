@@ -14,9 +14,7 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 	if !unitName.MatchString(u.Name) || every <= 0 {
 		r.fault("not a unit's name, or no time to repeat it after")
 	}
-	r.comment(rendered + " Add a drop-in instead: systemctl edit " + FileName(u.Name))
-	r.section("Unit")
-	r.text("Description", u.Description)
+	r.header(rendered+" Add a drop-in instead: systemctl edit "+FileName(u.Name), u.Description)
 	r.set("Documentation", "https://github.com/hactl/hactl")
 	r.set("After", "network-online.target")
 	r.section("Service")
@@ -31,9 +29,7 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 	r.resources(box)
 	r.confine(u, box, ThisMachine(0))
 	t := &renderer{unit: u.Name}
-	t.comment(rendered + " Add a drop-in instead: systemctl edit " + u.Name + ".timer")
-	t.section("Unit")
-	t.text("Description", u.Description)
+	t.header(rendered+" Add a drop-in instead: systemctl edit "+u.Name+".timer", u.Description)
 	t.section("Timer")
 	t.span("OnActiveSec", every/10)
 	t.span("OnUnitInactiveSec", every)
@@ -47,9 +43,7 @@ func RenderTimer(u units.Unit, box Sandbox, every time.Duration) (service, timer
 // RenderCommand returns a service that runs u's command once each time it is started, unconfined.
 func RenderCommand(u units.Unit) ([]byte, error) {
 	r := &renderer{unit: u.Name}
-	r.comment(rendered)
-	r.section("Unit")
-	r.text("Description", u.Description)
+	r.header(rendered, u.Description)
 	r.section("Service")
 	r.set("Type", "oneshot")
 	r.words("ExecStart", true, u.Exec...)

@@ -2,6 +2,7 @@ package systemd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/localnet"
+	"github.com/hactl/hactl/internal/units"
 )
 
 // Helper is a program that runs beside this process in a separate unit, so that it survives if
@@ -97,4 +99,27 @@ func dup(f *os.File) (fd int, err error) {
 func Executable() (string, error) {
 	path, err := os.Executable()
 	return strings.TrimSuffix(path, " (deleted)"), err
+}
+
+// CommandUnit is the prefix of the units in which a master's agent runs hactl commands.
+const CommandUnit = "hactl-run-"
+
+// Confined returns the flags with which systemd-run gives a program the same sandbox as Render
+// gives a unit. uses contains the program and the files that it reads because somebody named
+// them.
+func Confined(box Sandbox, uses ...string) ([]string, error) {
+	r := &renderer{unit: "of systemd-run"}
+	r.resources(box)
+	r.confine(units.Unit{Exec: uses}, box, ThisMachine(0))
+	if err := errors.Join(r.errs...); err != nil {
+		return nil, fmt.Errorf("confine %s: %w", uses[0], err)
+	}
+	var flags []string
+	for line := range strings.Lines(r.out.String()) {
+		if !strings.HasPrefix(line, "#") {
+			// Only unit files have specifiers.
+			flags = append(flags, "--property="+strings.ReplaceAll(strings.TrimSuffix(line, "\n"), "%%", "%"))
+		}
+	}
+	return flags, nil
 }
