@@ -131,30 +131,25 @@ func findCycle(units []units.Unit) []string {
 	for _, u := range units {
 		after[u.Name] = u.After
 	}
-	const open, closed = 1, 2
-	mark := map[string]int{}
-	var path []string
-	var visit func(name string) []string
-	visit = func(name string) []string {
-		switch mark[name] {
-		case closed:
-			return nil
-		case open:
-			return append(slices.Clone(path[slices.Index(path, name):]), name)
+	visited := map[string]bool{}
+	var visit func(path []string, name string) []string
+	visit = func(path []string, name string) []string {
+		if i := slices.Index(path, name); i >= 0 {
+			return append(path[i:], name)
 		}
-		mark[name] = open
-		path = append(path, name)
+		if visited[name] {
+			return nil
+		}
+		visited[name] = true
 		for _, a := range after[name] {
-			if c := visit(a); c != nil {
+			if c := visit(append(path, name), a); c != nil {
 				return c
 			}
 		}
-		path = path[:len(path)-1]
-		mark[name] = closed
 		return nil
 	}
 	for _, u := range units {
-		if c := visit(u.Name); c != nil {
+		if c := visit(nil, u.Name); c != nil {
 			return c
 		}
 	}

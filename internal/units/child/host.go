@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -103,17 +102,8 @@ func (h *Host) Installed(name string) ([]byte, error) {
 }
 
 // Outdated implements units.Host.
-func (h *Host) Outdated(want map[string][]byte) (names []string, err error) {
-	for _, name := range slices.Sorted(maps.Keys(want)) {
-		have, err := h.Installed(name)
-		if err != nil {
-			return nil, err
-		}
-		if !bytes.Equal(have, want[name]) {
-			names = append(names, name)
-		}
-	}
-	return names, nil
+func (h *Host) Outdated(want map[string][]byte) ([]string, error) {
+	return units.Outdated(want, h.Installed)
 }
 
 // Rendered implements units.Host.

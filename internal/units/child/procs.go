@@ -43,9 +43,7 @@ func (s *Supervisor) Processes(context.Context) ([]Process, error) {
 }
 
 func (u *unit) processes(fs procfs.FS) ([]Process, error) {
-	u.mu.Lock()
-	r := u.run
-	u.mu.Unlock()
+	r := u.currentRun()
 	if r == nil {
 		return nil, nil
 	}
@@ -53,6 +51,7 @@ func (u *unit) processes(fs procfs.FS) ([]Process, error) {
 	if err != nil {
 		return nil, err
 	}
+	slices.Sort(pids)
 	var ps []Process
 	for _, pid := range pids {
 		p, err := fs.Proc(pid)
@@ -63,21 +62,16 @@ func (u *unit) processes(fs procfs.FS) ([]Process, error) {
 		if err != nil {
 			continue
 		}
-		ps = append(ps, Process{
+		found := Process{
 			Unit: u.name, PID: pid, PPID: stat.PPID, State: stat.State,
 			Name: programName(p, stat.Comm), Main: pid == r.proc.PID(),
-		})
-	}
-	slices.SortStableFunc(ps, func(a, b Process) int {
-		switch {
-		case a.Main == b.Main:
-			return a.PID - b.PID
-		case a.Main:
-			return -1
-		default:
-			return 1
 		}
-	})
+		if found.Main {
+			ps = slices.Insert(ps, 0, found)
+		} else {
+			ps = append(ps, found)
+		}
+	}
 	return ps, nil
 }
 
@@ -122,29 +116,24 @@ func (s *Supervisor) SignalProcess(ctx context.Context, name string, sig syscall
 // Find returns the processes with that name or, if there are none, the main process of that unit.
 // It returns ErrNoProcess if there is neither.
 func Find(all []Process, name string) ([]Process, error) {
-	targets := pick(all, func(p Process) bool { return p.Name == name })
-	if targets == nil {
-		targets = pick(all, func(p Process) bool { return p.Main && p.Unit == name })
-	}
-	if targets == nil {
-		var names []string
-		for _, p := range all {
-			names = append(names, p.Name, p.Unit)
-		}
-		slices.Sort(names)
-		return nil, fmt.Errorf("%q: %w (there are: %s)", name, ErrNoProcess, strings.Join(slices.Compact(names), ", "))
-	}
-	return targets, nil
-}
-
-func pick(all []Process, want func(Process) bool) []Process {
-	var out []Process
+	var programs, mains []Process
+	var names []string
 	for _, p := range all {
-		if want(p) {
-			out = append(out, p)
+		if p.Name == name {
+			programs = append(programs, p)
+		} else if p.Main && p.Unit == name {
+			mains = append(mains, p)
 		}
+		names = append(names, p.Name, p.Unit)
 	}
-	return out
+	switch {
+	case programs != nil:
+		return programs, nil
+	case mains != nil:
+		return mains, nil
+	}
+	slices.Sort(names)
+	return nil, fmt.Errorf("%q: %w (there are: %s)", name, ErrNoProcess, strings.Join(slices.Compact(names), ", "))
 }
 
 // signalOne signals p if it is still a process of its unit.
@@ -153,9 +142,7 @@ func (s *Supervisor) signalOne(p Process, sig syscall.Signal) error {
 	if u == nil {
 		return fmt.Errorf("%s: %w", p.Unit, units.ErrNoUnit)
 	}
-	u.mu.Lock()
-	r := u.run
-	u.mu.Unlock()
+	r := u.currentRun()
 	if r == nil {
 		return fmt.Errorf("%s: %w", p.Unit, units.ErrNotRunning)
 	}

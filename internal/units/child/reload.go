@@ -2,9 +2,11 @@ package child
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
+	"sync"
 
 	"github.com/hactl/hactl/internal/units"
 )
@@ -28,10 +30,7 @@ func (s *Supervisor) Reload(ctx context.Context, all []units.Unit) (Changes, err
 	}
 	s.reload.Lock()
 	defer s.reload.Unlock()
-	s.mu.Lock()
-	open := s.open
-	s.mu.Unlock()
-	if !open {
+	if !s.open.Load() {
 		return Changes{}, ErrStopping
 	}
 
@@ -52,11 +51,12 @@ func (s *Supervisor) Reload(ctx context.Context, all []units.Unit) (Changes, err
 			u = newUnit(spec, s.cfg, s.unit)
 			c.Started = append(c.Started, spec.Name)
 			start = append(start, u)
-		case !u.matches(spec) && u.wanted():
+		case reflect.DeepEqual(u.currentSpec(), spec):
+		case u.wanted():
 			c.Restarted = append(c.Restarted, spec.Name)
 			stop = append(stop, u)
 			start = append(start, u)
-		case !u.matches(spec):
+		default:
 			c.Changed = append(c.Changed, spec.Name)
 		}
 		next = append(next, u)
@@ -85,9 +85,32 @@ func (s *Supervisor) Reload(ctx context.Context, all []units.Unit) (Changes, err
 	return c, nil
 }
 
-// matches reports whether the unit already corresponds to spec.
-func (u *unit) matches(spec units.Unit) bool {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return reflect.DeepEqual(u.spec, spec)
+// stopAll stops the units: each one after those that are ordered after it, the rest at the same
+// time. If one cannot be stopped, the others still are.
+func stopAll(ctx context.Context, units []*unit) error {
+	done := make(map[string]chan struct{}, len(units))
+	dependents := make(map[string][]string, len(units)) // unit → who must stop before it
+	for _, u := range units {
+		done[u.name] = make(chan struct{})
+		for _, a := range u.currentSpec().After {
+			dependents[a] = append(dependents[a], u.name)
+		}
+	}
+	errs := make([]error, len(units))
+	var wg sync.WaitGroup
+	for i, u := range units {
+		wg.Go(func() {
+			defer close(done[u.name])
+			for _, d := range dependents[u.name] {
+				<-done[d]
+			}
+			errs[i] = u.lock(ctx)
+			if errs[i] == nil {
+				errs[i] = u.end(ctx, false)
+				u.unlock()
+			}
+		})
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }

@@ -2,8 +2,11 @@ package child
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -138,16 +141,13 @@ func (u *unit) finish(l *activation, exit string) {
 
 // watch returns when the main process has ended. reason is not empty if the supervisor killed it.
 func (u *unit) watch(l *activation, r *run) (reason string) {
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
 	for {
 		u.mu.Lock()
 		at, what := r.due()
 		u.mu.Unlock()
+		var due <-chan time.Time
 		if what != "" {
-			timer.Reset(time.Until(at))
-		} else {
-			timer.Reset(time.Hour)
+			due = time.After(time.Until(at))
 		}
 		select {
 		case <-r.proc.Done():
@@ -155,8 +155,8 @@ func (u *unit) watch(l *activation, r *run) (reason string) {
 		case <-l.ctx.Done():
 			return u.stop(l, r)
 		case <-r.wake:
-		case <-timer.C:
-			if what == "" || !u.overdue(r, at) {
+		case <-due:
+			if !u.overdue(r, at) {
 				continue
 			}
 			if what == "start timeout" {
@@ -226,4 +226,27 @@ func (u *unit) kill(r *run) {
 		s.Active, s.Status = units.Failed, fmt.Sprintf("pid %d %v", r.proc.PID(), ErrUnkillable)
 	})
 	<-r.proc.Done()
+}
+
+// openLog opens path for appending, and creates its directory. If the file has reached limit bytes,
+// it is first renamed to path.1, which replaces an older one.
+func openLog(path string, limit int64) (*os.File, error) {
+	if err := os.MkdirAll(filepath.Dir(path), 0o750); err != nil {
+		return nil, fmt.Errorf("open log: %w", err)
+	}
+	info, err := os.Stat(path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+	case err != nil:
+		return nil, fmt.Errorf("open log: %w", err)
+	case info.Mode().IsRegular() && info.Size() >= limit:
+		if err := os.Rename(path, path+".1"); err != nil {
+			return nil, fmt.Errorf("rotate log: %w", err)
+		}
+	}
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o640)
+	if err != nil {
+		return nil, fmt.Errorf("open log: %w", err)
+	}
+	return f, nil
 }

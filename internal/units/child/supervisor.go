@@ -10,7 +10,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,9 +30,10 @@ type Supervisor struct {
 
 	reload sync.Mutex // one Reload or stop at a time
 
+	open atomic.Bool // commands are accepted
+
 	mu      sync.Mutex
 	units   []*unit       // in the order of Config.Units
-	open    bool          // commands are accepted
 	quit    chan struct{} // closed by Shutdown
 	quitNow func()
 	stopped chan struct{} // closed when Run has stopped the units
@@ -63,7 +66,7 @@ func (s *Supervisor) unit(name string) *unit {
 func (s *Supervisor) list() []*unit {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return append([]*unit(nil), s.units...)
+	return slices.Clone(s.units)
 }
 
 // Run starts the units and serves the control socket until ctx ends or Shutdown is called. Then
@@ -103,9 +106,7 @@ func (s *Supervisor) serve(ctx context.Context, notify *net.UnixConn, control ne
 	defer notify.Close()
 	wg.Go(func() { readNotify(notify, s.log, s.deliver) })
 
-	s.mu.Lock()
-	s.open = true
-	s.mu.Unlock()
+	s.open.Store(true)
 	s.log.Info("supervisor started", "units", len(s.list()))
 	expectAll(s.list())
 	for _, u := range s.list() {
@@ -123,9 +124,7 @@ func (s *Supervisor) serve(ctx context.Context, notify *net.UnixConn, control ne
 	case err = <-served:
 		err = fmt.Errorf("serve %s: %w", s.cfg.Socket, err)
 	}
-	s.mu.Lock()
-	s.open = false
-	s.mu.Unlock()
+	s.open.Store(false)
 	s.log.Info("supervisor stops")
 	s.reload.Lock()
 	err = errors.Join(err, stopAll(context.WithoutCancel(ctx), s.list()))
@@ -164,10 +163,7 @@ func (s *Supervisor) command(ctx context.Context, name string) (*unit, error) {
 }
 
 func (s *Supervisor) find(name string) (*unit, error) {
-	s.mu.Lock()
-	open := s.open
-	s.mu.Unlock()
-	if !open {
+	if !s.open.Load() {
 		return nil, ErrStopping
 	}
 	u := s.unit(name)

@@ -68,6 +68,20 @@ func (u *unit) get() (units.State, int, <-chan struct{}) {
 	return u.state, u.ended, u.changed.Next()
 }
 
+// currentSpec returns the specification, which Reload may replace.
+func (u *unit) currentSpec() units.Unit {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.spec
+}
+
+// currentRun returns the unit's process, or nil.
+func (u *unit) currentRun() *run {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return u.run
+}
+
 // set changes the state. Since only changes together with Active.
 func (u *unit) set(change func(*units.State)) {
 	u.mu.Lock()
@@ -202,12 +216,10 @@ func (u *unit) awaitActive(ctx context.Context, before int) error {
 }
 
 func (u *unit) logHint() string {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.spec.LogFile == "" {
-		return ""
+	if file := u.currentSpec().LogFile; file != "" {
+		return ", see " + file
 	}
-	return ", see " + u.spec.LogFile
+	return ""
 }
 
 // live runs one process after the other until the life ends.
@@ -240,12 +252,10 @@ func (u *unit) live(l *activation) {
 // awaitDependencies waits for the units in After, each until it is active or stopped, but for all
 // together at most AfterTimeout.
 func (u *unit) awaitDependencies(ctx context.Context) {
-	u.mu.Lock()
-	after, limit := u.spec.After, u.spec.AfterTimeout
-	u.mu.Unlock()
-	ctx, cancel := context.WithTimeout(ctx, limit)
+	spec := u.currentSpec()
+	ctx, cancel := context.WithTimeout(ctx, spec.AfterTimeout)
 	defer cancel()
-	for _, name := range after {
+	for _, name := range spec.After {
 		for p := u.peer(name); p != nil; {
 			s, _, changed := p.get()
 			if s.Active == units.Active || s.Active == units.Inactive {
@@ -258,7 +268,7 @@ func (u *unit) awaitDependencies(ctx context.Context) {
 			case <-ctx.Done():
 			}
 			if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				u.log.Warn("starts without the one before it", "after", name, "took", limit)
+				u.log.Warn("starts without the one before it", "after", name, "took", spec.AfterTimeout)
 			}
 			return
 		}
@@ -267,9 +277,7 @@ func (u *unit) awaitDependencies(ctx context.Context) {
 
 // signal sends sig to every process of the unit.
 func (u *unit) signal(sig syscall.Signal) error {
-	u.mu.Lock()
-	r := u.run
-	u.mu.Unlock()
+	r := u.currentRun()
 	if r == nil {
 		return fmt.Errorf("%s: %w", u.name, units.ErrNotRunning)
 	}
