@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -33,8 +34,7 @@ type Config struct {
 	Stdin, Stdout, Stderr *os.File   // nil: /dev/null
 	ExtraFiles            []*os.File // the child's descriptors 3, 4, …
 
-	// DeathSignal is sent to the process if the caller dies for any reason. Default SIGKILL;
-	// negative: none.
+	// DeathSignal is sent to the process if the caller dies for any reason. Default SIGKILL.
 	DeathSignal syscall.Signal
 	// Foreground puts the new group in the foreground of the terminal at Stdin. Otherwise the
 	// process leads a group in the background.
@@ -56,7 +56,6 @@ type Process struct {
 	mark      string
 	keepGroup bool
 	companion bool
-	proc      *os.Process
 	done      chan struct{}
 
 	mu     sync.Mutex // held while signalling, so that the process is not reaped meanwhile
@@ -67,25 +66,52 @@ type Process struct {
 
 // Start starts the process. If the program cannot be run at all, the error wraps
 // exec.ErrNotFound or a *fs.PathError.
-func Start(cfg Config) (*Process, error) {
+func Start(cfg Config) (_ *Process, err error) {
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("start %q: %w", cfg.Path, err)
+		}
+	}()
 	path, err := lookPath(cfg.Path, cfg.Dir)
 	if err != nil {
-		return nil, fmt.Errorf("start %q: %w", cfg.Path, err)
+		return nil, err
 	}
-	attr, cleanup, err := procAttr(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("start %q: %w", cfg.Path, err)
+	sys := &syscall.SysProcAttr{Setpgid: !cfg.Foreground}
+	linux.SetDeathSignal(sys, cmp.Or(cfg.DeathSignal, syscall.SIGKILL))
+	if cfg.Foreground {
+		if cfg.Stdin == nil {
+			return nil, errors.New("foreground needs a terminal as stdin")
+		}
+		sys.Foreground, sys.Ctty = true, int(cfg.Stdin.Fd())
+	}
+	files := []*os.File{cfg.Stdin, cfg.Stdout, cfg.Stderr}
+	if slices.Contains(files, nil) {
+		null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
+		if err != nil {
+			return nil, err
+		}
+		defer null.Close()
+		for i, f := range files {
+			files[i] = cmp.Or(f, null)
+		}
 	}
 	p := &Process{mark: rand.Text(), keepGroup: cfg.KeepGroup, companion: cfg.Companion, done: make(chan struct{})}
-	attr.Env = append(slices.Clone(attr.Env), MarkEnv+"="+p.mark)
+	attr := &os.ProcAttr{Dir: cfg.Dir, Env: markedEnv(cfg.Env, p.mark), Files: append(files, cfg.ExtraFiles...), Sys: sys}
 	started := make(chan error)
 	go p.run(path, append([]string{cfg.Path}, cfg.Args...), attr, cfg.TimerSlack, started)
-	err = <-started
-	cleanup()
-	if err != nil {
-		return nil, fmt.Errorf("start %q: %w", cfg.Path, err)
+	if err := <-started; err != nil {
+		return nil, err
 	}
 	return p, nil
+}
+
+// markedEnv returns env, or the caller's environment if that is nil, with mark as its only MarkEnv.
+func markedEnv(env []string, mark string) []string {
+	if env == nil {
+		env = os.Environ()
+	}
+	env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return strings.HasPrefix(kv, MarkEnv+"=") })
+	return append(env, MarkEnv+"="+mark)
 }
 
 // lookPath finds the program in PATH, or relative to dir, as the child would.
@@ -97,43 +123,6 @@ func lookPath(path, dir string) (string, error) {
 		return exec.LookPath(filepath.Join(dir, path))
 	}
 	return exec.LookPath(path)
-}
-
-func procAttr(cfg Config) (attr *os.ProcAttr, cleanup func(), err error) {
-	env := cfg.Env
-	if env == nil {
-		env = os.Environ()
-	}
-	env = slices.DeleteFunc(slices.Clone(env), func(kv string) bool { return strings.HasPrefix(kv, MarkEnv+"=") })
-	files := []*os.File{cfg.Stdin, cfg.Stdout, cfg.Stderr}
-	cleanup = func() {}
-	if slices.Contains(files, nil) {
-		null, err := os.OpenFile(os.DevNull, os.O_RDWR, 0)
-		if err != nil {
-			return nil, nil, err
-		}
-		cleanup = func() { _ = null.Close() }
-		for i, f := range files {
-			if f == nil {
-				files[i] = null
-			}
-		}
-	}
-	sys := &syscall.SysProcAttr{Setpgid: !cfg.Foreground}
-	linux.SetDeathSignal(sys, syscall.SIGKILL)
-	if cfg.DeathSignal > 0 {
-		linux.SetDeathSignal(sys, cfg.DeathSignal)
-	} else if cfg.DeathSignal < 0 {
-		linux.SetDeathSignal(sys, 0)
-	}
-	if cfg.Foreground {
-		if cfg.Stdin == nil {
-			cleanup()
-			return nil, nil, errors.New("foreground needs a terminal as stdin")
-		}
-		sys.Foreground, sys.Ctty = true, int(cfg.Stdin.Fd())
-	}
-	return &os.ProcAttr{Dir: cfg.Dir, Env: env, Files: append(files, cfg.ExtraFiles...), Sys: sys}, cleanup, nil
 }
 
 // run forks, waits and reaps, all on one thread. See the package's doc.
@@ -151,7 +140,7 @@ func (p *Process) run(path string, argv []string, attr *os.ProcAttr, slack time.
 		started <- err
 		return
 	}
-	p.proc, p.pid = proc, proc.Pid
+	p.pid = proc.Pid
 	if p.companion {
 		companions.Store(p.pid, true)
 		defer companions.Delete(p.pid)

@@ -92,8 +92,7 @@ func (p *Process) Stop(ctx context.Context, grace time.Duration) Exit {
 	case <-ctx.Done():
 	}
 	_ = p.Kill()
-	<-p.done
-	return p.Exit()
+	return p.Wait()
 }
 
 // Remaining returns the live processes that came from this one: its group, its descendants, and
@@ -101,11 +100,7 @@ func (p *Process) Stop(ctx context.Context, grace time.Duration) Exit {
 // before Done is closed.
 func (p *Process) Remaining() ([]int, error) {
 	rest, err := p.remaining()
-	pids := make([]int, 0, len(rest))
-	for _, s := range rest {
-		pids = append(pids, s.PID)
-	}
-	return pids, err
+	return pidsOf(rest), err
 }
 
 // KillRemaining sends SIGKILL to everything that Remaining lists until nothing is left. If ctx

@@ -174,20 +174,23 @@ func gone(err error) error {
 
 // killUntilNone kills the processes that list returns until there are none.
 func killUntilNone(ctx context.Context, list func() ([]stat, error)) error {
-	var lastErr error
 	for pause := time.Millisecond; ; pause = min(2*pause, 50*time.Millisecond) {
 		rest, err := list()
 		if err == nil && len(rest) == 0 {
 			return nil
 		}
-		lastErr = err
-		pids := make([]int, 0, len(rest))
 		for _, s := range rest {
-			lastErr = errors.Join(lastErr, s.signal(unix.SIGKILL))
-			pids = append(pids, s.PID)
+			err = errors.Join(err, s.signal(unix.SIGKILL))
 		}
 		if !sleep.For(ctx, pause) {
-			return fmt.Errorf("pids %v still live: %w", pids, errors.Join(ctx.Err(), lastErr))
+			return fmt.Errorf("pids %v still live: %w", pidsOf(rest), errors.Join(ctx.Err(), err))
 		}
 	}
+}
+
+func pidsOf(all []stat) (pids []int) {
+	for _, s := range all {
+		pids = append(pids, s.PID)
+	}
+	return pids
 }
