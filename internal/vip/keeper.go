@@ -261,7 +261,7 @@ func (k *Keeper) isHeld(ctx context.Context, address netip.Addr, wait time.Durat
 func (k *Keeper) check(ctx context.Context) {
 	var passed time.Time
 	var usable int
-	for ok := true; ok; ok = sleep.For(ctx, k.checkEvery) {
+	for range sleep.Rounds(ctx, k.checkEvery) {
 		call, cancel := context.WithTimeout(ctx, grace)
 		now, err := k.cfg.Balancer.Check(call)
 		if now > usable {

@@ -78,7 +78,7 @@ func (k *Keeper) witness(ctx context.Context) {
 	// The first ping makes the kernel resolve the address. The holder should not have to answer that in the
 	// second of its first announcement.
 	wait := link.Pause
-	for ok := true; ok; ok = sleep.For(ctx, pingEvery) {
+	for range sleep.Rounds(ctx, pingEvery) {
 		k.awaitOthersLease(ctx)
 		if !sleep.For(ctx, wait) {
 			return

@@ -71,10 +71,5 @@ func (p *Pinger) send() error {
 	if p.answered {
 		flags = msgConfirm
 	}
-	raw, err := p.conn.SyscallConn()
-	if err != nil {
-		return err
-	}
-	failed := raw.Control(func(fd uintptr) { err = unix.Sendto(int(fd), p.request, flags, p.to) })
-	return errors.Join(failed, err)
+	return localnet.Control(p.conn, func(fd int) error { return unix.Sendto(fd, p.request, flags, p.to) })
 }
