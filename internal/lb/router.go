@@ -2,7 +2,6 @@ package lb
 
 import (
 	"math/rand/v2"
-	"net/netip"
 
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/dataplane"
@@ -11,12 +10,12 @@ import (
 // router is the Balancer as a dataplane.Router. The data path's loops call its methods.
 type router Balancer
 
-func (r *router) Pick(_ netip.Addr, tried []*dataplane.Target) *dataplane.Target {
+func (r *router) Pick(tried []*dataplane.Target) *dataplane.Target {
 	t, _ := r.pool.Pick(tried, rand.Uint64())
 	return t
 }
 
-func (r *router) Alternative(_ netip.Addr, tried []*dataplane.Target) *dataplane.Target {
+func (r *router) Alternative(tried []*dataplane.Target) *dataplane.Target {
 	t, _ := r.pool.Alternative(tried, rand.Uint64())
 	return t
 }

@@ -14,12 +14,11 @@ import (
 // Router decides where connections go. Several loops call its methods at the same time. They
 // must not block.
 type Router interface {
-	// Pick returns the target for a connection of client, never one of tried, or nil if none is
-	// left. client is the zero Addr if the client uses a unix socket.
-	Pick(client netip.Addr, tried []*Target) *Target
+	// Pick returns the target for a connection, never one of tried, or nil if none is left.
+	Pick(tried []*Target) *Target
 	// Alternative returns a target that is worth trying instead of the last of tried, which has
 	// not answered in time. It returns nil if that one should get more time.
-	Alternative(client netip.Addr, tried []*Target) *Target
+	Alternative(tried []*Target) *Target
 	// Trouble is called when an attempt at t has failed, as a hint to check its health.
 	Trouble(t *Target, kind Trouble)
 }
@@ -34,10 +33,6 @@ const (
 	Silent                 // no first byte in time
 	NoPort                 // this machine has no source port left for the backend, which is not the backend's fault
 )
-
-func (t Trouble) String() string {
-	return [...]string{"refused", "broken before the first byte", "silent", "no source port left"}[t]
-}
 
 // Config configures an Engine. Router is required.
 type Config struct {

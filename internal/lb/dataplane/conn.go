@@ -107,7 +107,6 @@ func (l *loop) take() *conn {
 		l.conns = append(l.conns, c)
 	}
 	*c = conn{slot: c.slot, gen: c.gen + 1, client: end{fd: -1}, back: end{fd: -1}}
-	l.open++
 	return c
 }
 
@@ -125,7 +124,6 @@ func (l *loop) close(c *conn, reset bool) {
 	l.eng.limits.leave(c.address)
 	l.eng.open.Add(-1)
 	l.active.Add(-1)
-	l.open--
 	c.state, c.hello, c.tried, c.slow, c.due = stFree, nil, nil, nil, false
 	c.gen++
 	l.free = append(l.free, c)

@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"net/netip"
 	"slices"
 	"time"
 
@@ -104,7 +103,7 @@ func (l *loop) dialFirst(c *conn, t *Target) {
 			l.close(c, true)
 			return
 		}
-		fd, errno := rawSocket(t.family, 0)
+		fd, errno := rawSocket(t.family)
 		if errno != 0 { // no file descriptor left: drop the newest connection
 			l.eng.count.shed.Add(1)
 			l.close(c, true)
@@ -189,7 +188,7 @@ func (l *loop) silent(c *conn) {
 		c.target.slowUntil(time.Now().Add(slowTries * l.eng.cfg.ReplayAfter))
 	}
 	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
-	if !l.canMove(c) || router.Alternative(c.address, l.scratch) == nil {
+	if !l.canMove(c) || router.Alternative(l.scratch) == nil {
 		wait(&l.lastQ)
 		return
 	}
@@ -224,10 +223,10 @@ func (l *loop) silent(c *conn) {
 }
 
 // firstQuick returns the first target that choose offers for c and that is not slow, or nil.
-func (l *loop) firstQuick(c *conn, choose func(netip.Addr, []*Target) *Target) *Target {
+func (l *loop) firstQuick(c *conn, choose func([]*Target) *Target) *Target {
 	l.scratch = append(append(l.scratch[:0], c.tried...), c.target)
 	for {
-		t := choose(c.address, l.scratch)
+		t := choose(l.scratch)
 		if t == nil || !t.isSlow(time.Now()) {
 			return t
 		}

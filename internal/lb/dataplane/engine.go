@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -65,8 +66,7 @@ func (e *Engine) Listen(fd int) error {
 	_ = ignoreClients(fd, false) // the last balancer may have died in Vacate; fails for a unix socket
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	fds := append([]int32(nil), e.listenerFDs()...)
-	fds = append(fds, int32(fd))
+	fds := append(slices.Clone(e.listenerFDs()), int32(fd))
 	e.listeners.Store(&fds)
 	return nil
 }
@@ -128,18 +128,7 @@ func (e *Engine) StopAccepting() {
 	// which no longer watches the listener, the connection would wait until the next one
 	// arrives. So each loop accepts once more. This also ensures that no loop is accepting from
 	// a descriptor while it is closed.
-	var wg sync.WaitGroup
-	for _, l := range e.loops {
-		wg.Add(1)
-		last := func(l *loop) {
-			defer wg.Done()
-			l.leaveListeners(fds)
-		}
-		if !l.post(last) {
-			wg.Done()
-		}
-	}
-	wg.Wait()
+	e.call(func(l *loop) { l.leaveListeners(fds) })
 	for _, fd := range fds {
 		rawClose(fd)
 	}
@@ -201,9 +190,7 @@ func (e *Engine) CloseQuiet(t *Target, n int, quiet time.Duration) int {
 		if share == 0 {
 			continue
 		}
-		wg.Add(1)
-		ok := l.post(func(l *loop) {
-			defer wg.Done()
+		l.postCounted(&wg, func(l *loop) {
 			for _, c := range l.quietest(t, share, quiet) {
 				if rawWaiting(c.client.fd, l.buf) {
 					continue // the client has just sent something
@@ -212,9 +199,6 @@ func (e *Engine) CloseQuiet(t *Target, n int, quiet time.Duration) int {
 				done.Add(1)
 			}
 		})
-		if !ok {
-			wg.Done()
-		}
 	}
 	wg.Wait()
 	return int(done.Load())
@@ -224,30 +208,19 @@ func (e *Engine) CloseQuiet(t *Target, n int, quiet time.Duration) int {
 // returns how many of the connections accepted before than are left.
 func (e *Engine) CloseOlder(than time.Time, quiet time.Duration) (left int) {
 	limit := int32(than.Sub(e.birth).Milliseconds() / tickMS)
-	var (
-		others atomic.Int64
-		wg     sync.WaitGroup
-	)
-	for _, l := range e.loops {
-		wg.Add(1)
-		ok := l.post(func(l *loop) {
-			defer wg.Done()
-			for _, c := range l.quietest(nil, len(l.conns), quiet) {
-				if c.born <= limit && !rawWaiting(c.client.fd, l.buf) {
-					l.close(c, false)
-				}
+	var others atomic.Int64
+	e.call(func(l *loop) {
+		for _, c := range l.quietest(nil, len(l.conns), quiet) {
+			if c.born <= limit && !rawWaiting(c.client.fd, l.buf) {
+				l.close(c, false)
 			}
-			for _, c := range l.conns {
-				if c.state != stFree && c.state != stFollowing && c.born <= limit {
-					others.Add(1)
-				}
-			}
-		})
-		if !ok {
-			wg.Done()
 		}
-	}
-	wg.Wait()
+		for _, c := range l.conns {
+			if c.state != stFree && c.state != stFollowing && c.born <= limit {
+				others.Add(1)
+			}
+		}
+	})
 	return int(others.Load())
 }
 
@@ -271,4 +244,13 @@ func (e *Engine) post(f func(*loop)) {
 	for _, l := range e.loops {
 		l.post(f)
 	}
+}
+
+// call calls f in each loop that has not ended, and waits for that.
+func (e *Engine) call(f func(*loop)) {
+	var wg sync.WaitGroup
+	for _, l := range e.loops {
+		l.postCounted(&wg, f)
+	}
+	wg.Wait()
 }

@@ -30,9 +30,9 @@ func (p *plane) follower(t *testing.T) *net.TCPConn {
 	t.Helper()
 	c := p.say(t, testGreeting)
 	eventually(t, "a follower", func() bool {
-		n := make(chan int)
-		p.post(func(l *loop) { n <- l.followers.len })
-		return <-n == 1
+		var one bool
+		p.call(func(l *loop) { one = l.followers.head != nil && l.followers.head == l.followers.tail })
+		return one
 	})
 	return c
 }

@@ -28,7 +28,7 @@ type inOrder struct {
 	troubles map[string][]Trouble
 }
 
-func (r *inOrder) Pick(_ netip.Addr, tried []*Target) *Target {
+func (r *inOrder) Pick(tried []*Target) *Target {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, t := range r.targets {
@@ -39,7 +39,7 @@ func (r *inOrder) Pick(_ netip.Addr, tried []*Target) *Target {
 	return nil
 }
 
-func (r *inOrder) Alternative(a netip.Addr, tried []*Target) *Target { return r.Pick(a, tried) }
+func (r *inOrder) Alternative(tried []*Target) *Target { return r.Pick(tried) }
 
 func (r *inOrder) Trouble(t *Target, kind Trouble) {
 	r.mu.Lock()

@@ -36,7 +36,6 @@ type loop struct {
 	due     []*conn // connections that have something to do
 	spare   []*conn
 	scratch []*Target
-	open    int
 	pipes   pipeCache
 	held    int     // bytes of unfinished ClientHellos
 	maxHeld int     // limit of held
@@ -261,6 +260,18 @@ func (l *loop) post(f func(*loop)) bool {
 		_, _ = unix.Write(int(l.wake), one[:])
 	}
 	return true
+}
+
+// postCounted is post, and makes wg wait for f, unless the loop has ended.
+func (l *loop) postCounted(wg *sync.WaitGroup, f func(*loop)) {
+	wg.Add(1)
+	counted := func(l *loop) {
+		defer wg.Done()
+		f(l)
+	}
+	if !l.post(counted) {
+		wg.Done()
+	}
 }
 
 func (l *loop) readMail(last bool) {

@@ -94,10 +94,7 @@ func (l *loop) pump(c *conn, f *flow, from, to *end) outcome {
 // endStream tells the receiver that nothing more comes. If the other direction has also ended,
 // it leaves that to the closing of both sockets, which takes fewer calls.
 func (l *loop) endStream(c *conn, f *flow, to *end) {
-	if f.pipe != nil {
-		l.pipes.put(f.pipe)
-		f.pipe = nil
-	}
+	l.releasePipe(f)
 	if to.shut {
 		return
 	}

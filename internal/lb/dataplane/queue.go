@@ -5,7 +5,6 @@ package dataplane
 type queue struct {
 	after      int64 // milliseconds from push to expiry
 	head, tail *conn
-	len        int
 }
 
 func (q *queue) push(c *conn, now int64) {
@@ -17,7 +16,6 @@ func (q *queue) push(c *conn, now int64) {
 		q.tail.next = c
 	}
 	q.tail = c
-	q.len++
 }
 
 // leave removes c from its queue, if it is in one.
@@ -37,7 +35,6 @@ func (c *conn) leave() {
 		c.next.prev = c.prev
 	}
 	c.queue, c.prev, c.next = nil, nil, nil
-	q.len--
 }
 
 // expired removes and returns the first connection if its time is over.

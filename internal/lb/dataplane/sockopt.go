@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"fmt"
-	"net"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -68,12 +67,4 @@ func PrepareListener(fd int, deadAfter time.Duration) error {
 		}
 	}
 	return nil
-}
-
-func zoneID(zone string) (uint32, error) {
-	ifc, err := net.InterfaceByName(zone)
-	if err != nil {
-		return 0, fmt.Errorf("zone %q: %w", zone, err)
-	}
-	return uint32(ifc.Index), nil
 }

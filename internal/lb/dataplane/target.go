@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"sync/atomic"
 	"time"
@@ -64,11 +65,11 @@ func NewTarget(name string, ap netip.AddrPort) (*Target, error) {
 	}
 	sa := unix.RawSockaddrInet6{Family: unix.AF_INET6, Port: htons(ap.Port()), Addr: addr.As16()}
 	if zone := addr.Zone(); zone != "" {
-		id, err := zoneID(zone)
+		ifc, err := net.InterfaceByName(zone)
 		if err != nil {
-			return nil, fmt.Errorf("backend %s: %w", name, err)
+			return nil, fmt.Errorf("backend %s: zone %q: %w", name, zone, err)
 		}
-		sa.Scope_id = id
+		sa.Scope_id = uint32(ifc.Index)
 	}
 	t.family, t.sa = unix.AF_INET6, bytesOf(unsafe.Pointer(&sa), unsafe.Sizeof(sa))
 	return t, nil

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +33,7 @@ func (l *loop) pick(c *conn) *Target {
 			return t
 		}
 	}
-	return l.eng.cfg.Router.Pick(c.address, c.tried)
+	return l.eng.cfg.Router.Pick(c.tried)
 }
 
 // Vacate prepares Config.Virtual for moving to another machine. The listeners ignore new clients until ctx
@@ -99,25 +98,14 @@ func (e *Engine) virtualListeners() (fds []int, err error) {
 
 // countVirtual calls f for each connection at Config.Virtual, in its loop, and counts how often it is true.
 func (e *Engine) countVirtual(f func(*loop, *conn) bool) int64 {
-	var (
-		n  atomic.Int64
-		wg sync.WaitGroup
-	)
-	count := func(l *loop) {
-		defer wg.Done()
+	var n atomic.Int64
+	e.call(func(l *loop) {
 		for _, c := range l.conns {
 			if c.state != stFree && c.virtual && f(l, c) {
 				n.Add(1)
 			}
 		}
-	}
-	for _, l := range e.loops {
-		wg.Add(1)
-		if !l.post(count) {
-			wg.Done()
-		}
-	}
-	wg.Wait()
+	})
 	return n.Load()
 }
 
