@@ -59,7 +59,7 @@ func (b *Balancer) SetBackends(list []Backend) error {
 	before, _ := old(false)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.override = func(force bool) ([]Backend, error) {
+	b.source = func(force bool) ([]Backend, error) {
 		now, err := old(force)
 		if err != nil || slices.Equal(now, before) {
 			return list, nil
@@ -188,20 +188,21 @@ type adminError struct {
 	Error string `json:"error"`
 }
 
+// errorOfCode has the errors that a Client can tell apart, by the status code of their answers.
+var errorOfCode = map[int]error{
+	http.StatusNotFound: ErrNoBackend, http.StatusConflict: ErrLastBackend, http.StatusServiceUnavailable: ErrHandingOver,
+}
+
 func reply(w http.ResponseWriter, v any, err error) {
 	w.Header().Set("Content-Type", "application/json")
-	switch {
-	case errors.Is(err, ErrNoBackend):
-		w.WriteHeader(http.StatusNotFound)
-		v = adminError{err.Error()}
-	case errors.Is(err, ErrLastBackend):
-		w.WriteHeader(http.StatusConflict)
-		v = adminError{err.Error()}
-	case errors.Is(err, ErrHandingOver):
-		w.WriteHeader(http.StatusServiceUnavailable)
-		v = adminError{err.Error()}
-	case err != nil:
-		w.WriteHeader(http.StatusBadRequest)
+	if err != nil {
+		code := http.StatusBadRequest
+		for c, known := range errorOfCode {
+			if errors.Is(err, known) {
+				code = c
+			}
+		}
+		w.WriteHeader(code)
 		v = adminError{err.Error()}
 	}
 	enc := json.NewEncoder(w)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/base/version"
@@ -47,7 +48,7 @@ type Balancer struct {
 	distressAt          time.Time        // when it last made a distress call
 	serving             bool             // at least one backend is usable
 	turned              time.Time        // when that last changed
-	override            Source           // from the admin API
+	source              Source           // Config.Source, until the admin API sets a list
 
 	generations generations // guarded by mu
 
@@ -56,10 +57,10 @@ type Balancer struct {
 	backendStates map[string]backendState // by member.key; guarded by mu; see longpoll.go
 	changed       latest.Value[time.Time]
 
-	probers    errgroup.Group
+	probers    sync.WaitGroup
 	runProbers context.Context // set by Run; nil before
 	reload     chan struct{}
-	lookUp     chan struct{} // wakes the resolver
+	lookUp     chan struct{} // makes the resolver check again which names are due
 	refused    refusal       // only the control loop uses it
 	troubled   chan struct{}
 	handedOver atomic.Bool
@@ -78,7 +79,7 @@ func New(cfg Config) (*Balancer, error) {
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
 	b := &Balancer{
-		cfg: cfg, log: cfg.Logger, started: time.Now(), version: version.String(),
+		cfg: cfg, log: cfg.Logger, source: cfg.Source, started: time.Now(), version: version.String(),
 		pool:    pool.New[*dataplane.Target](cfg.Algorithm),
 		members: map[string]*member{}, drains: map[string]bool{}, names: map[string]*name{},
 		reload: make(chan struct{}, 1), lookUp: make(chan struct{}, 1), troubled: make(chan struct{}, 1), allProbed: make(chan struct{}),
@@ -111,7 +112,7 @@ func New(cfg Config) (*Balancer, error) {
 			return nil, fmt.Errorf("load balancer: %w", err)
 		}
 	}
-	if err := b.register(cfg.Registerer); err != nil {
+	if err := health.Register(cfg.Registerer, collector{b}); err != nil {
 		b.engine.Close()
 		return nil, fmt.Errorf("load balancer: %w", err)
 	}
@@ -135,6 +136,7 @@ func (b *Balancer) Run(ctx context.Context) error {
 	b.startProbers(life)
 	g.Go(func() error { return b.engine.Run(life) })
 	g.Go(func() error { return b.control(life) })
+	g.Go(func() error { return b.runResolver(life) })
 	if admin != nil {
 		g.Go(func() error { return b.serveAdmin(life, admin) })
 	}
@@ -152,8 +154,8 @@ func (b *Balancer) Run(ctx context.Context) error {
 		}
 		return nil
 	})
-	err = g.Wait()
-	return errors.Join(err, b.probers.Wait())
+	defer b.probers.Wait()
+	return g.Wait()
 }
 
 // maxReadyDelay limits how long READY=1 waits for probes, because a predecessor and the service

@@ -130,12 +130,8 @@ func (c *Client) call(ctx context.Context, method, path string, into any) error 
 	if resp.StatusCode != http.StatusOK {
 		var e adminError
 		_ = json.NewDecoder(resp.Body).Decode(&e)
-		for code, known := range map[int]error{
-			http.StatusNotFound: ErrNoBackend, http.StatusConflict: ErrLastBackend, http.StatusServiceUnavailable: ErrHandingOver,
-		} {
-			if resp.StatusCode == code && e.Error != "" {
-				return fmt.Errorf("balancer at %s: %w", c.path, known)
-			}
+		if known := errorOfCode[resp.StatusCode]; known != nil && e.Error != "" {
+			return fmt.Errorf("balancer at %s: %w", c.path, known)
 		}
 		return fmt.Errorf("balancer at %s: %s %s", c.path, resp.Status, e.Error)
 	}

@@ -9,6 +9,8 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -169,4 +171,18 @@ func (c Config) validate() error {
 	bad(c.DrainTimeout < 0, "drain timeout %v: want 0 or more", c.DrainTimeout)
 	bad(c.ResolveEvery < time.Millisecond, "resolve every %v: want at least 1ms", c.ResolveEvery)
 	return errors.Join(errs...)
+}
+
+// ParseRate parses a share per second, such as "1%/s" or "0.5%/s". For "0" (none) it returns a
+// negative number, as for Config.Rebalance.
+func ParseRate(s string) (float64, error) {
+	if s == "0" || s == "off" {
+		return -1, nil
+	}
+	num, ok := strings.CutSuffix(s, "%/s")
+	v, err := strconv.ParseFloat(num, 64)
+	if !ok || err != nil || !(v > 0 && v <= 100) {
+		return 0, fmt.Errorf("rate %q: want a share per second such as 1%%/s, or 0", s)
+	}
+	return v / 100, nil
 }

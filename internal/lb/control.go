@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
@@ -31,7 +32,6 @@ func (b *Balancer) control(ctx context.Context) error {
 		owed  time.Duration    // the time whose share of connections is still to be closed
 		again <-chan time.Time // fires when to try that again
 	)
-	defer b.startResolver(ctx)()
 	go b.cfg.Check.Files.Watch(ctx) // do not wait for its end, because a disk may hang
 	for {
 		b.ticked.Store(time.Now().UnixNano())
@@ -116,20 +116,13 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 
 // awaitsOthers reports whether a backend's connections may be reset as soon as another one answers.
 func (b *Balancer) awaitsOthers(now time.Time) bool {
-	for _, m := range b.members {
-		if m.hangs || m.inDistress(now) {
-			return true
-		}
-	}
-	return false
+	return b.anyMember(func(m *member) bool { return m.hangs || m.inDistress(now) })
 }
 
 // noteProbed closes allProbed once the first probe of every backend has ended.
 func (b *Balancer) noteProbed() {
-	for _, m := range b.members {
-		if m.removed.IsZero() && m.lastAt.IsZero() {
-			return
-		}
+	if b.anyMember(func(m *member) bool { return m.removed.IsZero() && m.lastAt.IsZero() }) {
+		return
 	}
 	select {
 	case <-b.allProbed:
@@ -164,13 +157,18 @@ func (b *Balancer) probeFactor(m *member, now time.Time) int {
 	return 1
 }
 
-func (b *Balancer) anyUsable(now time.Time) bool {
+// anyMember reports whether is returns true for at least one member. The caller holds mu.
+func (b *Balancer) anyMember(is func(*member) bool) bool {
 	for _, m := range b.members {
-		if m.usable(now) {
+		if is(m) {
 			return true
 		}
 	}
 	return false
+}
+
+func (b *Balancer) anyUsable(now time.Time) bool {
+	return b.anyMember(func(m *member) bool { return m.usable(now) })
 }
 
 // refresh updates what follows from the members' state: which of them get connections, and
@@ -178,10 +176,10 @@ func (b *Balancer) anyUsable(now time.Time) bool {
 func (b *Balancer) refresh(now time.Time) {
 	b.markForeign(now)
 	shunned := b.shun(now)
-	entries := make([]pool.Entry[targetHandle], 0, len(b.members))
+	entries := make([]pool.Entry[*dataplane.Target], 0, len(b.members))
 	for _, key := range slices.Sorted(maps.Keys(b.members)) { // round-robin needs the same order each time
 		m := b.members[key]
-		entries = append(entries, pool.Entry[targetHandle]{
+		entries = append(entries, pool.Entry[*dataplane.Target]{
 			Handle: m.target,
 			Weight: float64(m.backend.Weight) * m.ramp(now, b.cfg.SlowStart),
 			Ready:  m.usable(now),

@@ -12,11 +12,10 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
-
-type targetHandle = *dataplane.Target
 
 // firstList adopts the source's list or, if the source fails, the one kept on disk.
 func (b *Balancer) firstList() error {
@@ -30,34 +29,28 @@ func (b *Balancer) firstList() error {
 		return err
 	}
 	b.recall(saved.Addresses)
-	if err == nil {
-		b.resolve(context.Background(), list)
-		b.adopt(list)
-		return nil
-	}
-	if kept != nil {
-		if errors.Is(kept, fs.ErrNotExist) {
-			return err
-		}
+	switch {
+	case err == nil:
+	case errors.Is(kept, fs.ErrNotExist):
+		return err
+	case kept != nil:
 		return errors.Join(err, kept)
+	default:
+		if own := b.refuseSelf(saved.Backends); own != nil {
+			return errors.Join(err, own)
+		}
+		b.log.Warn("no list of backends; the kept one is used", "err", err, "saved", saved.Saved)
+		list, b.listErr, b.kept = saved.Backends, err.Error(), true
 	}
-	if own := b.refuseSelf(saved.Backends); own != nil {
-		return errors.Join(err, own)
-	}
-	b.log.Warn("no list of backends; the kept one is used", "err", err, "saved", saved.Saved)
-	b.listErr, b.kept = err.Error(), true
-	b.resolve(context.Background(), saved.Backends)
-	b.adopt(saved.Backends)
+	b.resolve(context.Background(), list)
+	b.adopt(list)
 	return nil
 }
 
 // sourceList returns the source's list after checking it.
 func (b *Balancer) sourceList(force bool) ([]Backend, error) {
 	b.mu.Lock()
-	source := b.cfg.Source
-	if b.override != nil {
-		source = b.override
-	}
+	source := b.source
 	b.mu.Unlock()
 	list, err := source(force)
 	if err != nil {
@@ -134,17 +127,18 @@ func (b *Balancer) adoptLocked(list []Backend) {
 	b.list = list
 	b.forgetNames(list)
 	b.forgetDrains(list)
-	b.wakeResolver()
+	latest.Wake(b.lookUp)
 	want := map[string]*member{}
-	for _, be := range b.expand(list) {
-		m := &member{backend: be.Backend, host: be.host, listed: be.listed}
+	for _, m := range b.expand(list) {
 		want[m.key()] = m
 	}
 	now := time.Now()
 	for key, m := range b.members {
 		if want[key] == nil && m.removed.IsZero() {
 			m.removed = now
-			m.stopProber()
+			if m.stop != nil {
+				m.stop()
+			}
 			b.log.Info("backend removed", "backend", m.backend.Name, "address", m.backend.Address, "connections", m.target.Active())
 		}
 	}
@@ -200,24 +194,12 @@ func (b *Balancer) startProber(m *member) {
 	}
 	ctx, stop := context.WithCancel(b.runProbers)
 	m.stop = stop
-	b.probers.Go(func() error { return m.prober.Run(ctx) })
+	b.probers.Go(func() { m.prober.Run(ctx) })
 	if sampler := m.sampler; sampler != nil {
-		b.probers.Go(func() error {
-			sampler.Run(ctx)
-			return nil
-		})
+		b.probers.Go(func() { sampler.Run(ctx) })
 	}
 	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= minUnanswered {
-		b.probers.Go(func() error {
-			b.hearDistress(ctx, m, address)
-			return nil
-		})
-	}
-}
-
-func (m *member) stopProber() {
-	if m.stop != nil {
-		m.stop()
+		b.probers.Go(func() { b.hearDistress(ctx, m, address) })
 	}
 }
 
@@ -230,27 +212,19 @@ func (b *Balancer) startProbers(ctx context.Context) {
 	}
 }
 
-// resolvedBackend is a backend at one IP address.
-type resolvedBackend struct {
-	Backend
-	host   string
-	listed string // the backend's name in the list
-}
-
-// expand returns a backend for each address of each host name. It is called NAME@ADDRESS if the
+// expand returns a member for each address of each host name. It is called NAME@ADDRESS if the
 // name has several.
-func (b *Balancer) expand(list []Backend) []resolvedBackend {
-	var out []resolvedBackend
+func (b *Balancer) expand(list []Backend) (out []*member) {
 	for _, be := range list {
 		if !be.isName() {
-			out = append(out, resolvedBackend{Backend: be, listed: be.Name})
+			out = append(out, &member{backend: be, listed: be.Name})
 			continue
 		}
 		host, port, _ := net.SplitHostPort(be.Address)
 		n, _ := strconv.ParseUint(port, 10, 16)
 		addrs := b.addressesOf(host)
 		for _, a := range addrs {
-			r := resolvedBackend{Backend: be, host: be.Address, listed: be.Name}
+			r := be
 			r.Address = netip.AddrPortFrom(a, uint16(n)).String()
 			if b.own.Has(r.Address) {
 				b.log.Error("a backend's name leads to this balancer itself; the address is left out", "backend", be.Name, "address", r.Address)
@@ -259,7 +233,7 @@ func (b *Balancer) expand(list []Backend) []resolvedBackend {
 			if len(addrs) > 1 {
 				r.Name = be.Name + "@" + a.String()
 			}
-			out = append(out, r)
+			out = append(out, &member{backend: r, host: be.Address, listed: be.Name})
 		}
 	}
 	return out

@@ -113,12 +113,8 @@ func (b *Balancer) unanswered(m *member, silent time.Duration) bool {
 
 // mayJudgeEarly reports whether a backend may be taken to hang before Check.Timeout is over.
 func (b *Balancer) mayJudgeEarly(now time.Time) bool {
-	for _, m := range b.members {
-		if m.early {
-			return false
-		}
-	}
-	return b.cfg.Check.Fall <= minUnanswered && !now.Before(b.noEarlyVerdictUntil)
+	pending := b.anyMember(func(m *member) bool { return m.early })
+	return !pending && b.cfg.Check.Fall <= minUnanswered && !now.Before(b.noEarlyVerdictUntil)
 }
 
 // learn compares an early judgement of m with r, the result of the next probe that has ended.
@@ -153,21 +149,13 @@ func (b *Balancer) cutHanging(now time.Time) {
 // elsewhere: another backend has answered since, and was ready before, or has been for a while.
 // After a fault of all backends, the first one to return says nothing about the others.
 func (b *Balancer) othersWork(then, now time.Time) bool {
-	for _, m := range b.members {
+	return b.anyMember(func(m *member) bool {
 		ready := m.health.Since
-		if m.usable(now) && m.good.After(then) && (ready.Before(then) || now.Sub(ready) >= steadyAfter) {
-			return true
-		}
-	}
-	return false
+		return m.usable(now) && m.good.After(then) && (ready.Before(then) || now.Sub(ready) >= steadyAfter)
+	})
 }
 
 // answeredSince reports whether a usable backend has answered a probe since then.
 func (b *Balancer) answeredSince(then, now time.Time) bool {
-	for _, m := range b.members {
-		if m.usable(now) && m.good.After(then) {
-			return true
-		}
-	}
-	return false
+	return b.anyMember(func(m *member) bool { return m.usable(now) && m.good.After(then) })
 }

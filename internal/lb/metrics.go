@@ -17,11 +17,6 @@ func newDesc(name, help string, labels ...string) desc {
 	return prometheus.NewDesc("hactl_lb_"+name, help, labels, nil)
 }
 
-// register adds the balancer's metrics to r, which may be nil.
-func (b *Balancer) register(r prometheus.Registerer) error {
-	return health.Register(r, collector{b})
-}
-
 // Describe sends nothing, because the set of metrics depends on the backends.
 func (collector) Describe(chan<- *prometheus.Desc) {}
 

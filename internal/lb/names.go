@@ -221,7 +221,7 @@ func (b *Balancer) resolveAllNames() {
 	for _, n := range b.names {
 		n.asked = true
 	}
-	b.wakeResolver()
+	latest.Wake(b.lookUp)
 }
 
 // resolveFailedNames makes the resolver look up those host names now whose last working address has
@@ -245,14 +245,9 @@ func (b *Balancer) resolveFailedNames(now time.Time) {
 		n.dead = !some
 		if n.dead {
 			n.asked = true
-			b.wakeResolver()
+			latest.Wake(b.lookUp)
 		}
 	}
-}
-
-// wakeResolver makes the resolver check again which names are due.
-func (b *Balancer) wakeResolver() {
-	latest.Wake(b.lookUp)
 }
 
 // forgetNames drops the host names that are no longer in list. Their addresses would be out of
@@ -265,29 +260,20 @@ func (b *Balancer) forgetNames(list []Backend) {
 	maps.DeleteFunc(b.names, func(host string, _ *name) bool { return !keep[host] })
 }
 
-// startResolver starts a goroutine that looks up each host name when it is due, until ctx ends.
-// wait waits for its end.
-func (b *Balancer) startResolver(ctx context.Context) (wait func()) {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		timer := time.NewTimer(0)
-		defer timer.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-timer.C:
-			case <-b.lookUp:
-			}
-			if due, _ := b.dueNames(time.Now()); b.resolve(ctx, due) {
-				b.readdress()
-			}
-			_, pause := b.dueNames(time.Now())
-			timer.Reset(pause)
+// runResolver looks up each host name when it is due, until ctx ends.
+func (b *Balancer) runResolver(ctx context.Context) error {
+	for pause := time.Duration(0); ; {
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(pause):
+		case <-b.lookUp:
 		}
-	}()
-	return func() { <-done }
+		if due, _ := b.dueNames(time.Now()); b.resolve(ctx, due) {
+			b.readdress()
+		}
+		_, pause = b.dueNames(time.Now())
+	}
 }
 
 // dueNames returns the backends whose host names should be looked up now, and how long it is

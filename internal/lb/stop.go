@@ -23,10 +23,8 @@ func (b *Balancer) finish(ctx context.Context) {
 	b.changed.Set(time.Now().UTC()) // ends the long polls, so that they ask the next balancer
 	b.log.Info("load balancer stops", "connections", b.engine.Open())
 	began := time.Now()
-	deadline := time.NewTimer(patience)
-	defer deadline.Stop()
-	tick := time.NewTicker(finishEvery)
-	defer tick.Stop()
+	deadline := time.After(patience)
+	tick := time.Tick(finishEvery)
 	for b.engine.Open() > 0 {
 		n := b.engine.MaxConns() // all quiet ones: there is no reason to keep them
 		if b.handedOver.Load() {
@@ -36,12 +34,12 @@ func (b *Balancer) finish(ctx context.Context) {
 			b.engine.CloseQuiet(nil, n, quiet)
 		}
 		select {
-		case <-deadline.C:
+		case <-deadline:
 			b.log.Warn("drain timeout; the remaining connections are reset", "connections", b.engine.Open())
 			return
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick:
 		}
 	}
 }
@@ -53,17 +51,15 @@ const finalGrace = time.Second
 // serveUntilIdle continues to serve until the present connections have ended, or most is over.
 func (b *Balancer) serveUntilIdle(ctx context.Context, most time.Duration) {
 	began := time.Now()
-	over := time.NewTimer(most)
-	defer over.Stop()
-	tick := time.NewTicker(finishEvery)
-	defer tick.Stop()
+	over := time.After(most)
+	tick := time.Tick(finishEvery)
 	for b.engine.CloseOlder(began, quietBeforeMove) > 0 {
 		select {
-		case <-over.C:
+		case <-over:
 			return
 		case <-ctx.Done():
 			return
-		case <-tick.C:
+		case <-tick:
 		}
 	}
 }

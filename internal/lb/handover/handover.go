@@ -171,8 +171,7 @@ func StartSuccessor(ctx context.Context, cmd *exec.Cmd, sockets []*os.File, time
 			words <- in.Text()
 		}
 	}()
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
+	expired := time.After(timeout)
 	for err == nil {
 		select {
 		case word, said := <-words:
@@ -184,7 +183,7 @@ func StartSuccessor(ctx context.Context, cmd *exec.Cmd, sockets []*os.File, time
 			default:
 				pid, err = strconv.Atoi(word)
 			}
-		case <-timer.C:
+		case <-expired:
 			err = fmt.Errorf("it did not serve within %v", timeout)
 		case <-ctx.Done():
 			err = ctx.Err()

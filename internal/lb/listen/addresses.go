@@ -58,8 +58,5 @@ func (own Addresses) Has(address string) bool {
 }
 
 func isLocal(a netip.Addr) bool {
-	if a.IsLoopback() {
-		return true
-	}
-	return localnet.Has(a)
+	return a.IsLoopback() || localnet.Has(a)
 }

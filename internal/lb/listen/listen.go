@@ -89,7 +89,7 @@ func IPv4Only(addrs []string, files []*os.File) (alone []string) {
 	}
 	for i, a := range wants {
 		six := a.bound[0].address
-		if netip.AddrPortFrom(netip.IPv6Unspecified(), portOf(six)).String() != six {
+		if at, _ := netip.ParseAddrPort(six); at.Addr() != netip.IPv6Unspecified() {
 			continue
 		}
 		if !slices.ContainsFunc(have, func(s boundSocket) bool { return s.at.address == six }) {
@@ -97,11 +97,6 @@ func IPv4Only(addrs []string, files []*os.File) (alone []string) {
 		}
 	}
 	return alone
-}
-
-func portOf(address string) uint16 {
-	ap, _ := netip.ParseAddrPort(address)
-	return ap.Port()
 }
 
 // endpoint is the address to which a listening socket is bound.

@@ -12,11 +12,11 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/localnet"
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -111,16 +111,12 @@ func (r *relay) resume(p fdStore) (servers []netip.AddrPort) {
 
 // listen returns a listener whose connections end with a reset, also when the process is killed.
 func listen(at netip.AddrPort) (*net.TCPListener, error) {
-	lc := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
-		var set error
-		err := c.Control(func(fd uintptr) {
-			set = errors.Join(
-				unix.SetsockoptLinger(int(fd), unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
-				unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_FREEBIND, 1), // a new IPv6 address is tentative for a moment
-			)
-		})
-		return errors.Join(err, set)
-	}}
+	lc := net.ListenConfig{Control: localnet.BeforeBind(func(fd int) error {
+		return errors.Join(
+			unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}),
+			unix.SetsockoptInt(fd, unix.IPPROTO_IP, unix.IP_FREEBIND, 1), // a new IPv6 address is tentative for a moment
+		)
+	})}
 	lc.SetMultipathTCP(false)
 	ln, err := lc.Listen(context.Background(), "tcp", at.String())
 	if err != nil {

@@ -15,6 +15,8 @@ import (
 	"github.com/google/nftables/expr"
 	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 const (
@@ -131,13 +133,7 @@ func (r *rules) point(targets []netip.AddrPort) error {
 
 // addTo makes the table last as long as the fdStore.
 func (r *rules) addTo(p fdStore) error {
-	raw, err := r.socket.SyscallConn()
-	if err != nil {
-		return err
-	}
-	var added error
-	err = raw.Control(func(fd uintptr) { added = p.addFD(kindRules, fd) })
-	return errors.Join(err, added)
+	return localnet.Control(r.socket, func(fd int) error { return p.addFD(kindRules, uintptr(fd)) })
 }
 
 // close removes the table.

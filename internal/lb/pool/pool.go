@@ -1,8 +1,8 @@
 package pool
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -45,14 +45,9 @@ type Entry[T Handle] struct {
 	Off    bool // drained by an operator: not used even if no backend is ready
 	New    bool // was gone, and has not been ready since: used last if no backend is ready
 
-	turn *turn // set by Pool.Set
-}
-
-// turn is a backend's state in the smooth weighted round robin that decides between equals. It
-// is kept while the backend is in the pool.
-type turn struct {
-	current atomic.Int64
-	seen    uint64 // the number of the last Set with this backend
+	// turn is its state in the smooth weighted round robin that decides between equals. Pool.Set sets it,
+	// and keeps it while the backend is in the pool.
+	turn *atomic.Int64
 }
 
 // turnScale converts weights to integers, including the small ones of a slow start.
@@ -67,8 +62,7 @@ type Pool[T Handle] struct {
 	now       atomic.Pointer[snapshot[T]]
 
 	mu    sync.Mutex // held by Set
-	sets  uint64
-	turns map[T]*turn
+	turns map[T]*atomic.Int64
 }
 
 type snapshot[T Handle] struct {
@@ -78,7 +72,7 @@ type snapshot[T Handle] struct {
 
 // New returns an empty pool.
 func New[T Handle](a Algorithm) *Pool[T] {
-	p := &Pool[T]{algorithm: a, turns: map[T]*turn{}}
+	p := &Pool[T]{algorithm: a}
 	p.now.Store(&snapshot[T]{})
 	return p
 }
@@ -87,15 +81,11 @@ func New[T Handle](a Algorithm) *Pool[T] {
 func (p *Pool[T]) Set(entries []Entry[T]) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.sets++
-	s := &snapshot[T]{}
+	s, before := &snapshot[T]{}, p.turns
+	p.turns = make(map[T]*atomic.Int64, len(entries))
 	for _, e := range entries {
-		e.turn = p.turns[e.Handle]
-		if e.turn == nil {
-			e.turn = &turn{}
-			p.turns[e.Handle] = e.turn
-		}
-		e.turn.seen = p.sets
+		e.turn = cmp.Or(before[e.Handle], new(atomic.Int64))
+		p.turns[e.Handle] = e.turn
 		switch {
 		case e.Off:
 		case e.Ready:
@@ -112,7 +102,6 @@ func (p *Pool[T]) Set(entries []Entry[T]) {
 	if p.algorithm == RoundRobin {
 		s.turns = turns(s.ready)
 	}
-	maps.DeleteFunc(p.turns, func(_ T, t *turn) bool { return t.seen != p.sets })
 	p.now.Store(s)
 }
 
@@ -127,18 +116,12 @@ func (p *Pool[T]) Pick(tried []T, random uint64) (t T, ok bool) {
 	case Random2:
 		t, ok = betterOfTwo(s.ready, tried, random)
 	case LocalFirst:
-		if t, ok = least(s.local, tried, random); ok {
-			return t, ok
+		t, ok = least(s.local, tried, random)
+	}
+	for _, es := range [][]Entry[T]{s.ready, s.rest, s.fresh} {
+		if !ok {
+			t, ok = least(es, tried, random)
 		}
-	}
-	if !ok {
-		t, ok = least(s.ready, tried, random)
-	}
-	if !ok {
-		t, ok = least(s.rest, tried, random)
-	}
-	if !ok {
-		t, ok = least(s.fresh, tried, random)
 	}
 	return t, ok
 }
@@ -194,7 +177,7 @@ func (e *Entry[T]) cost() float64 { return float64(e.Handle.Active()) / e.Weight
 // choose the same entry, but the sums stay right, because everything added is subtracted again.
 func pickSmoothWeighted[T Handle](es []Entry[T], tried []T, start int, cost float64) (t T, ok bool) {
 	var (
-		best       *turn
+		best       *atomic.Int64
 		top, total int64
 	)
 	for i := range es {
@@ -204,14 +187,14 @@ func pickSmoothWeighted[T Handle](es []Entry[T], tried []T, start int, cost floa
 		}
 		share := e.share()
 		total += share
-		if now := e.turn.current.Add(share); best == nil || now > top {
+		if now := e.turn.Add(share); best == nil || now > top {
 			best, top, t = e.turn, now, e.Handle
 		}
 	}
 	if best == nil { // all of them have got connections in the meantime
 		return t, false
 	}
-	best.current.Add(-total)
+	best.Add(-total)
 	return t, true
 }
 

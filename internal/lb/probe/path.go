@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // Path is what TCP says of the network to a backend. Kernels acknowledge packets however busy or
@@ -77,12 +78,12 @@ func tcpInfo(c net.Conn) (info linux.TCPInfo) {
 	if !ok {
 		return info
 	}
-	if raw, err := tcp.SyscallConn(); err == nil {
-		_ = raw.Control(func(fd uintptr) { // fails if the connection has ended
-			if got, err := linux.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, linux.TCP_INFO); err == nil {
-				info = *got
-			}
-		})
-	}
+	_ = localnet.Control(tcp, func(fd int) error { // fails if the connection has ended
+		got, err := linux.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, linux.TCP_INFO)
+		if err == nil {
+			info = *got
+		}
+		return err
+	})
 	return info
 }

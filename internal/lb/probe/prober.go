@@ -137,7 +137,7 @@ type outcome struct {
 
 // Run probes until ctx ends. If another Run has not returned yet, it waits for that. It does
 // not wait for checks that ignore their context.
-func (p *Prober) Run(ctx context.Context) error {
+func (p *Prober) Run(ctx context.Context) {
 	p.running.Lock() // if a backend returns to the list at once, the last Run may still be ending
 	defer p.running.Unlock()
 	ctx, cancel := context.WithCancel(ctx)
@@ -174,7 +174,7 @@ func (p *Prober) Run(ctx context.Context) error {
 		case <-timer.C:
 		}
 		if ctx.Err() != nil { // it has cut the probes short, which says nothing about the backend
-			return nil
+			return
 		}
 		now := time.Now()
 		if now.Sub(due) > lateBy {

@@ -49,16 +49,14 @@ func run(t *testing.T, cfg Config, d time.Duration, during func(*Prober)) *log {
 	cfg.Report = l.report
 	p := New(cfg)
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error)
-	go func() { done <- p.Run(ctx) }()
+	var running sync.WaitGroup
+	running.Go(func() { p.Run(ctx) })
 	if during != nil {
 		during(p)
 	}
 	time.Sleep(d) // of the bubble's time
 	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	running.Wait()
 	return l
 }
 
@@ -295,13 +293,13 @@ func TestOwnStallIsNoSilence(t *testing.T) {
 			},
 		})
 		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan error)
-		go func() { done <- p.Run(ctx) }()
+		var running sync.WaitGroup
+		running.Go(func() { p.Run(ctx) })
 		time.Sleep(10 * time.Second)
 		close(hold)
 		time.Sleep(3 * time.Second)
 		cancel()
-		<-done
+		running.Wait()
 		if n := l.count(pool.Silent); n != 0 {
 			t.Errorf("%d silent answers blamed on the backend", n)
 		}
@@ -315,7 +313,7 @@ func TestLaterProbesShareTheFirstOnesSilence(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 3100*time.Millisecond)
 		defer cancel()
 		reports := 0
-		_ = New(Config{
+		New(Config{
 			Timeout: 3 * time.Second,
 			Check:   func(ctx context.Context, _ bool) Result { <-ctx.Done(); return Result{} },
 			Report: func(r Result) {

@@ -105,7 +105,7 @@ func (p *process) serve(ctx context.Context, b *lb.Balancer, registry *prometheu
 	defer stop()
 	// A socket that stayed open would collect connections that nobody accepts.
 	defer context.AfterFunc(ctx, p.close)()
-	g, gctx := errgroup.WithContext(context.WithoutCancel(ctx))
+	var g errgroup.Group
 	g.Go(func() error {
 		defer stop()
 		return b.Run(ctx)
@@ -115,11 +115,7 @@ func (p *process) serve(ctx context.Context, b *lb.Balancer, registry *prometheu
 		g.Go(func() error {
 			// Metrics end when accepting does: a successor needs the port while our connections
 			// finish.
-			mctx, end := context.WithCancel(gctx)
-			defer end()
-			done := context.AfterFunc(ctx, func() { end() })
-			defer done()
-			return health.Serve(mctx, p.metrics, health.Endpoints{
+			return health.Serve(ctx, p.metrics, health.Endpoints{
 				Live:     map[string]health.Check{"loops": func(context.Context) error { return b.Alive() }},
 				Ready:    map[string]health.Check{"backends": func(context.Context) error { return b.Ready() }},
 				Gatherer: registry,
