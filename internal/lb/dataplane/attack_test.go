@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"bufio"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -10,7 +9,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -23,9 +21,7 @@ import (
 func served(t *testing.T, p *plane) {
 	t.Helper()
 	c := p.dial(t)
-	if got := p.ask(t, c, 4); got != "good" {
-		t.Fatalf("answered by %q", got)
-	}
+	answeredBy(t, c, "good")
 	_ = c.Close()
 }
 
@@ -33,7 +29,7 @@ func served(t *testing.T, p *plane) {
 // silent ones are dropped to make room, and the memory stays limited.
 func TestSilentClientsMakeRoom(t *testing.T) {
 	p := start(t, Config{
-		Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}},
+		Router: routerOf(server(t, "good", named("good"))),
 		Hello:  true, MaxConns: 200, HelloTimeout: time.Hour,
 	})
 	silent := 0
@@ -78,7 +74,7 @@ func TestSilentClientsMakeRoom(t *testing.T) {
 func TestUnfinishedHellosAreBounded(t *testing.T) {
 	const bound = 1 << 20
 	p := start(t, Config{
-		Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}},
+		Router: routerOf(server(t, "good", named("good"))),
 		Hello:  true, Loops: 1, HelloTimeout: time.Hour, HelloMemory: bound,
 	})
 	large := append(helloOf(15_990)[:100], make([]byte, 14_900)...)
@@ -92,30 +88,22 @@ func TestUnfinishedHellosAreBounded(t *testing.T) {
 	eventually(t, "those that are too many to be dropped", func() bool {
 		return p.Stats().SilentDropped >= 300-bound/int64(len(large))
 	})
-	kept := make(chan [2]int, 1)
-	p.loops[0].post(func(l *loop) {
-		sum := 0
+	var kept, counted int
+	p.call(func(l *loop) {
 		for _, c := range l.conns {
-			sum += len(c.hello)
+			kept += len(c.hello)
 		}
-		kept <- [2]int{sum, l.held}
+		counted = l.held
 	})
-	n := <-kept
-	if n[0] > bound+MaxHello || n[0] < bound/2 || n[0] != n[1] {
-		t.Errorf("%d bytes are kept and %d counted, bound is %d", n[0], n[1], bound)
+	if kept > bound+MaxHello || kept < bound/2 || kept != counted {
+		t.Errorf("%d bytes are kept and %d counted, bound is %d", kept, counted, bound)
 	}
 	// A ClientHello of the usual size may still arrive slowly.
 	c := p.dial(t)
 	_, _ = c.Write(testHello[:50])
-	eventually(t, "its first half to be there", func() bool {
-		now := make(chan int, 1)
-		p.loops[0].post(func(l *loop) { now <- l.held })
-		return <-now == n[1]+50
-	})
+	eventually(t, "its first half to be there", func() bool { return inLoop(p.loops[0], func(l *loop) int { return l.held }) == counted+50 })
 	_, _ = c.Write(testHello[50:])
-	if got := read(t, c, 4); got != "good" {
-		t.Error(got)
-	}
+	receive(t, c, "good")
 	p.halt()
 	if n := p.loops[0].held; n != 0 {
 		t.Errorf("%d bytes are counted after the end", n)
@@ -126,7 +114,7 @@ func TestUnfinishedHellosAreBounded(t *testing.T) {
 // to any backend.
 func TestSlowHelloIsEnded(t *testing.T) {
 	good := server(t, "good", named("good"))
-	p := start(t, Config{Router: &inOrder{targets: []*Target{good}}, Hello: true, HelloTimeout: 300 * time.Millisecond})
+	p := start(t, Config{Router: routerOf(good), Hello: true, HelloTimeout: 300 * time.Millisecond})
 	c := p.dial(t)
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
@@ -148,7 +136,7 @@ func TestSlowHelloIsEnded(t *testing.T) {
 }
 
 func TestResetsMidHello(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}}, Hello: true})
+	p := start(t, Config{Router: routerOf(server(t, "good", named("good"))), Hello: true})
 	for i := range 300 {
 		c := p.dial(t)
 		_, _ = c.Write(testHello[:i%len(testHello)])
@@ -161,7 +149,7 @@ func TestResetsMidHello(t *testing.T) {
 
 // Many connections from one address leave room for others.
 func TestFloodFromOneAddress(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}}, Hello: true, MaxConnsPerClient: 20, HelloTimeout: time.Hour})
+	p := start(t, Config{Router: routerOf(server(t, "good", named("good"))), Hello: true, MaxConnsPerClient: 20, HelloTimeout: time.Hour})
 	flood := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}
 	for range 200 {
 		c, err := flood.Dial("tcp", p.addr)
@@ -184,7 +172,7 @@ func TestOneByteAndStall(t *testing.T) {
 		_, _ = c.Write([]byte("g"))
 		_, _ = io.Copy(io.Discard, c)
 	})
-	r := &inOrder{targets: []*Target{stall}}
+	r := routerOf(stall)
 	p := start(t, Config{Router: r, Hello: true})
 	var stuck []*net.TCPConn
 	for range 100 {
@@ -200,15 +188,13 @@ func TestOneByteAndStall(t *testing.T) {
 	}
 	p.Cut(stall)
 	for _, c := range stuck {
-		if err := ended(t, c); !errors.Is(err, syscall.ECONNRESET) {
-			t.Fatalf("got %v, want a reset", err)
-		}
+		wantReset(t, c)
 	}
 }
 
 // Half of the clients have closed their connections before these are accepted.
 func TestConnectAndVanish(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}}, Hello: true})
+	p := start(t, Config{Router: routerOf(server(t, "good", named("good"))), Hello: true})
 	var wg sync.WaitGroup
 	for range 4 {
 		wg.Go(func() {
@@ -238,36 +224,20 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		<-hold
 	})}}})
 	t.Cleanup(func() { close(hold) })
-	heap := func() int64 {
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		var n int64
-		for _, l := range p.loops {
-			done := make(chan int64, 1)
-			l.post(func(l *loop) {
-				sum := int64(0)
-				for _, c := range l.conns {
-					sum += int64(cap(c.hello) + cap(c.up.pending) + cap(c.down.pending))
-				}
-				done <- sum
-			})
-			n += <-done
-		}
-		return n
-	}
 	for range 200 {
 		read(t, p.dial(t), 1)
 	}
-	if n := heap(); n != 0 {
-		t.Errorf("%d bytes are kept for idle connections", n)
+	for _, l := range p.loops {
+		if n := inLoop(l, keptBytes); n != 0 {
+			t.Errorf("%d bytes are kept for idle connections", n)
+		}
 	}
 }
 
 // If all connections are used by active clients, a new one is refused and counted, and the
 // others notice nothing.
 func TestFullOfTalkers(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}}, Hello: true, MaxConns: 20})
+	p := start(t, Config{Router: routerOf(server(t, "good", named("good"))), Hello: true, MaxConns: 20})
 	var inside []*net.TCPConn
 	for range 20 {
 		c := p.dial(t)
@@ -289,8 +259,7 @@ func TestFullOfTalkers(t *testing.T) {
 		t.Errorf("stats %+v", s)
 	}
 	for _, c := range inside {
-		_, _ = c.Write([]byte("on"))
-		read(t, c, 2)
+		echoed(t, c, "on")
 	}
 	_ = inside[0].Close()
 	eventually(t, "a free place", func() bool { return p.Open() == 19 })
@@ -400,24 +369,15 @@ func TestChildWithFewFiles(t *testing.T) {
 	if addr == "" {
 		return // not started by TestOutOfDescriptors
 	}
-	e, err := New(Config{Router: &inOrder{targets: []*Target{mustTarget(t, "good", addr)}}, Hello: true, MaxConns: 10000, Loops: 2, HelloTimeout: time.Hour})
+	e, err := New(Config{Router: routerOf(mustTarget(t, "good", addr)), Hello: true, MaxConns: 10000, Loops: 2, HelloTimeout: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ln := listenTCP(t)
-	f, _ := ln.File()
-	fd, _ := dupFD(f)
-	self := ln.Addr().String()
-	_ = ln.Close()
-	if err := e.Listen(fd); err != nil {
-		t.Fatal(err)
-	}
+	self := handTo(t, e, listenTCP(t))
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 80, Max: 80}); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- e.Run(ctx) }()
+	runUntilEnd(t, e)
 	fmt.Println("addr " + self)
 	// For each line of input, print how often the loops have woken up.
 	for in := bufio.NewScanner(os.Stdin); in.Scan(); {
@@ -428,10 +388,6 @@ func TestChildWithFewFiles(t *testing.T) {
 		fmt.Println(sum)
 	}
 	fmt.Printf("shed %d\n", e.Stats().Shed)
-	cancel()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
 }
 
 func serverAddr(t *Target) string {

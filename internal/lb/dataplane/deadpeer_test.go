@@ -4,7 +4,6 @@ import (
 	"errors"
 	"io"
 	"net"
-	"syscall"
 	"testing"
 	"time"
 
@@ -40,7 +39,7 @@ func established(t *testing.T) (p *plane, client, backend *net.TCPConn) {
 		<-over
 	})
 	t.Cleanup(func() { close(over) })
-	p = start(t, Config{Router: &inOrder{targets: []*Target{target}}, DeadAfter: 2 * time.Second})
+	p = start(t, Config{Router: routerOf(target), DeadAfter: 2 * time.Second})
 	client = p.dial(t)
 	backend = <-accepted
 	_, _ = backend.Write([]byte("x"))
@@ -53,9 +52,7 @@ func TestSilentPathUnderARequestIsFound(t *testing.T) {
 	p, client, backend := established(t)
 	cutOff(t, backend)
 	_, _ = client.Write([]byte("request"))
-	if err := ended(t, client); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("client sees %v, want a reset", err)
-	}
+	wantReset(t, client)
 	if n := p.Stats().DeadPeer; n > 1 { // 0 when keep-alive was faster
 		t.Errorf("%d dead peers", n)
 	}
@@ -65,9 +62,7 @@ func TestSilentPathUnderAnIdleConnectionIsFound(t *testing.T) {
 	t.Parallel()
 	_, client, backend := established(t)
 	cutOff(t, backend)
-	if err := ended(t, client); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("client sees %v, want a reset", err)
-	}
+	wantReset(t, client)
 }
 
 // Keep-alive gives up within the given time.
@@ -95,11 +90,7 @@ func TestPeerThatDoesNotReadIsAlive(t *testing.T) {
 		_, err := client.Write(make([]byte, size))
 		sent <- err
 	}()
-	passed := func() int { // sweeps so far
-		got := make(chan int, 1)
-		p.loops[0].post(func(l *loop) { got <- l.sweeps })
-		return <-got
-	}
+	passed := func() int { return inLoop(p.loops[0], func(l *loop) int { return l.sweeps }) }
 	begin := passed()
 	eventually(t, "eight sweeps, four times DeadAfter", func() bool { return passed() >= begin+8 })
 	_ = backend.SetReadDeadline(time.Now().Add(patience))

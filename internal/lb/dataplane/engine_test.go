@@ -2,16 +2,16 @@ package dataplane
 
 import (
 	"bytes"
-	"context"
 	"crypto/sha256"
 	"errors"
 	"io"
 	"math/rand/v2"
 	"net"
 	"net/netip"
-	"os"
+	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -19,13 +19,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func dupFD(f *os.File) (int, error) {
-	defer f.Close()
-	return unix.FcntlInt(f.Fd(), unix.F_DUPFD_CLOEXEC, 3)
-}
-
 func TestPlainEcho(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo))})
 	c := p.dial(t)
 	for _, msg := range []string{"x", "hello", string(bytes.Repeat([]byte("y"), 200_000))} {
 		go func() { _, _ = io.WriteString(c, msg) }()
@@ -44,7 +39,7 @@ func TestHalfCloseBothSizes(t *testing.T) {
 		_, _ = c.Write(h.Sum(nil))
 	})
 	for _, hello := range []bool{false, true} {
-		p := start(t, Config{Router: &inOrder{targets: []*Target{digest}}, Hello: hello})
+		p := start(t, Config{Router: routerOf(digest), Hello: hello})
 		for _, n := range []int{1, 1000, 65536, 300_000, 8 << 20} {
 			data := make([]byte, n)
 			for i := range data {
@@ -79,7 +74,7 @@ func TestServerFirstBulk(t *testing.T) {
 			}
 		}
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{source}}, MaxPipes: 2})
+	p := start(t, Config{Router: routerOf(source), MaxPipes: 2})
 	var wg sync.WaitGroup
 	for range 4 { // more than there are pipes
 		c := p.dial(t)
@@ -99,30 +94,25 @@ func TestServerFirstBulk(t *testing.T) {
 }
 
 func TestSlowReaderIsBounded(t *testing.T) {
-	var mu sync.Mutex
-	sent := 0
+	var sent atomic.Int64
 	flood := server(t, "flood", func(c *net.TCPConn) {
 		block := make([]byte, 1<<16)
 		for {
 			n, err := c.Write(block)
-			mu.Lock()
-			sent += n
-			mu.Unlock()
+			sent.Add(int64(n))
 			if err != nil {
 				return
 			}
 		}
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{flood}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(flood), Loops: 1})
 	c := p.dial(t)
 	read(t, c, 1)
-	last := -1
+	last := int64(-1)
 	eventually(t, "the flood to stand still", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		same := sent == last && sent > 0
-		last = sent
-		return same
+		before := last
+		last = sent.Load()
+		return last == before && last > 0
 	})
 	if last > 48<<20 {
 		t.Errorf("took %d MiB from the server for a client that does not read", last>>20)
@@ -146,9 +136,7 @@ func TestResetIsPassedOn(t *testing.T) {
 	s := <-served
 	_ = s.SetLinger(0)
 	_ = s.Close()
-	if err := ended(t, c); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("client sees %v, want a reset", err)
-	}
+	wantReset(t, c)
 }
 
 func TestCutResetsAndMovesUnanswered(t *testing.T) {
@@ -165,37 +153,28 @@ func TestCutResetsAndMovesUnanswered(t *testing.T) {
 		_, _ = c.Write([]byte("b"))
 		_, _ = io.Copy(io.Discard, c)
 	})
-	r := &inOrder{targets: []*Target{a, b}}
+	r := routerOf(a, b)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	old := p.dial(t)
-	if got := p.ask(t, old, 1); got != "a" {
-		t.Fatal(got)
-	}
-	mute := append([]byte{}, testHello...)
-	mute[len(mute)-1] = 0
+	answeredBy(t, old, "a")
+	ignored := slices.Clone(testHello)
+	ignored[len(ignored)-1] = 0
 	waiting := p.dial(t)
-	_, _ = waiting.Write(mute)
+	_, _ = waiting.Write(ignored)
 	eventually(t, "the second to be at a", func() bool { return a.Active() == 2 })
 	r.set(b)
 	p.Cut(a)
-	if err := ended(t, old); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("established: %v, want a reset", err)
-	}
-	if got := read(t, waiting, 1); got != "b" {
-		t.Errorf("unanswered one is answered by %q", got)
-	}
+	wantReset(t, old)
+	receive(t, waiting, "b")
 }
 
 func TestCloseQuietTakesTheLongestQuiet(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(a), Loops: 1})
 	var conns []*net.TCPConn
 	for range 4 {
 		c := p.dial(t)
-		for range openingTurns {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
+		talk(t, c, openingTurns)
 		conns = append(conns, c)
 	}
 	if n := p.CloseQuiet(nil, 2, time.Hour); n != 0 {
@@ -205,46 +184,32 @@ func TestCloseQuietTakesTheLongestQuiet(t *testing.T) {
 	eventually(t, "two quiet ones", func() bool { left -= p.CloseQuiet(nil, left, 100*time.Millisecond); return left == 0 })
 	eventually(t, "two to be left", func() bool { return a.Active() == 2 })
 	for _, c := range conns[:2] {
-		if err := ended(t, c); err != nil {
-			t.Errorf("want an orderly end: %v", err)
-		}
+		wantEOF(t, c)
 	}
 	for _, c := range conns[2:] {
-		_, _ = c.Write([]byte("y"))
-		read(t, c, 1)
+		echoed(t, c, "y")
 	}
 }
 
 // Later connections are neither closed nor counted.
 func TestCloseOlderLeavesNewcomersAlone(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 2})
-	talk := func(c *net.TCPConn) {
-		t.Helper()
-		for range openingTurns {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
-	}
+	p := start(t, Config{Router: routerOf(a), Loops: 2})
 	old := p.dial(t)
-	talk(old)
+	talk(t, old, openingTurns)
 	asked := p.dial(t) // is waiting for an answer
-	_, _ = asked.Write([]byte("x"))
-	read(t, asked, 1)
+	echoed(t, asked, "x")
 	now := time.Now()
 	eventually(t, "another tick", func() bool { return time.Since(now) > 2*tickMS*time.Millisecond })
 	fresh := p.dial(t)
-	talk(fresh)
+	talk(t, fresh, openingTurns)
 	if left := p.CloseOlder(now, time.Hour); left != 2 {
 		t.Errorf("%d old ones, want 2", left)
 	}
 	eventually(t, "the quiet old one to end", func() bool { return p.CloseOlder(now, 100*time.Millisecond) == 1 })
-	if err := ended(t, old); err != nil {
-		t.Errorf("want an orderly end: %v", err)
-	}
+	wantEOF(t, old)
 	for _, c := range []*net.TCPConn{asked, fresh} {
-		_, _ = c.Write([]byte("y"))
-		read(t, c, 1)
+		echoed(t, c, "y")
 	}
 	_ = asked.Close()
 	eventually(t, "no old one to be left", func() bool { return p.CloseOlder(now, time.Hour) == 0 })
@@ -253,13 +218,9 @@ func TestCloseOlderLeavesNewcomersAlone(t *testing.T) {
 // Closed one at a time, all connections end, whichever loop serves them.
 func TestCloseQuietComesToEveryLoop(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 3})
+	p := start(t, Config{Router: routerOf(a), Loops: 3})
 	for range 12 { // the loops have equal numbers of them
-		c := p.dial(t)
-		for range openingTurns {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
+		talk(t, p.dial(t), openingTurns)
 	}
 	eventually(t, "all to be closed", func() bool { p.CloseQuiet(nil, 1, 100*time.Millisecond); return a.Active() == 0 })
 }
@@ -267,23 +228,16 @@ func TestCloseQuietComesToEveryLoop(t *testing.T) {
 // A young connection is not moved, but it is closed when all are to end.
 func TestCloseQuietMovesOnlyOldConnections(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1, MoveAfter: time.Hour})
+	p := start(t, Config{Router: routerOf(a), Loops: 1, MoveAfter: time.Hour})
 	for range 2 {
-		c := p.dial(t)
-		for range openingTurns {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
+		talk(t, p.dial(t), openingTurns)
 	}
-	aged := make(chan struct{})
-	p.loops[0].post(func(l *loop) {
+	p.call(func(l *loop) {
 		for _, c := range l.conns {
 			c.rhythm, c.up.last, c.down.last = 600, l.tick()-11, l.tick()-11
 		}
 		l.conns[0].born -= int32(time.Hour.Milliseconds() / tickMS)
-		close(aged)
 	})
-	<-aged
 	if n := p.CloseQuiet(a, 2, time.Second); n != 1 {
 		t.Errorf("%d were moved, want the old one", n)
 	}
@@ -296,28 +250,20 @@ func TestCloseQuietMovesOnlyOldConnections(t *testing.T) {
 // next request is due, although they have been quiet longest then.
 func TestCloseQuietKeepsOutOfTheRhythm(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(a), Loops: 1})
 	conns := map[string]*net.TCPConn{}
 	slots := map[string]uint32{}
 	for i, name := range []string{"due", "just answered", "stopped speaking", "never paused"} {
 		c := p.dial(t)
-		for range openingTurns {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
+		talk(t, c, openingTurns)
 		conns[name], slots[name] = c, uint32(i)
 	}
 	// As if minutes had passed, in ticks.
-	on := func(f func(l *loop)) {
-		done := make(chan struct{})
-		p.loops[0].post(func(l *loop) { f(l); close(done) })
-		<-done
-	}
 	quiet := func(l *loop, name string, quiet, rhythm int32) {
 		c := l.conns[slots[name]]
 		c.rhythm, c.up.last, c.down.last = rhythm, l.tick()-quiet, l.tick()-quiet
 	}
-	on(func(l *loop) {
+	p.call(func(l *loop) {
 		quiet(l, "due", 29, 30)
 		quiet(l, "just answered", 11, 30)
 		quiet(l, "stopped speaking", 600, 30)
@@ -340,33 +286,21 @@ func TestCloseQuietKeepsOutOfTheRhythm(t *testing.T) {
 	if n := p.CloseQuiet(nil, 4, time.Second); n != 3 {
 		t.Errorf("%d ended, want 3", n)
 	}
-	_, _ = conns["due"].Write([]byte("y"))
-	read(t, conns["due"], 1)
+	echoed(t, conns["due"], "y")
 }
 
 // Only the client's own pauses make its rhythm.
 func TestRhythmIsLearned(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(a), Loops: 1})
 	c := p.dial(t)
-	rhythm := func() int32 {
-		got := make(chan int32, 1)
-		p.loops[0].post(func(l *loop) { got <- l.conns[0].rhythm })
-		return <-got
-	}
-	say := func() {
-		_, _ = c.Write([]byte("x"))
-		read(t, c, 1)
-	}
-	say()
-	say()
+	rhythm := func() int32 { return inLoop(p.loops[0], func(l *loop) int32 { return l.conns[0].rhythm }) }
+	talk(t, c, 2)
 	if n := rhythm(); n != 0 {
 		t.Errorf("rhythm %d after no pause", n)
 	}
-	earlier := make(chan struct{})
-	p.loops[0].post(func(l *loop) { l.conns[0].up.last -= 70; l.conns[0].down.last -= 70; close(earlier) })
-	<-earlier
-	say()
+	p.call(func(l *loop) { l.conns[0].up.last -= 70; l.conns[0].down.last -= 70 })
+	talk(t, c, 1)
 	if n := rhythm(); n < 70 || n > 100 {
 		t.Errorf("rhythm %d after a pause of 70 ticks", n)
 	}
@@ -374,7 +308,7 @@ func TestRhythmIsLearned(t *testing.T) {
 
 // While a backend takes long to answer, its connection is as quiet as after an answer.
 func TestCloseQuietSparesOpenRequests(t *testing.T) {
-	talk := func(c *net.TCPConn) {
+	answerX := func(c *net.TCPConn) {
 		b := make([]byte, 1)
 		for {
 			if _, err := c.Read(b); err != nil {
@@ -385,58 +319,43 @@ func TestCloseQuietSparesOpenRequests(t *testing.T) {
 			}
 		}
 	}
-	a := server(t, "a", talk)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1})
-	exchange := func(c *net.TCPConn, n int) {
-		for range n {
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
-		}
-	}
+	a := server(t, "a", answerX)
+	p := start(t, Config{Router: routerOf(a), Loops: 1})
 	asking, young, idle := p.dial(t), p.dial(t), p.dial(t)
-	exchange(asking, openingTurns)
+	talk(t, asking, openingTurns)
 	_, _ = asking.Write([]byte("?"))
-	exchange(young, openingTurns-1) // the last bytes may be a session ticket
-	exchange(idle, openingTurns)
+	talk(t, young, openingTurns-1) // the last bytes may be a session ticket
+	talk(t, idle, openingTurns)
 	eventually(t, "the idle one to be closed", func() bool { return p.CloseQuiet(nil, 3, 200*time.Millisecond) == 1 })
-	if err := ended(t, idle); err != nil {
-		t.Errorf("want an orderly end: %v", err)
-	}
+	wantEOF(t, idle)
 	if n := p.CloseQuiet(nil, 3, 200*time.Millisecond); n != 0 {
 		t.Errorf("closed %d with a request open", n)
 	}
-	for _, c := range []*net.TCPConn{asking, young} {
-		exchange(c, 1)
-	}
+	talk(t, asking, 1)
+	talk(t, young, 1)
 }
 
 func TestUnixBackend(t *testing.T) {
 	target := unixServer(t, func(c *net.UnixConn) { _, _ = io.Copy(c, c) })
-	p := start(t, Config{Router: &inOrder{targets: []*Target{target}}})
+	p := start(t, Config{Router: routerOf(target)})
 	c := p.dial(t)
 	msg := bytes.Repeat([]byte("u"), 2<<20)
 	go func() { _, _ = c.Write(msg); _ = c.CloseWrite() }()
 	if got := read(t, c, len(msg)); got != string(msg) {
 		t.Error("bytes differ")
 	}
-	if err := ended(t, c); err != nil {
-		t.Error(err)
-	}
+	wantEOF(t, c)
 }
 
 func TestStopAcceptingKeepsConnections(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo))})
 	c := p.dial(t)
-	_, _ = c.Write([]byte("x"))
-	read(t, c, 1)
+	echoed(t, c, "x")
 	p.StopAccepting()
 	if _, err := net.Dial("tcp", p.addr); !errors.Is(err, syscall.ECONNREFUSED) {
 		t.Errorf("new connection: %v, want refused", err)
 	}
-	_, _ = c.Write([]byte("y"))
-	if got := read(t, c, 1); got != "y" {
-		t.Error(got)
-	}
+	echoed(t, c, "y")
 }
 
 // Two engines share a listener, as a process and its successor do, and one stops accepting. If
@@ -444,7 +363,7 @@ func TestStopAcceptingKeepsConnections(t *testing.T) {
 // arrives.
 func TestStopAcceptingLosesNoNewcomer(t *testing.T) {
 	good := server(t, "a", echo)
-	cfg := Config{Router: &inOrder{targets: []*Target{good}}}
+	cfg := Config{Router: routerOf(good)}
 	for range 150 {
 		stays := start(t, cfg)
 		leaves, done := startBeside(t, stays, cfg)
@@ -455,8 +374,7 @@ func TestStopAcceptingLosesNoNewcomer(t *testing.T) {
 				close(stop)
 			}
 			c := stays.dial(t)
-			_, _ = c.Write([]byte("x"))
-			read(t, c, 1)
+			echoed(t, c, "x")
 			_ = c.Close()
 		}
 		done()
@@ -471,22 +389,10 @@ func startBeside(t *testing.T, p *plane, cfg Config) (*Engine, func()) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	fd, err := unix.FcntlInt(uintptr(p.listenerFDs()[0]), unix.F_DUPFD_CLOEXEC, 3)
-	if err == nil {
-		err = e.Listen(fd)
-	}
-	if err != nil {
+	if err := listenAtCopy(e, int(p.listenerFDs()[0])); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- e.Run(ctx) }()
-	return e, func() {
-		cancel()
-		if err := <-ended; err != nil {
-			t.Error(err)
-		}
-	}
+	return e, runUntilEnd(t, e)
 }
 
 func TestIPv6(t *testing.T) {
@@ -494,29 +400,12 @@ func TestIPv6(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			_, _ = io.Copy(c, c)
-			_ = c.Close()
-		}
-	}()
-	t.Cleanup(func() { _ = ln.Close(); <-done })
-	p := start(t, Config{Router: &inOrder{targets: []*Target{targetOf(t, "six", ln)}}})
+	serve(t, ln, echo)
+	p := start(t, Config{Router: routerOf(targetOf(t, "six", ln))})
 	c := p.dial(t)
-	_, _ = c.Write([]byte("six"))
-	if got := read(t, c, 3); got != "six" {
-		t.Error(got)
-	}
+	echoed(t, c, "six")
 	_ = c.CloseWrite()
-	if err := ended(t, c); err != nil {
-		t.Error(err)
-	}
+	wantEOF(t, c)
 }
 
 func TestNewRefuses(t *testing.T) {

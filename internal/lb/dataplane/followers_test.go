@@ -10,9 +10,7 @@ import (
 const testGreeting = "GET /follow\r\n"
 
 func withFollowers(t *testing.T, cfg Config) *plane {
-	r := &inOrder{}
-	r.set(server(t, "a", echo))
-	cfg.Router, cfg.Hello, cfg.Greeting, cfg.Loops = r, true, testGreeting, 1
+	cfg.Router, cfg.Hello, cfg.Greeting, cfg.Loops = routerOf(server(t, "a", echo)), true, testGreeting, 1
 	return start(t, cfg)
 }
 
@@ -30,9 +28,7 @@ func (p *plane) follower(t *testing.T) *net.TCPConn {
 	t.Helper()
 	c := p.say(t, testGreeting)
 	eventually(t, "a follower", func() bool {
-		var one bool
-		p.call(func(l *loop) { one = l.followers.head != nil && l.followers.head == l.followers.tail })
-		return one
+		return inLoop(p.loops[0], func(l *loop) bool { return l.followers.head != nil && l.followers.head == l.followers.tail })
 	})
 	return c
 }
@@ -92,7 +88,5 @@ func TestNobodyFollowsABalancerThatStops(t *testing.T) {
 	eventually(t, "its connection", func() bool { return p.Open() == 1 })
 	p.StopAccepting()
 	_, _ = io.WriteString(c, testGreeting)
-	if err := ended(t, c); err != nil {
-		t.Error(err)
-	}
+	wantEOF(t, c)
 }

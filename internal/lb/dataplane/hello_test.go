@@ -161,7 +161,7 @@ func FuzzReadHello(f *testing.F) {
 
 // A ClientHello that arrives byte by byte, in many records, reaches the backend complete.
 func TestHelloByteByByte(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}, Hello: true})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo)), Hello: true})
 	hello := records(handshake(60), 9)
 	c := p.dial(t)
 	_ = c.SetNoDelay(true)

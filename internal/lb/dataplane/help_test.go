@@ -9,11 +9,15 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
 	"go.uber.org/goleak"
+	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/localnet"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -27,6 +31,8 @@ type inOrder struct {
 	targets  []*Target
 	troubles map[string][]Trouble
 }
+
+func routerOf(targets ...*Target) *inOrder { return &inOrder{targets: targets} }
 
 func (r *inOrder) Pick(tried []*Target) *Target {
 	r.mu.Lock()
@@ -87,44 +93,33 @@ func targetOf(tb testing.TB, name string, ln net.Listener) *Target {
 func server(tb testing.TB, name string, handle func(*net.TCPConn)) *Target {
 	tb.Helper()
 	ln := listenTCP(tb)
-	var (
-		wg    sync.WaitGroup
-		mu    sync.Mutex
-		conns = map[net.Conn]bool{}
-	)
-	wg.Go(func() {
-		for {
-			c, err := ln.AcceptTCP()
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			conns[c] = true
-			mu.Unlock()
-			wg.Go(func() {
-				defer func() {
-					_ = c.Close()
-					mu.Lock()
-					delete(conns, c)
-					mu.Unlock()
-				}()
-				handle(c)
-			})
-		}
-	})
-	tb.Cleanup(func() {
-		_ = ln.Close()
-		mu.Lock()
-		for c := range conns {
-			_ = c.Close()
-		}
-		mu.Unlock()
-		wg.Wait()
-	})
+	serve(tb, ln, handle)
 	return targetOf(tb, name, ln)
 }
 
+// serve does that for any listener, whose connections must be of the type C.
+func serve[C net.Conn](tb testing.TB, ln net.Listener, handle func(C)) {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() {
+				defer c.Close()
+				defer context.AfterFunc(tb.Context(), func() { _ = c.Close() })()
+				handle(c.(C))
+			})
+		}
+	})
+	tb.Cleanup(func() { _ = ln.Close(); wg.Wait() })
+}
+
 func echo(c *net.TCPConn) { _, _ = io.Copy(c, c) }
+
+// mute reads everything, and answers nothing.
+func mute(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }
 
 // named writes its name, then echoes.
 func named(name string) func(*net.TCPConn) {
@@ -162,21 +157,25 @@ func start(tb testing.TB, cfg Config) *plane {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	ln := listenTCP(tb)
-	f, err := ln.File()
+	return &plane{e, handTo(tb, e, listenTCP(tb)), runUntilEnd(tb, e)}
+}
+
+// handTo gives e the socket of ln, closes ln, and returns the address.
+func handTo(tb testing.TB, e *Engine, ln net.Listener) string {
+	tb.Helper()
+	defer ln.Close()
+	if err := localnet.Control(ln.(syscall.Conn), func(fd int) error { return listenAtCopy(e, fd) }); err != nil {
+		tb.Fatal(err)
+	}
+	return ln.Addr().String()
+}
+
+func listenAtCopy(e *Engine, fd int) error {
+	dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 3)
 	if err != nil {
-		tb.Fatal(err)
+		return err
 	}
-	addr := ln.Addr().String()
-	_ = ln.Close()
-	fd, err := dupFD(f)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	if err := e.Listen(fd); err != nil {
-		tb.Fatal(err)
-	}
-	return &plane{e, addr, runUntilEnd(tb, e)}
+	return e.Listen(dup)
 }
 
 // runUntilEnd runs e until the returned function is called, or the test ends.
@@ -196,6 +195,21 @@ func runUntilEnd(tb testing.TB, e *Engine) (halt func()) {
 	})
 	tb.Cleanup(halt)
 	return halt
+}
+
+// inLoop returns the result of f, which it calls in l's goroutine.
+func inLoop[T any](l *loop, f func(*loop) T) T {
+	got := make(chan T, 1)
+	l.post(func(l *loop) { got <- f(l) })
+	return <-got
+}
+
+// keptBytes returns how much memory the data of l's connections take.
+func keptBytes(l *loop) (n int) {
+	for _, c := range l.conns {
+		n += cap(c.hello) + cap(c.up.pending) + cap(c.down.pending)
+	}
+	return n
 }
 
 func (p *plane) dial(tb testing.TB) *net.TCPConn {
@@ -227,6 +241,36 @@ func read(tb testing.TB, c net.Conn, n int) string {
 	return string(buf)
 }
 
+// receive ends the test unless want is what arrives next.
+func receive(tb testing.TB, c net.Conn, want string) {
+	tb.Helper()
+	if got := read(tb, c, len(want)); got != want {
+		tb.Fatalf("got %q, want %q", got, want)
+	}
+}
+
+// answeredBy sends the hello, and ends the test unless that name answers.
+func answeredBy(tb testing.TB, c net.Conn, name string) {
+	tb.Helper()
+	must.Get(c.Write(testHello))(tb)
+	receive(tb, c, name)
+}
+
+// echoed sends text, and ends the test unless it comes back.
+func echoed(tb testing.TB, c net.Conn, text string) {
+	tb.Helper()
+	_, _ = io.WriteString(c, text)
+	receive(tb, c, text)
+}
+
+// talk sends so many requests to an echo server, each after the answer to the last one.
+func talk(tb testing.TB, c net.Conn, turns int) {
+	tb.Helper()
+	for range turns {
+		echoed(tb, c, "x")
+	}
+}
+
 // ended waits until the connection has ended and returns its error (nil for EOF).
 func ended(tb testing.TB, c net.Conn) error {
 	tb.Helper()
@@ -236,6 +280,20 @@ func ended(tb testing.TB, c net.Conn) error {
 		tb.Fatal("the connection has not ended")
 	}
 	return err
+}
+
+func wantReset(tb testing.TB, c net.Conn) {
+	tb.Helper()
+	if err := ended(tb, c); !errors.Is(err, syscall.ECONNRESET) {
+		tb.Errorf("ended with %v, want a reset", err)
+	}
+}
+
+func wantEOF(tb testing.TB, c net.Conn) {
+	tb.Helper()
+	if err := ended(tb, c); err != nil {
+		tb.Errorf("ended with %v, want an orderly end", err)
+	}
 }
 
 func eventually(tb testing.TB, what string, ok func() bool) {

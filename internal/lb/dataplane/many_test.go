@@ -8,6 +8,8 @@ import (
 	"net"
 	"sync"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Many connections on one loop send small and large messages at the same time, and some clients
@@ -16,7 +18,7 @@ func TestManyTalkAtOnce(t *testing.T) {
 	for _, cfg := range []Config{{}, {Hello: true}} {
 		t.Run(fmt.Sprint("hello ", cfg.Hello), func(t *testing.T) {
 			a, b := server(t, "a", echo), server(t, "b", echo)
-			cfg.Router, cfg.Loops = &inOrder{targets: []*Target{a, b}}, 1
+			cfg.Router, cfg.Loops = routerOf(a, b), 1
 			p := start(t, cfg)
 			var wg sync.WaitGroup
 			for i := range 150 {
@@ -77,18 +79,19 @@ func talkALot(c *net.TCPConn, random *rand.Rand, leave bool) error {
 	return nil
 }
 
+// afterGone returns a Router that offers n unix sockets that do not exist, and then last.
+func afterGone(t *testing.T, n int, last *Target) *inOrder {
+	var all []*Target
+	for i := range n {
+		all = append(all, must.Get(NewUnixTarget(fmt.Sprint("gone", i), fmt.Sprint(t.TempDir(), "/", i)))(t))
+	}
+	return routerOf(append(all, last)...)
+}
+
 // Failed attempts free file descriptors that the next connections get at once. No connection gets
 // another one's bytes or events.
 func TestManyTryManyBackends(t *testing.T) {
-	r := &inOrder{}
-	for i := range 60 {
-		gone, err := NewUnixTarget(fmt.Sprint("gone", i), fmt.Sprint(t.TempDir(), "/", i))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.targets = append(r.targets, gone)
-	}
-	r.targets = append(r.targets, server(t, "last", echo))
+	r := afterGone(t, 60, server(t, "last", echo))
 	p := start(t, Config{Router: r, Hello: true, Loops: 1})
 	var clients []net.Conn
 	for range 100 {

@@ -33,7 +33,7 @@ func TestNoSourcePortLeft(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	a, b := server(t, "a", named("a")), server(t, "b", named("b"))
-	r := &inOrder{targets: []*Target{a, b}}
+	r := routerOf(a, b)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("50001 50001"), 0o644); err != nil {
 		t.Fatal(err)

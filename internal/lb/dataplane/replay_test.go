@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -21,22 +20,17 @@ func TestHelloIsReplayedAfter(t *testing.T) {
 		"reset":                 server(t, "bad", func(c *net.TCPConn) { _ = c.SetLinger(0) }),
 		"end":                   server(t, "bad", func(c *net.TCPConn) {}),
 		"reset after the hello": server(t, "bad", func(c *net.TCPConn) { _, _ = c.Read(make([]byte, 10)); _ = c.SetLinger(0) }),
-		"silence":               server(t, "bad", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }),
+		"silence":               server(t, "bad", mute),
 		"a full backlog":        fullBacklog(t),
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := &inOrder{targets: []*Target{bad, server(t, "good", named("good"))}}
+			r := routerOf(bad, server(t, "good", named("good")))
 			p := start(t, Config{Router: r, Hello: true, ReplayAfter: 50 * time.Millisecond})
 			for range 5 {
 				c := p.dial(t)
-				if got := p.ask(t, c, 4); got != "good" {
-					t.Fatalf("answered by %q", got)
-				}
+				answeredBy(t, c, "good")
 				// Everything after the hello reaches the working backend once.
-				_, _ = c.Write([]byte("more"))
-				if got := read(t, c, 4); got != "more" {
-					t.Fatalf("echo: %q", got)
-				}
+				echoed(t, c, "more")
 			}
 			if s := bad.Stats(); s.Active != 0 || s.Failed+s.Replayed == 0 {
 				t.Errorf("stats of the bad one: %+v", s)
@@ -79,32 +73,27 @@ func fullBacklog(t *testing.T) *Target {
 }
 
 func TestPlainIsNotReplayed(t *testing.T) {
-	silent := server(t, "silent", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
+	silent := server(t, "silent", mute)
 	good := server(t, "good", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{silent, good}}, Hello: true, ReplayAfter: 10 * time.Millisecond})
+	p := start(t, Config{Router: routerOf(silent, good), Hello: true, ReplayAfter: 10 * time.Millisecond})
 	c := p.dial(t)
 	_, _ = c.Write([]byte("GET / HTTP/1.0\r\n\r\n"))
 	eventually(t, "the silent one to get it", func() bool { return silent.Stats().BytesUp > 0 || p.Stats().NotTLS > 0 })
 	_ = c.CloseWrite()
-	if err := ended(t, c); err != nil {
-		t.Fatal(err)
-	}
+	wantEOF(t, c)
 	if n := good.Stats().Total; n != 0 {
 		t.Errorf("the other backend got %d connections", n)
 	}
 }
 
 func TestReplayPlain(t *testing.T) {
-	silent := server(t, "silent", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
+	silent := server(t, "silent", mute)
 	p := start(t, Config{
-		Router: &inOrder{targets: []*Target{silent, server(t, "good", echo)}},
+		Router: routerOf(silent, server(t, "good", echo)),
 		Hello:  true, ReplayPlain: true, ReplayAfter: 10 * time.Millisecond,
 	})
 	c := p.dial(t)
-	_, _ = c.Write([]byte("PING"))
-	if got := read(t, c, 4); got != "PING" {
-		t.Fatalf("got %q", got)
-	}
+	echoed(t, c, "PING")
 }
 
 // Bytes after the ClientHello (early data) reach only the backend that answered. The silent
@@ -126,7 +115,7 @@ func TestEarlyDataIsNotReplayed(t *testing.T) {
 		}
 	})
 	good := server(t, "good", named("good"))
-	r := &inOrder{targets: []*Target{bad, good}}
+	r := routerOf(bad, good)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	c := p.dial(t)
 	_, _ = c.Write(append(append([]byte{}, testHello...), "early"...))
@@ -140,12 +129,8 @@ func TestEarlyDataIsNotReplayed(t *testing.T) {
 	eventually(t, "the loops to have turned", func() bool { return passed() > begin+4 })
 	r.set(good)
 	p.Cut(bad)
-	if name := read(t, c, 4); name != "good" {
-		t.Fatal(name)
-	}
-	if early := read(t, c, 11); early != "early birds" {
-		t.Fatalf("the good one echoes %q", early)
-	}
+	receive(t, c, "good")
+	receive(t, c, "early birds")
 	mu.Lock()
 	defer mu.Unlock()
 	if !bytes.Equal(got, testHello) {
@@ -163,17 +148,13 @@ func TestEarlyDataIsNotReplayedAfterSilence(t *testing.T) {
 		heard = append(heard, all)
 		mu.Unlock()
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{bad, server(t, "good", named("good"))}}, Hello: true, ReplayAfter: 5 * time.Millisecond})
+	p := start(t, Config{Router: routerOf(bad, server(t, "good", named("good"))), Hello: true, ReplayAfter: 5 * time.Millisecond})
 	const n = 50
 	for range n {
 		c := p.dial(t)
 		_, _ = c.Write(append(append([]byte{}, testHello...), "early"...))
-		if name := read(t, c, 4); name != "good" {
-			t.Fatal(name)
-		}
-		if early := read(t, c, 5); early != "early" {
-			t.Fatalf("the good one echoes %q", early)
-		}
+		receive(t, c, "good")
+		receive(t, c, "early")
 	}
 	if s := bad.Stats(); s.Replayed != n || s.BytesUp > n*int64(len(testHello)) {
 		t.Errorf("sent to the silent one: %+v", s)
@@ -197,41 +178,26 @@ func TestWhatIsKeptIsBounded(t *testing.T) {
 		_, _ = c.Write([]byte("slow"))
 		_, _ = io.Copy(io.Discard, c)
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{slow}}, Hello: true, Loops: 1, AnswerTimeout: time.Hour})
-	kept := func() (n int) {
-		got := make(chan int, 1)
-		p.loops[0].post(func(l *loop) {
-			sum := 0
-			for _, c := range l.conns {
-				sum = max(sum, cap(c.hello)+cap(c.up.pending)+cap(c.down.pending))
-			}
-			got <- sum
-		})
-		return <-got
-	}
+	p := start(t, Config{Router: routerOf(slow), Hello: true, Loops: 1, AnswerTimeout: time.Hour})
 	c := p.dial(t)
 	_, _ = c.Write(append(append([]byte{}, testHello...), make([]byte, 128<<10)...))
 	eventually(t, "the hello to have passed", func() bool { return slow.Stats().BytesUp == int64(len(testHello)) })
-	if n := kept(); n < len(testHello) || n > MaxHello+1 {
+	if n := inLoop(p.loops[0], keptBytes); n < len(testHello) || n > MaxHello+1 {
 		t.Errorf("%d bytes are kept, want at most %d", n, MaxHello+1)
 	}
 	close(answer)
-	if got := read(t, c, 4); got != "slow" {
-		t.Fatal(got)
-	}
+	receive(t, c, "slow")
 	eventually(t, "the rest to have passed", func() bool { return slow.Stats().BytesUp == int64(len(testHello)+128<<10) })
-	if n := kept(); n != 0 {
+	if n := inLoop(p.loops[0], keptBytes); n != 0 {
 		t.Errorf("%d bytes are kept after the answer", n)
 	}
 }
 
 func TestNoBackendLeft(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{targetOf(t, "x", listenAndClose(t))}}, Hello: true})
+	p := start(t, Config{Router: routerOf(targetOf(t, "x", listenAndClose(t))), Hello: true})
 	c := p.dial(t)
 	_, _ = c.Write(testHello)
-	if err := ended(t, c); !errors.Is(err, syscall.ECONNRESET) {
-		t.Errorf("got %v, want a reset", err)
-	}
+	wantReset(t, c)
 	if s := p.Stats(); s.NoBackend != 1 {
 		t.Errorf("stats: %+v", s)
 	}
@@ -244,15 +210,13 @@ func TestLastBackendMayTakeLonger(t *testing.T) {
 		<-wait
 		_, _ = c.Write([]byte("slow"))
 	})
-	r := &inOrder{targets: []*Target{slow}}
+	r := routerOf(slow)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 10 * time.Millisecond})
 	c := p.dial(t)
 	_, _ = c.Write(testHello)
 	eventually(t, "the trouble to be told", func() bool { return r.had("slow", Silent) })
 	close(wait)
-	if got := read(t, c, 4); got != "slow" {
-		t.Fatal(got)
-	}
+	receive(t, c, "slow")
 }
 
 // A slow backend is given up for others, but gets more time if they all fail.
@@ -267,9 +231,7 @@ func TestSlowOneIsBetterThanNone(t *testing.T) {
 	})
 	r.set(slow, targetOf(t, "x", listenAndClose(t)), targetOf(t, "y", listenAndClose(t)))
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 50 * time.Millisecond})
-	if got := p.ask(t, p.dial(t), 4); got != "slow" {
-		t.Fatal(got)
-	}
+	answeredBy(t, p.dial(t), "slow")
 	if s := p.Stats(); s.NoBackend != 0 || s.Replays != 1 || s.Retries != 2 {
 		t.Errorf("stats %+v", s)
 	}
@@ -277,10 +239,9 @@ func TestSlowOneIsBetterThanNone(t *testing.T) {
 
 // A connection stays with a slow backend while the others are slow, too.
 func TestNoReplayToASlowBackend(t *testing.T) {
-	mute := func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }
 	a, b, quick := server(t, "a", mute), server(t, "b", named("slow")), server(t, "quick", named("fast"))
 	b.slowUntil(time.Now().Add(time.Hour))
-	r := &inOrder{targets: []*Target{a, b}}
+	r := routerOf(a, b)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: 20 * time.Millisecond, AnswerTimeout: 20 * time.Millisecond})
 	_, _ = p.dial(t).Write(testHello)
 	eventually(t, "the connection to time out", func() bool { return p.Stats().NoAnswer == 1 })
@@ -300,19 +261,17 @@ func TestNoReplayToASlowBackend(t *testing.T) {
 }
 
 func TestReplayWhenAnotherIsNoLongerSlow(t *testing.T) {
-	a, b := server(t, "a", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) }), server(t, "b", named("good"))
+	a, b := server(t, "a", mute), server(t, "b", named("good"))
 	const after = 50 * time.Millisecond
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a, b}}, Hello: true, ReplayAfter: after})
+	p := start(t, Config{Router: routerOf(a, b), Hello: true, ReplayAfter: after})
 	b.slowUntil(time.Now().Add(slowTries * after))
-	if got := p.ask(t, p.dial(t), 4); got != "good" {
-		t.Errorf("answered by %q", got)
-	}
+	answeredBy(t, p.dial(t), "good")
 }
 
 func TestReplayBudget(t *testing.T) {
-	bad := server(t, "bad", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
+	bad := server(t, "bad", mute)
 	good := server(t, "good", named("good"))
-	r := &inOrder{targets: []*Target{bad, good}}
+	r := routerOf(bad, good)
 	p := start(t, Config{Router: r, Hello: true, Loops: 1, ReplayAfter: 20 * time.Millisecond, ReplayBudget: 0.01})
 	const n = 200 // more than the burst
 	for range n {

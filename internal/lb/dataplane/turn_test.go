@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -56,16 +55,14 @@ func TestManyPlainBytesAtOnce(t *testing.T) {
 			}
 			_, _ = io.Copy(io.Discard, c)
 		})
-		p := start(t, Config{Router: &inOrder{targets: []*Target{s}}, Hello: true, ReplayPlain: true, Loops: 1})
+		p := start(t, Config{Router: routerOf(s), Hello: true, ReplayPlain: true, Loops: 1})
 		c := p.dial(t)
 		eventually(t, "the connection", func() bool { return p.Open() == 1 })
 		release := hold(p.loops[0])
 		_, _ = c.Write(bytes.Repeat([]byte("G"), size))
 		arrived(t, p.loops[0].conns[0].client.fd, min(size, MaxHello+1))
 		release()
-		if got := read(t, c, 2); got != "ok" {
-			t.Errorf("%d bytes: answer %q", size, got)
-		}
+		receive(t, c, "ok")
 	}
 }
 
@@ -75,7 +72,7 @@ func TestNewsOfOneBackendIsNotTheNextOnes(t *testing.T) {
 		_, _ = io.CopyN(io.Discard, c, int64(len(testHello)))
 		<-end
 	})
-	r := &inOrder{targets: []*Target{cut}}
+	r := routerOf(cut)
 	p := start(t, Config{Router: r, Hello: true, Loops: 1, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	c := p.dial(t)
 	_, _ = c.Write(testHello)
@@ -86,30 +83,23 @@ func TestNewsOfOneBackendIsNotTheNextOnes(t *testing.T) {
 	close(end)
 	peerEnded(t, p.loops[0].conns[0].back.fd)
 	release()
-	if got := read(t, c, 4); got != "good" {
-		t.Fatalf("answer %q", got)
-	}
-	_, _ = c.Write([]byte("more"))
-	if got := read(t, c, 4); got != "more" {
-		t.Errorf("second answer %q", got)
-	}
+	receive(t, c, "good")
+	echoed(t, c, "more")
 }
 
 // silent waits until the loop has a client that has been silent for long.
 func silent(t *testing.T, l *loop) {
 	t.Helper()
 	eventually(t, "a client that has been silent for long", func() bool {
-		long := make(chan bool)
-		l.post(func(l *loop) {
+		return inLoop(l, func(l *loop) bool {
 			first := l.helloQ.head
-			long <- first != nil && l.now-(first.deadline-l.helloQ.after) > silentMS
+			return first != nil && l.now-(first.deadline-l.helloQ.after) > silentMS
 		})
-		return <-long
 	})
 }
 
 func TestOneWhoHasJustSpokenMakesNoRoom(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "good", named("good"))}}, Hello: true, Loops: 1, MaxConns: 1})
+	p := start(t, Config{Router: routerOf(server(t, "good", named("good"))), Hello: true, Loops: 1, MaxConns: 1})
 	c := p.dial(t)
 	silent(t, p.loops[0])
 	release := hold(p.loops[0])
@@ -117,9 +107,7 @@ func TestOneWhoHasJustSpokenMakesNoRoom(t *testing.T) {
 	arrived(t, p.loops[0].conns[0].client.fd, len(testHello))
 	p.dial(t)
 	release()
-	if got := read(t, c, 4); got != "good" {
-		t.Errorf("answer %q", got)
-	}
+	receive(t, c, "good")
 }
 
 // If a server answers and closes without reading the rest, its answer arrives, even if this
@@ -133,7 +121,7 @@ func TestLastWordsBeforeAReset(t *testing.T) {
 		_ = c.Close() // with unread bytes, so a reset follows the answer
 		close(gone)
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{s}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(s), Loops: 1})
 	c := p.dial(t)
 	for i, word := range []string{"x", "unread"} {
 		_, _ = io.WriteString(c, word)
@@ -150,24 +138,17 @@ func TestLastWordsBeforeAReset(t *testing.T) {
 		one.client.readable = true // epoll has reported only z
 		p.loops[0].stream(one)
 	})
-	if got := read(t, c, 6); got != "answer" {
-		t.Errorf("read %q", got)
-	}
-	if err := ended(t, c); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("ended with %v: want a reset, since the server did not end in order", err)
-	}
+	receive(t, c, "answer")
+	wantReset(t, c) // since the server did not end in order
 }
 
 // If a client's connection is closed because it is quiet, the client notices at once, not only
 // after the loop has served the others.
 func TestQuietOnesEndAtOnce(t *testing.T) {
 	a := server(t, "a", echo)
-	p := start(t, Config{Router: &inOrder{targets: []*Target{a}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(a), Loops: 1})
 	c := p.dial(t)
-	for range openingTurns {
-		_, _ = c.Write([]byte("x"))
-		read(t, c, 1)
-	}
+	talk(t, c, openingTurns)
 	others := make(chan struct{})
 	defer close(others)
 	eventually(t, "the quiet one to be closed", func() bool {
@@ -189,36 +170,24 @@ func TestQuietOnesEndAtOnce(t *testing.T) {
 		release()
 		return <-n == 1
 	})
-	if err := ended(t, c); err != nil {
-		t.Errorf("ended with %v", err)
-	}
+	wantEOF(t, c)
 }
 
 // A client is not refused because its own failed attempts still use file descriptors.
 func TestFailedTriesTakeNoDescriptors(t *testing.T) {
-	r := &inOrder{}
-	for i := range 30 {
-		gone, err := NewUnixTarget(fmt.Sprint("gone", i), fmt.Sprint(t.TempDir(), "/", i))
-		if err != nil {
-			t.Fatal(err)
-		}
-		r.targets = append(r.targets, gone)
-	}
-	r.targets = append(r.targets, server(t, "last", named("last")))
+	r := afterGone(t, 30, server(t, "last", named("last")))
 	p := start(t, Config{Router: r, Hello: true, Loops: 1, MaxConns: 100})
 	c := p.dial(t)
 	eventually(t, "the connection", func() bool { return p.Open() == 1 })
 	limitFiles(t, dup(t)+10)
 	_, _ = c.Write(testHello)
-	if got := read(t, c, 4); got != "last" {
-		t.Errorf("answer %q", got)
-	}
+	receive(t, c, "last")
 }
 
 // Without a reserved file descriptor no connection could be refused, and new ones would wait
 // for ever.
 func TestLostReserveComesBack(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}, Hello: true, Loops: 1, MaxConns: 100, HelloTimeout: time.Hour})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo)), Hello: true, Loops: 1, MaxConns: 100, HelloTimeout: time.Hour})
 	p.dial(t)
 	l := p.loops[0]
 	silent(t, l)
@@ -233,9 +202,7 @@ func TestLostReserveComesBack(t *testing.T) {
 		}
 		limitFiles(t, free)
 	})
-	if err := ended(t, newcomer); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("the newcomer's end: %v, want a reset", err)
-	}
+	wantReset(t, newcomer)
 	if s := p.Stats(); s.SilentDropped != 1 || s.Shed != 1 {
 		t.Errorf("%+v: want a silent one dropped, and one shed", s)
 	}
@@ -269,36 +236,30 @@ func limitFiles(t *testing.T, n int) {
 }
 
 func TestConnectionsEndWithTheEngine(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo))})
 	c := p.dial(t)
-	_, _ = c.Write([]byte("x"))
-	read(t, c, 1)
+	echoed(t, c, "x")
 	p.halt()
-	if err := ended(t, c); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("ended with %v, want a reset", err)
-	}
+	wantReset(t, c)
 }
 
 // A socket that epoll cannot watch is closed, because it would never be served.
 func TestUnwatchedConnectionIsEnded(t *testing.T) {
-	p := start(t, Config{Router: &inOrder{targets: []*Target{server(t, "a", echo)}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(server(t, "a", echo)), Loops: 1})
 	c := p.dial(t)
-	_, _ = c.Write([]byte("x"))
-	read(t, c, 1)
+	echoed(t, c, "x")
 	l := p.loops[0]
 	hold(l)(func() {
 		one := l.conns[0]
 		l.watch(one.client.fd, one, sideClient) // fails: it is registered already
 	})
-	if err := ended(t, c); !errors.Is(err, unix.ECONNRESET) {
-		t.Errorf("ended with %v, want a reset", err)
-	}
+	wantReset(t, c)
 }
 
 // If a client has gone, its connection is closed without waiting for the backend's answer.
 func TestClientThatLeavesBeforeTheAnswer(t *testing.T) {
-	s := server(t, "mute", func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
-	p := start(t, Config{Router: &inOrder{targets: []*Target{s}}, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
+	s := server(t, "mute", mute)
+	p := start(t, Config{Router: routerOf(s), Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
 	c := p.dial(t)
 	_, _ = c.Write(testHello)
 	eventually(t, "the hello to arrive", func() bool { return s.Stats().BytesUp > 0 })

@@ -19,19 +19,7 @@ func unixServer(t *testing.T, handle func(*net.UnixConn)) *Target {
 	if err != nil {
 		t.Fatal(err)
 	}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		for {
-			c, err := ln.AcceptUnix()
-			if err != nil {
-				return
-			}
-			handle(c)
-			_ = c.Close()
-		}
-	}()
-	t.Cleanup(func() { _ = ln.Close(); <-done })
+	serve(t, ln, handle)
 	target, err := NewUnixTarget("u", path)
 	if err != nil {
 		t.Fatal(err)
@@ -48,7 +36,7 @@ func TestUnixServerThatSpeaksAndLeaves(t *testing.T) {
 		_ = c.Close()
 		left <- struct{}{}
 	})
-	p := start(t, Config{Router: &inOrder{targets: []*Target{target}}, Loops: 1})
+	p := start(t, Config{Router: routerOf(target), Loops: 1})
 	inside, dialled := make(chan struct{}), make(chan struct{})
 	p.loops[0].post(func(l *loop) {
 		close(inside)
@@ -75,7 +63,7 @@ func TestUnixClientThatSpeaksAndLeaves(t *testing.T) {
 		all, _ := io.ReadAll(c)
 		heard <- string(all)
 	})
-	e, err := New(Config{Router: &inOrder{targets: []*Target{target}}, Loops: 1})
+	e, err := New(Config{Router: routerOf(target), Loops: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -84,18 +72,8 @@ func TestUnixClientThatSpeaksAndLeaves(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer ln.Close()
-	f, err := ln.(*net.UnixListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
-	fd, err := dupFD(f)
-	if err == nil {
-		err = e.Listen(fd)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln.(*net.UnixListener).SetUnlinkOnClose(false)
+	handTo(t, e, ln)
 	// The client has connected and closed before the loop notices.
 	c, err := net.Dial("unix", path)
 	if err != nil {
