@@ -20,14 +20,18 @@ import (
 )
 
 // tlsServer is a server of httptest, whose certificate is for example.com.
-func tlsServer(t *testing.T, h http.HandlerFunc) (*httptest.Server, func() *x509.CertPool) {
+// prepare may change it before it starts. It also returns the configuration of a check for it.
+func tlsServer(t *testing.T, h http.HandlerFunc, prepare ...func(*httptest.Server)) (*httptest.Server, HTTPSConfig) {
 	s := httptest.NewUnstartedServer(h)
 	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
+	for _, change := range prepare {
+		change(s)
+	}
 	s.StartTLS()
 	t.Cleanup(s.Close)
 	roots := x509.NewCertPool()
 	roots.AddCert(s.Certificate())
-	return s, func() *x509.CertPool { return roots }
+	return s, HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: func() *x509.CertPool { return roots }}
 }
 
 func ask(t *testing.T, c Check, closeCheck func()) Result {
@@ -78,8 +82,7 @@ func TestHTTPS(t *testing.T) {
 		"long answer": {func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, 1<<20)) }, nil, pool.OK, "says 200"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, roots := tlsServer(t, tc.handler)
-			cfg := HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: roots}
+			s, cfg := tlsServer(t, tc.handler)
 			if tc.change != nil {
 				tc.change(&cfg)
 			}
@@ -146,14 +149,10 @@ func TestNotTLSAndMute(t *testing.T) {
 }
 
 func TestAServerThatRefusesTheHandshakeIsNotGone(t *testing.T) {
-	s := httptest.NewUnstartedServer(http.NotFoundHandler())
-	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
-	s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
-	s.StartTLS()
-	defer s.Close()
-	roots := x509.NewCertPool()
-	roots.AddCert(s.Certificate())
-	check, end := HTTPS(HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: func() *x509.CertPool { return roots }})
+	_, cfg := tlsServer(t, http.NotFound, func(s *httptest.Server) {
+		s.TLS = &tls.Config{ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}
+	})
+	check, end := HTTPS(cfg)
 	if r := ask(t, check, end); r.Answer != pool.NotReady || !strings.Contains(r.Why, "tls: ") {
 		t.Errorf("got %+v", r)
 	}
@@ -182,17 +181,13 @@ func TestFailure(t *testing.T) {
 
 func TestKeptConnectionIsUsedAgain(t *testing.T) {
 	opened := make(chan struct{}, 10)
-	s := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	s.Config.ConnState = func(_ net.Conn, st http.ConnState) {
+	count := func(_ net.Conn, st http.ConnState) {
 		if st == http.StateNew {
 			opened <- struct{}{}
 		}
 	}
-	s.StartTLS()
-	defer s.Close()
-	roots := x509.NewCertPool()
-	roots.AddCert(s.Certificate())
-	check, end := HTTPS(HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Path: "/", Name: "example.com", Roots: func() *x509.CertPool { return roots }})
+	_, cfg := tlsServer(t, func(http.ResponseWriter, *http.Request) {}, func(s *httptest.Server) { s.Config.ConnState = count })
+	check, end := HTTPS(cfg)
 	defer end()
 	for i, fresh := range []bool{false, false, false, true, false} {
 		if r := check(t.Context(), fresh); r.Answer != pool.OK {

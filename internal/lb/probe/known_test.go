@@ -2,8 +2,6 @@ package probe
 
 import (
 	"crypto/tls"
-	"crypto/x509"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -24,13 +22,7 @@ func TestServersThatWantToKnowWhoAsks(t *testing.T) {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
 	}
-	s := httptest.NewUnstartedServer(http.HandlerFunc(closed))
-	s.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
-	s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert}
-	s.StartTLS()
-	t.Cleanup(s.Close)
-	roots := x509.NewCertPool()
-	roots.AddCert(s.Certificate())
+	s, cfg := tlsServer(t, closed, func(s *httptest.Server) { s.TLS = &tls.Config{ClientAuth: tls.RequestClientCert} })
 	token := func(s string) func() string { return func() string { return s } }
 	for name, tc := range map[string]struct {
 		certificate func() *tls.Certificate
@@ -46,10 +38,8 @@ func TestServersThatWantToKnowWhoAsks(t *testing.T) {
 		"no certificates": {func() *tls.Certificate { return &tls.Certificate{} }, nil, pool.NotReady, "says 401"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			check, closeCheck := HTTPS(HTTPSConfig{
-				Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com",
-				Roots: func() *x509.CertPool { return roots }, Certificate: tc.certificate, Token: tc.token,
-			})
+			cfg.Certificate, cfg.Token = tc.certificate, tc.token
+			check, closeCheck := HTTPS(cfg)
 			if r := ask(t, check, closeCheck); r.Answer != tc.answer || !strings.Contains(r.Why, tc.why) {
 				t.Errorf("got %v %q, want %v %q", r.Answer, r.Why, tc.answer, tc.why)
 			}

@@ -35,8 +35,8 @@ func drop(t *testing.T, c net.Conn, all bool) {
 }
 
 func TestLostPacketsAreReported(t *testing.T) {
-	s, roots := tlsServer(t, func(http.ResponseWriter, *http.Request) {})
-	cfg := HTTPSConfig{Network: "tcp", Address: s.Listener.Addr().String(), Name: "example.com", Roots: roots}.withDefaults()
+	_, cfg := tlsServer(t, func(http.ResponseWriter, *http.Request) {})
+	cfg = cfg.withDefaults()
 	transport := cfg.transport()
 	defer transport.CloseIdleConnections()
 	conns, dial := make(chan net.Conn, 3), transport.DialContext
