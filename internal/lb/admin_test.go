@@ -22,7 +22,7 @@ import (
 func TestAdminRequests(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0])})
-	r.until("a", "ready")
+	r.untilReady("a")
 	h := r.adminHandler()
 	other, _ := json.Marshal([]Backend{{Name: "b", Address: s[1].addr}})
 	self, _ := json.Marshal([]Backend{{Address: r.addr}})
@@ -55,11 +55,9 @@ func TestAdminRequests(t *testing.T) {
 		}
 	}
 	// The list from the admin API stays while the source's list does not change.
-	r.until("b", "ready")
+	r.untilReady("b")
 	r.follow(t.Context(), true)
-	if got := r.names(3); got["b"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 3)
 }
 
 // Whatever the request, only the named backend changes.
@@ -170,12 +168,12 @@ func TestStartWhileTheOldOneFinishes(t *testing.T) {
 		st, _ := NewClient(path).Status(context.Background())
 		return st
 	}
-	mute := badServer(t, func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c); _ = c.Close() })
+	mute := tcpServer(t, func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) })
 	old := newRig(t, ca, Config{
 		Source: Static([]Backend{{Name: "mute", Address: mute}}), Check: Check{Kind: CheckTCP}, DrainTimeout: time.Hour,
 		AdminSocket: path, Name: "old", StateFile: state, SourceName: "old",
 	})
-	old.until("mute", "ready")
+	old.untilReady("mute")
 	c, err := net.Dial("tcp", old.addr) // busy: it has sent a request and got no answer
 	if err != nil {
 		t.Fatal(err)
@@ -188,8 +186,7 @@ func TestStartWhileTheOldOneFinishes(t *testing.T) {
 	if st := status(); st.Stopping || st.Name != "old" {
 		t.Errorf("before it stops: %+v", st)
 	}
-	stopped := make(chan struct{})
-	go func() { old.stop(); close(stopped) }()
+	stopped := old.beginStop()
 	eventually(t, "it to say that it stops", func() bool { return status().Stopping })
 	if st := status(); st.Ready || st.Why != "stopping" {
 		t.Errorf("it is ready, %v, and says %q", st.Ready, st.Why)
@@ -197,10 +194,8 @@ func TestStartWhileTheOldOneFinishes(t *testing.T) {
 
 	cfg := Config{AdminSocket: path, Name: "new", StateFile: state, SourceName: "new", Source: File(list), Check: quick(ca), Listeners: files(listener(t, old.addr))}
 	r := newRig(t, ca, cfg)
-	r.until("a", "ready")
-	if got := r.names(3); got["a"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.untilReady("a")
+	r.answeredBy("a", 3)
 	if err := old.SetBackends([]Backend{{Name: "b", Address: s[1].addr}}); err != nil {
 		t.Fatal(err)
 	}
@@ -235,7 +230,7 @@ func TestOnlyOneOfTwoAtOnceRuns(t *testing.T) {
 	}
 	cfg.Listeners, cfg.Name = nil, "first"
 	first := newRig(t, ca, cfg)
-	first.until("a", "ready")
+	first.untilReady("a")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if err := late.Run(ctx); !errors.Is(err, ErrAdminTaken) {

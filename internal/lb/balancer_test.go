@@ -15,6 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -26,9 +27,7 @@ func three(t *testing.T) (*testCA, [3]*apiServer) {
 func TestSpreadsOverReadyBackends(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Algorithm: "round-robin"})
-	for _, n := range []string{"a", "b", "c"} {
-		r.until(n, "ready")
-	}
+	r.untilReady("a", "b", "c")
 	got := r.names(30)
 	for _, n := range []string{"a", "b", "c"} {
 		if got[n] == 0 {
@@ -41,9 +40,7 @@ func TestSpreadsOverReadyBackends(t *testing.T) {
 func TestRoundRobinKeepsItsOrder(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Algorithm: "round-robin", Check: Check{Kind: CheckNone}, SlowStart: -1})
-	for _, n := range []string{"a", "b", "c"} {
-		r.until(n, "ready")
-	}
+	r.untilReady("a", "b", "c")
 	var order strings.Builder
 	for range 60 {
 		r.age(time.Now())
@@ -59,30 +56,21 @@ func TestRoundRobinKeepsItsOrder(t *testing.T) {
 func TestKilledBackendCostsNoNewConnection(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})
-	r.until("a", "ready")
+	r.untilReady("a")
 	s[0].kill()
 	if got := r.names(20); got["a"] != 0 {
 		t.Errorf("a answered from the grave: %v", got)
 	}
 	r.until("a", "ejected")
 	s[0].start()
-	r.until("a", "ready")
+	r.untilReady("a")
 }
 
 func TestRedBackendKeepsItsConnections(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1])})
-	r.until("a", "ready")
-	r.until("b", "ready")
-	clients := map[string]*client{}
-	for len(clients) < 2 {
-		c := r.client()
-		name, err := c.name()
-		if err != nil {
-			t.Fatal(err)
-		}
-		clients[name] = c
-	}
+	r.untilReady("a", "b")
+	clients := r.clientsByBackend(2)
 	s[0].red.Store(true)
 	r.until("a", "draining")
 	if b := r.backend("a"); !strings.Contains(b.Why, "says 500: shutdown") {
@@ -91,17 +79,13 @@ func TestRedBackendKeepsItsConnections(t *testing.T) {
 	if got := r.names(10); got["a"] != 0 {
 		t.Errorf("new connections went to the draining one: %v", got)
 	}
-	if name, err := clients["a"].name(); name != "a" || err != nil {
-		t.Errorf("old connection: %q %v", name, err)
-	}
+	r.sendTo(clients["a"], "a")
 	// The backend closes its listener while it finishes. Still nothing is cut.
 	s[0].mu.Lock()
 	_ = s[0].ln.Close()
 	s[0].mu.Unlock()
 	eventually(t, "probes to be refused or red on", func() bool { return r.backend("a").Probe.Failures > 6 })
-	if name, err := clients["a"].name(); name != "a" || err != nil {
-		t.Errorf("old connection after the listener closed: %q %v", name, err)
-	}
+	r.sendTo(clients["a"], "a")
 	if n := r.Status().Counts.Cut; n != 0 {
 		t.Errorf("%d connections cut", n)
 	}
@@ -110,21 +94,13 @@ func TestRedBackendKeepsItsConnections(t *testing.T) {
 func TestFrozenBackendIsEjectedAndCut(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1])})
-	r.until("a", "ready")
-	r.until("b", "ready")
-	var at []*client
-	for len(at) < 2 {
-		c := r.client()
-		if name, err := c.name(); err != nil {
-			t.Fatal(err)
-		} else if name == "a" {
-			at = append(at, c)
-		}
-	}
+	r.untilReady("a", "b")
+	old := r.clientsByBackend(2)["a"]
+	r.clientsByBackend(2) // these stay idle
 	s[0].ln.freeze()
 	// The request on the old connection fails soon instead of hanging. http.Client repeats it
 	// over a new connection, which reaches the other backend.
-	name, err := at[0].name()
+	name, err := old.name()
 	if err != nil || name != "b" {
 		t.Errorf("request on the old connection: %q %v", name, err)
 	}
@@ -134,7 +110,7 @@ func TestFrozenBackendIsEjectedAndCut(t *testing.T) {
 	}
 	eventually(t, "the connections to be cut", func() bool { return r.backend("a").Connections == 0 })
 	s[0].ln.unfreeze()
-	r.until("a", "ready")
+	r.untilReady("a")
 }
 
 // A backend whose etcd hangs answers, but can do nothing for its clients. If that lasts, its
@@ -143,15 +119,7 @@ func TestConnectionsOfABackendWithoutEtcdAreCutAtLast(t *testing.T) {
 	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})
-	clients := map[string]*client{}
-	for len(clients) < 3 {
-		c := r.client()
-		name, err := c.name()
-		if err != nil {
-			t.Fatal(err)
-		}
-		clients[name] = c
-	}
+	clients := r.clientsByBackend(3)
 	s[0].sick.Store(true)
 	s[1].red.Store(true)
 	r.until("b", "draining")
@@ -171,22 +139,11 @@ func TestBusyBackendIsNotCut(t *testing.T) {
 	check := patient(ca)
 	check.Timeout /= 2 // the test waits for it
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: check})
-	r.until("a", "ready")
-	r.until("b", "ready")
-	var old *client
-	for {
-		old = r.client()
-		if name, err := old.name(); err != nil {
-			t.Fatal(err)
-		} else if name == "a" {
-			break
-		}
-	}
+	r.untilReady("a", "b")
+	old := r.clientsByBackend(2)["a"]
 	s[0].hung.Store(true)
 	eventually(t, "a to be drained", func() bool {
-		if name, err := old.name(); name != "a" || err != nil {
-			t.Fatalf("old connection: %q %v", name, err)
-		}
+		r.sendTo(old, "a")
 		return r.backend("a").State.String() == "draining"
 	})
 	if why := r.backend("a").Why; !strings.Contains(why, "still answers its clients") {
@@ -201,21 +158,17 @@ func TestBusyBackendIsNotCut(t *testing.T) {
 func TestNothingIsCutWithoutAnAlternative(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0])})
-	r.until("a", "ready")
+	r.untilReady("a")
 	c := r.client()
-	if _, err := c.name(); err != nil {
-		t.Fatal(err)
-	}
+	r.sendTo(c, "a")
 	s[0].ln.freeze()
 	r.until("a", "ejected")
 	if err := r.Ready(); err == nil {
 		t.Error("the balancer calls itself ready")
 	}
 	s[0].ln.unfreeze()
-	r.until("a", "ready")
-	if _, err := c.name(); err != nil {
-		t.Error(err)
-	}
+	r.untilReady("a")
+	r.sendTo(c, "a")
 	if st := r.Status(); st.Counts.Cut != 0 || st.Counts.Accepted != 1 {
 		t.Errorf("the connection did not survive: %+v", st.Counts)
 	}
@@ -224,7 +177,7 @@ func TestNothingIsCutWithoutAnAlternative(t *testing.T) {
 func TestAllDownThenOneBack(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})
-	r.until("a", "ready")
+	r.untilReady("a")
 	for _, s := range s {
 		s.kill()
 	}
@@ -234,16 +187,13 @@ func TestAllDownThenOneBack(t *testing.T) {
 	}
 	s[2].start()
 	// Before a probe notices, all backends are tried.
-	if got := r.names(3); got["c"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("c", 3)
 }
 
 func TestDrainAndUndrain(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), SlowStart: -1, AdminSocket: filepath.Join(t.TempDir(), "run", "lb.sock")})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	admin := NewClient(r.cfg.AdminSocket)
 	ctx := context.Background()
 	if fi, err := os.Stat(r.cfg.AdminSocket); err != nil || fi.Mode().Perm() != 0o600 {
@@ -252,9 +202,7 @@ func TestDrainAndUndrain(t *testing.T) {
 	if err := admin.Drain(ctx, "a"); err != nil {
 		t.Fatal(err)
 	}
-	if got := r.names(10); got["b"] != 10 {
-		t.Errorf("answers with a drained: %v", got)
-	}
+	r.answeredBy("b", 10)
 	st, err := admin.Status(ctx)
 	if err != nil || !st.Backends[0].Drained || st.Backends[0].Usable || !st.Ready {
 		t.Errorf("status: %+v %v", st, err)
@@ -276,44 +224,31 @@ func TestListFollowsFile(t *testing.T) {
 	file, state := filepath.Join(t.TempDir(), "list"), filepath.Join(t.TempDir(), "lb", "backends.json")
 	writeFile(t, file, s[0].addr+",name=a\n")
 	r := newRig(t, ca, Config{Source: File(file), StateFile: state, DrainTimeout: time.Hour})
-	r.until("a", "ready")
+	r.untilReady("a")
 	old := r.client()
-	if _, err := old.name(); err != nil {
-		t.Fatal(err)
-	}
+	r.sendTo(old, "a")
 	writeFile(t, file, "# a goes\n"+s[1].addr+",name=b,weight=3\n")
 	r.Reload()
-	r.until("b", "ready")
-	if got := r.names(5); got["b"] != 5 {
-		t.Errorf("answers: %v", got)
-	}
-	if name, err := old.name(); name != "a" || err != nil {
-		t.Errorf("old connection to the removed backend: %q %v", name, err)
-	}
+	r.untilReady("b")
+	r.answeredBy("b", 5)
+	r.sendTo(old, "a")
 	writeFile(t, file, "# nothing is listed\n"+"10.0.0.1\n")
 	r.Reload()
-	testwait.For(t, "the bad list to be refused", patience, func() error {
-		if e := r.Status().ListErr; !strings.Contains(e, "line 2") {
-			return errors.New(e)
-		}
-		return nil
-	})
-	if got := r.names(5); got["b"] != 5 {
-		t.Errorf("answers with a bad list: %v", got)
-	}
+	eventually(t, "the bad list to be refused", func() bool { return strings.Contains(r.Status().ListErr, "line 2") })
+	r.answeredBy("b", 5)
 	old.tr.CloseIdleConnections()
 	eventually(t, "the removed backend to be forgotten", func() bool { return len(r.Status().Backends) == 1 })
 	r.stop()
 
 	// The kept list is used if the source has none.
 	again := newRig(t, ca, Config{Source: File(file), StateFile: state})
-	again.until("b", "ready")
+	again.untilReady("b")
 	if st := again.Status(); st.ListFrom != "disk" || st.ListErr == "" {
 		t.Errorf("status: %+v", st)
 	}
 	writeFile(t, file, s[2].addr+",name=c\n")
 	again.Reload()
-	again.until("c", "ready")
+	again.untilReady("c")
 	if st := again.Status(); st.ListFrom != "source" || st.ListErr != "" {
 		t.Errorf("status: %+v", st)
 	}
@@ -324,9 +259,7 @@ func TestNamesAreResolved(t *testing.T) {
 	_, port, _ := net.SplitHostPort(s[0].addr)
 	r := newRig(t, ca, Config{Source: Static([]Backend{{Name: "a", Address: "localhost:" + port}})})
 	testwait.For(t, "a ready address", patience, func() error { return r.Ready() })
-	if got := r.names(3); got["a"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("a", 3)
 	if b := r.Status().Backends[0]; b.Host != "localhost:"+port {
 		t.Errorf("backend: %+v", b)
 	}
@@ -342,8 +275,7 @@ func TestLiarIsDistrusted(t *testing.T) {
 		Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: Check{Kind: CheckNone}, ReplayPlain: true,
 		Logger: slog.New(slog.NewTextHandler(log, nil)),
 	})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	began := time.Now()
 	s[0].kill()
 	r.names(20)
@@ -364,8 +296,7 @@ func TestLogSaysWhenNothingIsReady(t *testing.T) {
 	ca, s := three(t)
 	log := &lines{}
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Logger: slog.New(slog.NewTextHandler(log, nil))})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[0].red.Store(true)
 	r.until("a", "draining")
 	if got := log.with("no backend is ready"); len(got) != 0 {
@@ -380,7 +311,7 @@ func TestLogSaysWhenNothingIsReady(t *testing.T) {
 		t.Errorf("with none: %q", got)
 	}
 	s[0].red.Store(false)
-	r.until("a", "ready")
+	r.untilReady("a")
 	if got := log.with("level=INFO", "a backend is ready"); len(got) != 2 { // the first one is from the start
 		t.Errorf("with one: %q", got)
 	}
@@ -418,14 +349,12 @@ func TestReadyIsToldAfterTheFirstProbes(t *testing.T) {
 	check.Every = check.Timeout / 20
 	var told told
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Check: check, Notify: told.notify})
-	r.until("a", "ready")
+	r.untilReady("a")
 	eventually(t, "b's and c's first probes", func() bool { return r.backend("b").Probe.Failures > 0 && s[2].asks.Load() > 0 })
 	if got := told.all(); got != "" {
 		t.Errorf("it says %s while c is being asked", got)
 	}
-	if got := r.names(3); got["a"] != 3 { // new clients are served all the same
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("a", 3) // new clients are served all the same
 	s[2].hung.Store(false)
 	eventually(t, "it to be ready", func() bool { return told.all() == "READY=1" })
 	if r.backend("c").Probe.At.IsZero() {
@@ -461,8 +390,7 @@ func TestReadyIsToldWithoutAnyBackend(t *testing.T) {
 
 	var stopped told
 	r = newRig(t, ca, Config{Source: sourceOf(s[0]), Check: never, Notify: stopped.notify})
-	asks := r.ticked.Load()
-	eventually(t, "it to run", func() bool { return r.ticked.Load() > asks })
+	r.untilTick(0) // it runs
 	r.stop()
 	if got := stopped.all(); got != "STOPPING=1" {
 		t.Errorf("it said %s", got)
@@ -486,32 +414,17 @@ func TestReadyIsToldWithoutAnyBackend(t *testing.T) {
 func TestStopFinishesRequests(t *testing.T) {
 	t.Parallel()
 	ca, s := three(t)
-	var mu sync.Mutex
-	var states []string
-	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Notify: func(s string) {
-		mu.Lock()
-		defer mu.Unlock()
-		states = append(states, s)
-	}, Watchdog: 300 * time.Millisecond})
-	r.until("a", "ready")
-	c := r.client()
-	if _, err := c.name(); err != nil {
-		t.Fatal(err)
-	}
+	var told told
+	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Notify: told.notify, Watchdog: 300 * time.Millisecond})
+	r.untilReady("a")
+	r.sendTo(r.client(), "a")
 	eventually(t, "a watchdog ping", func() bool {
-		mu.Lock()
-		defer mu.Unlock()
-		return slices.Contains(states, "WATCHDOG=1") && slices.Contains(states, "READY=1")
+		return strings.Contains(told.all(), "WATCHDOG=1") && strings.Contains(told.all(), "READY=1")
 	})
 	r.stop() // the quiet connection does not delay this
-	var once []string
-	for _, s := range states {
-		if s != "WATCHDOG=1" {
-			once = append(once, s)
-		}
-	}
-	if got := strings.Join(once, " "); got != "READY=1 STOPPING=1" || !slices.Contains(states, "WATCHDOG=1") {
-		t.Errorf("notified %v", states)
+	once := slices.DeleteFunc(strings.Fields(told.all()), func(state string) bool { return state == "WATCHDOG=1" })
+	if !slices.Equal(once, []string{"READY=1", "STOPPING=1"}) {
+		t.Errorf("notified %s", told.all())
 	}
 	if _, err := net.Dial("tcp", r.addr); err == nil {
 		t.Error("still accepts")
@@ -522,17 +435,9 @@ func TestMetrics(t *testing.T) {
 	ca, s := three(t)
 	reg := prometheus.NewRegistry()
 	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Registerer: reg})
-	r.until("a", "ready")
+	r.untilReady("a")
 	r.names(2)
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
-	got := map[string]float64{}
-	for _, f := range families {
-		m := f.GetMetric()[0]
-		got[f.GetName()] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
-	}
+	got := gathered(t, reg)
 	if got["hactl_lb_accepted_total"] != 2 || got["hactl_lb_backend_usable"] != 1 || got["hactl_lb_backend_drained"] != 0 || len(got) < 15 {
 		t.Errorf("metrics: %v", got)
 	}
@@ -549,14 +454,20 @@ func TestMetrics(t *testing.T) {
 	if err := r.Drain("a"); err != nil {
 		t.Fatal(err)
 	}
-	if families, err = reg.Gather(); err != nil {
-		t.Fatal(err)
+	if gathered(t, reg)["hactl_lb_backend_drained"] != 1 {
+		t.Error("a drained backend is not told")
 	}
-	for _, f := range families {
-		if f.GetName() == "hactl_lb_backend_drained" && f.GetMetric()[0].GetGauge().GetValue() != 1 {
-			t.Error("a drained backend is not told")
-		}
+}
+
+// gathered returns the first value of each metric.
+func gathered(t *testing.T, reg *prometheus.Registry) map[string]float64 {
+	t.Helper()
+	all := map[string]float64{}
+	for _, f := range must.Get(reg.Gather())(t) {
+		m := f.GetMetric()[0]
+		all[f.GetName()] = m.GetCounter().GetValue() + m.GetGauge().GetValue()
 	}
+	return all
 }
 
 func TestNewRefuses(t *testing.T) {

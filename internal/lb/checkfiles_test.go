@@ -90,16 +90,10 @@ func TestBadFileOfTheChecksIsTold(t *testing.T) {
 	check, reg := quick(ca), prometheus.NewRegistry()
 	check.Files = c
 	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Check: check, Registerer: reg})
-	r.until("a", "ready")
+	r.untilReady("a")
 	gauge := func() float64 {
-		families, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, f := range families {
-			if f.GetName() == "hactl_lb_check_files_error" {
-				return f.GetMetric()[0].GetGauge().GetValue()
-			}
+		if value, ok := gathered(t, reg)["hactl_lb_check_files_error"]; ok {
+			return value
 		}
 		return -1
 	}

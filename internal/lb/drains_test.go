@@ -45,13 +45,11 @@ func TestDrainSurvivesARestart(t *testing.T) {
 		}
 		r.stop()
 		r = newRig(t, ca, cfg)
-		r.until("c", "ready")
+		r.untilReady("c")
 		if a, b, c := r.backend("a"), r.backend("b"), r.backend("c"); !a.Drained || !b.Drained || c.Drained {
 			t.Errorf("fixed=%v: drained after a restart: %v %v %v, want a and b", fixed, a.Drained, b.Drained, c.Drained)
 		}
-		if got := r.names(4); got["c"] != 4 {
-			t.Errorf("answers with a and b drained: %v", got)
-		}
+		r.answeredBy("c", 4)
 		if err := r.Undrain("a"); err != nil {
 			t.Fatal(err)
 		}
@@ -76,9 +74,7 @@ func TestDrainSurvivesARestart(t *testing.T) {
 // Draining a host name also drains the addresses that it gets later, even if it has none now.
 // Undrain ends that.
 func TestDrainOfAnUnresolvedNameSurvives(t *testing.T) {
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	port := a.addr[strings.LastIndex(a.addr, ":")+1:]
+	ca, a, port := serverWithPort(t)
 	dns, resolver := newDNS(t)
 	cfg := Config{
 		Source: Static([]Backend{{Name: "api", Address: "api.example.test:" + port}, {Name: "api2", Address: a.addr}}), Resolver: resolver,
@@ -157,8 +153,7 @@ func TestLastBackendIsNotDrainedSafely(t *testing.T) {
 	r := newRig(t, ca, Config{
 		Source: sourceOf(s[0], s[1]), AdminSocket: filepath.Join(t.TempDir(), "lb.sock"), Logger: slog.New(slog.NewTextHandler(log, nil)),
 	})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	admin := NewClient(r.cfg.AdminSocket)
 	eventually(t, "the admin socket", func() bool { return admin.DrainSafely(t.Context(), "a") == nil })
 	if err := admin.DrainSafely(t.Context(), "b"); !errors.Is(err, ErrLastBackend) || r.backend("b").Drained {

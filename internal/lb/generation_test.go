@@ -27,29 +27,21 @@ func TestAWorkersBalancerStaysInItsGeneration(t *testing.T) {
 	ca, s := three(t)
 	cfg := Config{Source: sourceOf(s[:]...), Algorithm: "round-robin", StateFile: filepath.Join(t.TempDir(), "backends.json")}
 	r := newRig(t, ca, cfg)
-	for _, server := range s {
-		r.until(server.name, "ready")
-	}
+	r.untilReady("a", "b", "c")
 	s[0].moveTo(ca, "b")
 	s[1].moveTo(ca, "b")
 	r.untilForeign("a", true)
 	r.untilForeign("b", true)
-	if got := r.names(9); got["c"] != 9 {
-		t.Errorf("answers by backend: %v", got)
-	}
+	r.answeredBy("c", 9)
 	s[2].red.Store(true)
 	r.until("c", "draining")
-	if got := r.names(9); got["c"] != 9 {
-		t.Errorf("while none of its own is ready: %v", got)
-	}
+	r.answeredBy("c", 9) // while none of its own is ready
 	s[2].red.Store(false)
 
 	r.followGeneration()
 	r.stop()
 	r = newRig(t, ca, cfg)
-	if got := r.names(9); got["c"] != 9 {
-		t.Errorf("after a restart: %v", got)
-	}
+	r.answeredBy("c", 9) // after a restart
 	s[2].moveTo(ca, "b")
 	r.untilForeign("a", false)
 }
@@ -64,9 +56,7 @@ func TestAMastersBalancerServesItsMachinesGeneration(t *testing.T) {
 	r.untilForeign("b", true)
 	r.untilForeign("c", true)
 	old := r.client()
-	if name, err := old.name(); name != "a" || err != nil {
-		t.Fatalf("got %q, %v; want a", name, err)
-	}
+	r.sendTo(old, "a")
 	own.Store("")
 	r.untilForeign("a", true)
 	eventually(t, "the connections to a to be cut", func() bool { return r.backend("a").Connections == 0 })

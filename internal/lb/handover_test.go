@@ -80,8 +80,7 @@ func TestHandOver(t *testing.T) {
 	}
 	_ = spare.Close()
 	r.KeepConnections()
-	stopped := make(chan struct{})
-	go func() { r.stop(); close(stopped) }()
+	stopped := r.beginStop()
 	eventually(t, "the predecessor to accept nothing", func() bool { return r.stopping.Load() })
 	before := tries.Load()
 	eventually(t, "the successor to serve", func() bool { return tries.Load() > before+5 })
@@ -159,11 +158,9 @@ func TestHandedOverConnectionsAreNotReset(t *testing.T) {
 		conns = append(conns, c)
 	}
 	r.KeepConnections()
-	ticks := r.ticked.Load()
-	eventually(t, "a last word that was under way", func() bool { return r.ticked.Load() > ticks })
+	r.untilTick(0) // a last word that was under way
 	handed.Store(true)
-	stopped := make(chan struct{})
-	go func() { r.stop(); close(stopped) }()
+	stopped := r.beginStop()
 	counts := map[int64]bool{}
 	for end := time.Now().Add(patience); !counts[0]; time.Sleep(5 * time.Millisecond) { // much more often than eventually looks
 		if counts[r.engine.Open()] = true; time.Now().After(end) {
@@ -279,23 +276,7 @@ func listenerCopy(t *testing.T, f *os.File) *os.File {
 }
 
 func echoServer(t *testing.T) string {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			wg.Go(func() { _, _ = io.Copy(c, c); _ = c.Close() })
-		}
-	})
-	t.Cleanup(func() { _ = ln.Close(); wg.Wait() })
-	return ln.Addr().String()
+	return tcpServer(t, func(c *net.TCPConn) { _, _ = io.Copy(c, c) })
 }
 
 func say(t *testing.T, c net.Conn, what string) {
@@ -336,8 +317,7 @@ func TestNewcomersAreServedUntilTheOldHaveFinished(t *testing.T) {
 	}
 	defer old.Close()
 	say(t, old, "old")
-	stopped := make(chan struct{})
-	go func() { defer close(stopped); r.stop() }()
+	stopped := r.beginStop()
 	<-stopping
 	for range 3 {
 		c, err := net.Dial("tcp", r.addr)

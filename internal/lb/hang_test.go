@@ -87,8 +87,7 @@ func TestEarlyJudgementCuts(t *testing.T) {
 	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	for range 2 {
 		if _, err := r.client().name(); err != nil {
 			t.Fatal(err)
@@ -113,9 +112,7 @@ func TestEarlyJudgementCuts(t *testing.T) {
 	if a := r.backend("a"); a.State != pool.Ejected || !strings.Contains(a.Why, "two probes unanswered") {
 		t.Errorf("state: %+v", a)
 	}
-	if got := r.names(3); got["b"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 3)
 }
 
 // Only checks that can ask a second question lead to early judgements.

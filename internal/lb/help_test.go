@@ -26,6 +26,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lb/handover"
 	"github.com/hactl/hactl/internal/lb/listen"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -52,23 +53,13 @@ type testCA struct {
 
 func newCA(tb testing.TB) *testCA {
 	tb.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(tb)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return &testCA{cert, key}
+	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key))(tb)
+	return &testCA{must.Get(x509.ParseCertificate(der))(tb), key}
 }
 
 func (ca *testCA) leaf(tb testing.TB, names ...string) tls.Certificate {
@@ -324,6 +315,21 @@ func sourceOf(servers ...*apiServer) Source {
 	return Static(list)
 }
 
+// serve calls handle for each connection until the test ends, and then closes the connection.
+func serve(t *testing.T, ln net.Listener, handle func(net.Conn)) {
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for {
+			c, err := ln.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() { handle(c); _ = c.Close() })
+		}
+	})
+	t.Cleanup(func() { _ = ln.Close(); wg.Wait() })
+}
+
 // client is one persistent connection to the balancer.
 type client struct {
 	*http.Client
@@ -367,6 +373,33 @@ func (r *rig) names(n int) map[string]int {
 	return got
 }
 
+// answeredBy checks that one backend answers n requests over new connections.
+func (r *rig) answeredBy(backend string, n int) {
+	r.tb.Helper()
+	if got := r.names(n); got[backend] != n {
+		r.tb.Errorf("answers: %v, want all from %s", got, backend)
+	}
+}
+
+// sendTo sends a request of c, and ends the test unless that backend answers it.
+func (r *rig) sendTo(c *client, backend string) {
+	r.tb.Helper()
+	if name, err := c.name(); name != backend || err != nil {
+		r.tb.Fatalf("the connection to %s: %q, %v", backend, name, err)
+	}
+}
+
+// clientsByBackend connects clients until n backends have one, and returns the last one of each.
+func (r *rig) clientsByBackend(n int) map[string]*client {
+	r.tb.Helper()
+	clients := map[string]*client{}
+	for len(clients) < n {
+		c := r.client()
+		clients[must.Get(c.name())(r.tb)] = c
+	}
+	return clients
+}
+
 func (r *rig) backend(name string) BackendStatus {
 	for _, b := range r.Status().Backends {
 		if b.Name == name {
@@ -386,6 +419,27 @@ func (r *rig) until(name string, want string) {
 		}
 		return nil
 	})
+}
+
+func (r *rig) untilReady(names ...string) {
+	r.tb.Helper()
+	for _, name := range names {
+		r.until(name, "ready")
+	}
+}
+
+// untilTick waits for a turn of the control loop that is more than d after the last one.
+func (r *rig) untilTick(d time.Duration) {
+	r.tb.Helper()
+	last := r.ticked.Load()
+	eventually(r.tb, "a turn of the control loop", func() bool { return r.ticked.Load() > last+int64(d) })
+}
+
+// beginStop tells the balancer to stop. The channel is closed when it has.
+func (r *rig) beginStop() <-chan struct{} {
+	stopped := make(chan struct{})
+	go func() { defer close(stopped); r.stop() }()
+	return stopped
 }
 
 func eventually(tb testing.TB, what string, ok func() bool) {

@@ -12,8 +12,7 @@ func TestStatusWaitsForNews(t *testing.T) {
 	ca, s := three(t)
 	socket := filepath.Join(t.TempDir(), "s")
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), AdminSocket: socket, Check: Check{Kind: CheckNone}})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	client := NewClient(socket)
 	known, err := client.StatusAfter(t.Context(), time.Time{})
 	if err != nil {

@@ -16,37 +16,21 @@ import (
 func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	t.Parallel()
 	var overloaded atomic.Bool // new connections get no answer
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = ln.Close() })
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			answer := !overloaded.Load()
-			go func() {
-				defer c.Close()
-				if answer {
-					_, _ = io.Copy(c, c)
-				} else {
-					_, _ = io.Copy(io.Discard, c)
-				}
-			}()
+	slow := tcpServer(t, func(c *net.TCPConn) {
+		if overloaded.Load() {
+			_, _ = io.Copy(io.Discard, c)
+		} else {
+			_, _ = io.Copy(c, c)
 		}
-	}()
+	})
 	cfg := Config{
-		Source: Static([]Backend{{Name: "slow", Address: ln.Addr().String()}, {Name: "good", Address: echoServer(t)}}),
+		Source: Static([]Backend{{Name: "slow", Address: slow}, {Name: "good", Address: echoServer(t)}}),
 		Check:  Check{Kind: CheckNone, Every: time.Second, Timeout: 8 * time.Second}, ReplayPlain: true, Algorithm: "round-robin",
 	}
 	// On a busy machine the good backend may also seem silent, so a new connection may fail.
 	cfg.Data.ReplayAfter, cfg.Data.AnswerTimeout = 30*time.Millisecond, time.Second
 	r := newRig(t, nil, cfg)
-	r.until("slow", "ready")
-	r.until("good", "ready")
+	r.untilReady("slow", "good")
 
 	// An old connection to the slow backend still works.
 	var old net.Conn
@@ -72,14 +56,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 			return exchange(c, "new") == nil && r.backend("slow").Replayed > before
 		})
 	}
-	drain := make([]byte, 1<<10)
-	go func() {
-		for {
-			if _, err := old.Read(drain); err != nil {
-				return
-			}
-		}
-	}()
+	go func() { _, _ = io.Copy(io.Discard, old) }()
 	for range distrustStreak + 2 {
 		silent()
 		fmt.Fprintln(old, "still talking")

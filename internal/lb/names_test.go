@@ -125,13 +125,29 @@ func (d *dnsServer) answer(query []byte) []byte {
 	return out
 }
 
+// serverWithPort returns the API server a, and its port, which is free at other loopback addresses.
+func serverWithPort(t *testing.T) (*testCA, *apiServer, string) {
+	ca := newCA(t)
+	a := newAPIServer(t, ca, "a")
+	_, port, _ := net.SplitHostPort(a.addr)
+	return ca, a, port
+}
+
+// countBackends returns for how many backends is returns true.
+func (r *rig) countBackends(is func(BackendStatus) bool) (n int) {
+	for _, b := range r.Status().Backends {
+		if is(b) {
+			n++
+		}
+	}
+	return n
+}
+
 // The addresses of a host name change. Connections to those that remain are not affected, and
 // if a look-up fails, the old addresses remain.
 func TestNamesAreResolvedAgain(t *testing.T) {
 	t.Parallel()
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, _, port := serverWithPort(t)
 	newAPIServerAt(t, ca, "b", "127.0.0.2:"+port)
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
@@ -157,28 +173,22 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 	}
 	until("api=127.0.0.1:" + port)
 	old := r.client()
-	if name, err := old.name(); name != "a" || err != nil {
-		t.Fatal(name, err)
-	}
+	r.sendTo(old, "a")
 
 	dns.says("127.0.0.1", "127.0.0.2")
 	until("api@127.0.0.1=127.0.0.1:" + port + " api@127.0.0.2=127.0.0.2:" + port)
 	if got := r.names(4); got["a"] == 0 || got["b"] == 0 {
 		t.Errorf("answers: %v", got)
 	}
-	ticks := r.ticked.Load()
-	eventually(t, "more than the drain timeout", func() bool { return r.ticked.Load() > ticks+int64(2*time.Second) })
-	if name, err := old.name(); name != "a" || err != nil {
-		t.Errorf("old connection: %q %v", name, err)
-	}
+	r.untilTick(2 * time.Second) // more than the drain timeout
+	r.sendTo(old, "a")
 	if n := r.Status().Counts.Accepted; n != 5 {
 		t.Errorf("%d connections were accepted, want 5: the old one was cut", n)
 	}
 
 	dns.says() // look-ups fail
 	r.Reload()
-	asked := r.ticked.Load()
-	eventually(t, "another look", func() bool { return r.ticked.Load() > asked+int64(time.Second) })
+	r.untilTick(time.Second) // another look
 	if got := r.names(4); got["a"] == 0 || got["b"] == 0 {
 		t.Errorf("answers while the name cannot be looked up: %v", got)
 	}
@@ -191,18 +201,8 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 	}
 	dns.says("127.0.0.1", "127.0.0.2")
 	r.Reload()
-	testwait.For(t, "both addresses to be drained", patience, func() error {
-		s := r.Status()
-		n := 0
-		for _, b := range s.Backends {
-			if !b.Removed && b.Drained && !b.Usable {
-				n++
-			}
-		}
-		if n != 2 {
-			return errNotYet
-		}
-		return nil
+	eventually(t, "both addresses to be drained", func() bool {
+		return r.countBackends(func(b BackendStatus) bool { return !b.Removed && b.Drained && !b.Usable }) == 2
 	})
 	if err := r.Undrain("api"); err != nil {
 		t.Fatal(err)
@@ -211,16 +211,12 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 
 	dns.says("127.0.0.2")
 	until("api=127.0.0.2:" + port)
-	if got := r.names(4); got["b"] != 4 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 4)
 }
 
 // A request during a look-up causes another look-up.
 func TestReloadDuringALookUp(t *testing.T) {
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, _, port := serverWithPort(t)
 	newAPIServerAt(t, ca, "b", "127.0.0.2:"+port)
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
@@ -228,14 +224,7 @@ func TestReloadDuringALookUp(t *testing.T) {
 		Source:   Static([]Backend{{Name: "api", Address: "api.example.test:" + port}}),
 		Resolver: resolver, ResolveEvery: time.Hour, SlowStart: -1, Rebalance: -1,
 	})
-	usable := func() (n int) {
-		for _, b := range r.Status().Backends {
-			if b.Usable && !b.Removed {
-				n++
-			}
-		}
-		return n
-	}
+	usable := func() int { return r.countBackends(func(b BackendStatus) bool { return b.Usable && !b.Removed }) }
 	eventually(t, "the backend", func() bool { return usable() == 1 })
 
 	hold := make(chan struct{})
@@ -267,9 +256,7 @@ func TestNameThatLeadsBackIsLeftOut(t *testing.T) {
 	dns.says("127.0.0.1", "127.0.0.2")
 	r := newRig(t, ca, Config{Listeners: files(f), Source: Static([]Backend{{Name: "api", Address: "api.example.test:" + port}}), Resolver: resolver})
 	testwait.For(t, "the other address to be ready", patience, r.Ready)
-	if got := r.names(5); got["b"] != 5 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 5)
 	if n := r.Status().Counts.Accepted; n != 5 {
 		t.Errorf("%d connections for five clients", n)
 	}
@@ -277,9 +264,7 @@ func TestNameThatLeadsBackIsLeftOut(t *testing.T) {
 
 // Host names are looked up again regularly.
 func TestNamesAreResolvedByTheClock(t *testing.T) {
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, _, port := serverWithPort(t)
 	newAPIServerAt(t, ca, "b", "127.0.0.2:"+port)
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
@@ -287,20 +272,13 @@ func TestNamesAreResolvedByTheClock(t *testing.T) {
 		Source:   Static([]Backend{{Name: "api", Address: "api.example.test:" + port}}),
 		Resolver: resolver, ResolveEvery: 50 * time.Millisecond,
 	})
-	r.until("api", "ready")
+	r.untilReady("api")
 	dns.says("127.0.0.2")
 	eventually(t, "the new address", func() bool {
-		for _, b := range r.Status().Backends {
-			if b.Address == "127.0.0.2:"+port && b.Usable {
-				return true
-			}
-		}
-		return false
+		return r.countBackends(func(b BackendStatus) bool { return b.Address == "127.0.0.2:"+port && b.Usable }) > 0
 	})
 	eventually(t, "the old address to go", func() bool { return len(r.Status().Backends) == 1 })
-	if got := r.names(3); got["b"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 3)
 }
 
 // Round-robin name servers leave some addresses out of each answer. An address is dropped after
@@ -343,22 +321,18 @@ func TestAddressesAreMissedThreeTimes(t *testing.T) {
 // first, and the old list stays in use while that fails.
 func TestListThatChangesToANameEmptiesNothing(t *testing.T) {
 	t.Parallel()
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, a, port := serverWithPort(t)
 	dns, resolver := newDNS(t)
 	file := filepath.Join(t.TempDir(), "list")
 	writeFile(t, file, a.addr+"\n")
 	r := newRig(t, ca, Config{Source: File(file), Resolver: resolver, ResolveEvery: time.Hour})
-	r.until(a.addr, "ready")
+	r.untilReady(a.addr)
 
 	writeFile(t, file, "api.example.test:"+port+",name=api\n")
 	eventually(t, "the list to be refused", func() bool { return strings.Contains(r.Status().ListErr, "names in it can be looked up") })
-	if got := r.names(3); got["a"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("a", 3)
 	dns.says("127.0.0.1")
-	r.until("api", "ready")
+	r.untilReady("api")
 	if s := r.Status(); s.ListErr != "" {
 		t.Error(s.ListErr)
 	}
@@ -375,9 +349,7 @@ func TestListThatChangesToANameEmptiesNothing(t *testing.T) {
 // soon looked up again, and the failure is logged once.
 func TestStartWithoutDNS(t *testing.T) {
 	t.Parallel()
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, _, port := serverWithPort(t)
 	dns, resolver := newDNS(t)
 	log := &lines{}
 	cfg := Config{
@@ -395,7 +367,7 @@ func TestStartWithoutDNS(t *testing.T) {
 		t.Errorf("status: %+v, %s", s.Unresolved, s.Why)
 	}
 	dns.says("127.0.0.1")
-	r.until("api", "ready")
+	r.untilReady("api")
 	if s := r.Status(); len(s.Unresolved) != 0 {
 		t.Errorf("status when it is resolved: %+v", s.Unresolved)
 	}
@@ -403,10 +375,8 @@ func TestStartWithoutDNS(t *testing.T) {
 
 	dns.says()
 	r = newRig(t, ca, cfg)
-	r.until("api", "ready")
-	if got := r.names(2); got["a"] != 2 {
-		t.Errorf("answers: %v", got)
-	}
+	r.untilReady("api")
+	r.answeredBy("a", 2)
 	// The kept addresses are used only until the first answer. The next look-up would be in an
 	// hour.
 	newAPIServerAt(t, ca, "b", "127.0.0.2:"+port)
@@ -461,7 +431,7 @@ func TestOnlyTheFailedNameIsAskedForAgain(t *testing.T) {
 		t.Errorf("%d questions for the good name, want %d", n, good)
 	}
 	dns.fails("")
-	r.until("bad", "ready")
+	r.untilReady("bad")
 	good = dns.askedFor("good.example.test.")
 	r.Reload()
 	eventually(t, "all to be asked for", func() bool { return dns.askedFor("good.example.test.") > good })
@@ -472,15 +442,13 @@ func TestOnlyTheFailedNameIsAskedForAgain(t *testing.T) {
 		t.Fatal(err)
 	}
 	dns.fails("")
-	r.until("new", "ready")
+	r.untilReady("new")
 }
 
 // A list of unknown names is not looked up at each turn of the control loop. The addresses of
 // names that have left the list are forgotten.
 func TestUnknownAndForgottenNames(t *testing.T) {
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, a, port := serverWithPort(t)
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
 	named := []Backend{{Name: "api", Address: "api.example.test:" + port}}
@@ -515,23 +483,19 @@ func TestUnknownAndForgottenNames(t *testing.T) {
 // If a server has moved, its name is looked up at once, although it is rarely looked up
 // otherwise.
 func TestNameIsLookedUpWhenItsLastAddressFails(t *testing.T) {
-	ca := newCA(t)
-	a := newAPIServer(t, ca, "a")
-	_, port, _ := net.SplitHostPort(a.addr)
+	ca, a, port := serverWithPort(t)
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
 	r := newRig(t, ca, Config{
 		Source:   Static([]Backend{{Name: "api", Address: "api.example.test:" + port}}),
 		Resolver: resolver, ResolveEvery: time.Hour,
 	})
-	r.until("api", "ready")
+	r.untilReady("api")
 	newAPIServerAt(t, ca, "b", "127.0.0.2:"+port)
 	dns.says("127.0.0.2")
 	a.kill()
 	eventually(t, "the new address", func() bool {
 		return slices.ContainsFunc(r.Status().Backends, func(b BackendStatus) bool { return b.Address == "127.0.0.2:"+port && b.Usable })
 	})
-	if got := r.names(3); got["b"] != 3 {
-		t.Errorf("answers: %v", got)
-	}
+	r.answeredBy("b", 3)
 }

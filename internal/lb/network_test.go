@@ -19,8 +19,7 @@ func TestDistressCallMovesClients(t *testing.T) {
 		Source: sourceOf(a, b), Algorithm: "round-robin", Check: seldom(ca), DrainTimeout: time.Millisecond,
 		MastersPort: int(netip.MustParseAddrPort(master.addr).Port()),
 	})
-	worker.until("a", "ready")
-	worker.until("b", "ready")
+	worker.untilReady("a", "b")
 	var c *client
 	eventually(t, "a connection to a", func() bool {
 		c = worker.client()
@@ -45,20 +44,12 @@ func TestOnlyMastersAreFollowed(t *testing.T) {
 }
 
 func TestAFollowerReadsLittle(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	go func() {
-		if c, err := ln.Accept(); err == nil {
-			for err == nil {
-				_, err = io.WriteString(c, "endless ")
-			}
-			_ = c.Close()
+	addr := tcpServer(t, func(c *net.TCPConn) {
+		for err := error(nil); err == nil; {
+			_, err = io.WriteString(c, "endless ")
 		}
-	}()
-	if said := awaitCall(t.Context(), ln.Addr().String()); said != "endless " {
+	})
+	if said := awaitCall(t.Context(), addr); said != "endless " {
 		t.Errorf("it says %q", said)
 	}
 }

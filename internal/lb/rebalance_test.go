@@ -14,9 +14,7 @@ func (r *rig) clientsAt(backend string, n int) (clients []*client) {
 	r.tb.Helper()
 	for range n {
 		c := r.client()
-		if name, err := c.name(); name != backend || err != nil {
-			r.tb.Fatalf("a new connection: %q, %v, want %s", name, err, backend)
-		}
+		r.sendTo(c, backend)
 		clients = append(clients, c)
 	}
 	return clients
@@ -63,13 +61,12 @@ func TestRebalancesAfterReturn(t *testing.T) {
 	r := newRig(t, ca, Config{Rebalance: 1, SlowStart: -1, Check: patient(ca), Zone: "z1", Source: Static([]Backend{ // the zone matters only with local-first
 		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr},
 	})})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[1].kill()
 	r.until("b", "ejected")
 	clients := r.clientsAt("a", 8)
 	s[1].start()
-	r.until("b", "ready")
+	r.untilReady("b")
 	r.settle(clients, 4, 4)
 	eventually(t, "the connections to be counted as moved", func() bool { return r.Status().Moved >= 4 })
 }
@@ -82,19 +79,18 @@ func TestRebalancingKeepsToTheZone(t *testing.T) {
 	r := newRig(t, ca, Config{Algorithm: "local-first", Zone: "z1", SlowStart: -1, Rebalance: 1, Check: patient(ca), Source: Static([]Backend{
 		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr, Zone: "z2"},
 	})})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[0].kill()
 	r.until("a", "ejected")
 	clients := r.clientsAt("b", 6)
 	s[0].start()
-	r.until("a", "ready")
+	r.untilReady("a")
 	r.settle(clients, 6, 0)
 
 	s[1].kill()
 	r.until("b", "ejected")
 	s[1].start()
-	r.until("b", "ready")
+	r.untilReady("b")
 	if owed := r.rebalance(time.Now(), time.Second); owed != 0 || r.Status().Moved != 6 {
 		t.Errorf("connections are to leave the own zone: %v are owed, and %d were moved in all", owed, r.Status().Moved)
 	}
@@ -105,8 +101,7 @@ func TestRebalancingKeepsToTheZone(t *testing.T) {
 func TestRebalancingMakesUpForWhatItSpared(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Rebalance: 0.01, SlowStart: -1, Check: patient(ca), Source: sourceOf(s[0], s[1])})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[1].kill()
 	r.until("b", "ejected")
 	for range 4 { // a connection without its first request would not be closed
@@ -120,7 +115,7 @@ func TestRebalancingMakesUpForWhatItSpared(t *testing.T) {
 		t.Errorf("%v are owed to nobody", owed)
 	}
 	s[1].start()
-	r.until("b", "ready")
+	r.untilReady("b")
 	for since, want := range map[time.Duration]time.Duration{2 * time.Second: 2 * time.Second, time.Hour: maxRebalanceBacklog} {
 		if owed := r.rebalance(time.Now(), since); owed != want {
 			t.Errorf("after %v without an end %v are owed, want %v", since, owed, want)

@@ -2,7 +2,6 @@ package lb
 
 import (
 	"bufio"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -16,9 +15,8 @@ import (
 
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
+	"github.com/hactl/hactl/test/must"
 )
-
-var errNotYet = errors.New("not yet")
 
 func files(fs ...*os.File) []*os.File { return fs }
 
@@ -56,13 +54,12 @@ func TestOneLogLineAStateChange(t *testing.T) {
 	ca, s := three(t)
 	log := &lines{}
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Logger: slog.New(slog.NewTextHandler(log, nil))})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[0].kill()
 	r.until("a", "ejected")
 	eventually(t, "ten more bad probes", func() bool { return r.backend("a").Probe.Failures > 10 })
 	s[0].start()
-	r.until("a", "ready")
+	r.untilReady("a")
 	asks := s[0].asks.Load()
 	eventually(t, "ten more good probes", func() bool { return s[0].asks.Load() > asks+10 })
 	for _, change := range []string{"from=starting to=ready", "from=ready to=ejected", "from=ejected to=ready"} {
@@ -90,8 +87,7 @@ func TestTroubleBringsAProbe(t *testing.T) {
 	t.Parallel()
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	s[0].kill()
 	eventually(t, "a to be ejected", func() bool {
 		r.names(1)
@@ -101,8 +97,7 @@ func TestTroubleBringsAProbe(t *testing.T) {
 	quickly := Config{Source: sourceOf(s[1], s[2]), Algorithm: "round-robin", Check: seldom(ca)}
 	quickly.Data.ReplayAfter = onlySilence
 	r = newRig(t, ca, quickly)
-	r.until("b", "ready")
-	r.until("c", "ready")
+	r.untilReady("b", "c")
 	s[2].ln.freeze()
 	defer s[2].ln.unfreeze()
 	eventually(t, "c to fail a probe", func() bool {
@@ -116,19 +111,18 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 	t.Parallel()
 	for name, handle := range map[string]func(*net.TCPConn){
 		"refused": nil,
-		"reset":   func(c *net.TCPConn) { _ = c.SetLinger(0); _ = c.Close() },
+		"reset":   func(c *net.TCPConn) { _ = c.SetLinger(0) },
 		"ended":   func(c *net.TCPConn) { _ = c.Close() },
-		"silent":  func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c); _ = c.Close() },
+		"silent":  func(c *net.TCPConn) { _, _ = io.Copy(io.Discard, c) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := Config{
-				Source:    Static([]Backend{{Name: "bad", Address: badServer(t, handle)}, {Name: "good", Address: echoServer(t)}}),
+				Source:    Static([]Backend{{Name: "bad", Address: tcpServer(t, handle)}, {Name: "good", Address: echoServer(t)}}),
 				Algorithm: "round-robin", Check: Check{Kind: CheckNone, Every: time.Hour}, ReplayPlain: true,
 			}
 			cfg.Data.ReplayAfter = onlySilence
 			r := newRig(t, nil, cfg)
-			r.until("bad", "ready")
-			r.until("good", "ready")
+			r.untilReady("bad", "good")
 			first := r.backend("bad").Probe.At
 			eventually(t, "a second probe", func() bool {
 				c, err := net.Dial("tcp", r.addr)
@@ -143,28 +137,15 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 	}
 }
 
-// badServer listens and calls handle for each connection. Without handle it refuses them.
-func badServer(t *testing.T, handle func(*net.TCPConn)) string {
+// tcpServer listens and calls handle for each connection. Without handle it refuses them.
+func tcpServer(t *testing.T, handle func(*net.TCPConn)) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	if handle == nil {
 		_ = ln.Close()
-		return ln.Addr().String()
+	} else {
+		serve(t, ln, func(c net.Conn) { handle(c.(*net.TCPConn)) })
 	}
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			wg.Go(func() { handle(c.(*net.TCPConn)) })
-		}
-	})
-	t.Cleanup(func() { _ = ln.Close(); wg.Wait() })
 	return ln.Addr().String()
 }
 
@@ -172,9 +153,7 @@ func badServer(t *testing.T, handle func(*net.TCPConn)) string {
 func TestProbesRunSideBySide(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...)})
-	for _, n := range []string{"a", "b", "c"} {
-		r.until(n, "ready")
-	}
+	r.untilReady("a", "b", "c")
 	s[0].ln.freeze()
 	defer s[0].ln.unfreeze()
 	b, c := s[1].asks.Load(), s[2].asks.Load()
@@ -190,7 +169,7 @@ func TestProbesRunSideBySide(t *testing.T) {
 func TestSuspectOnlyBringsAProbe(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: seldom(ca)})
-	r.until("a", "ready")
+	r.untilReady("a")
 	asks := s[0].asks.Load()
 	if err := r.Suspect("a"); err != nil {
 		t.Fatal(err)
@@ -224,8 +203,7 @@ func TestSlowStartAndBackOff(t *testing.T) {
 	}
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1])})
-	r.until("a", "ready")
-	r.until("b", "ready")
+	r.untilReady("a", "b")
 	for name, tc := range map[string]struct {
 		state pool.State
 		since time.Duration
@@ -261,12 +239,8 @@ func TestZoneIsPreferred(t *testing.T) {
 	r := newRig(t, ca, Config{Algorithm: pool.LocalFirst, Zone: "z1", SlowStart: -1, Source: Static([]Backend{
 		{Name: "a", Address: s[0].addr, Zone: "z1"}, {Name: "b", Address: s[1].addr, Zone: "z2"}, {Name: "c", Address: s[2].addr},
 	})})
-	for _, n := range []string{"a", "b", "c"} {
-		r.until(n, "ready")
-	}
-	if got := r.names(10); got["a"] != 10 {
-		t.Errorf("answers: %v", got)
-	}
+	r.untilReady("a", "b", "c")
+	r.answeredBy("a", 10)
 	s[0].kill()
 	if got := r.names(10); got["a"] != 0 { // even before a probe has noticed
 		t.Errorf("answers: %v", got)
@@ -274,9 +248,7 @@ func TestZoneIsPreferred(t *testing.T) {
 	r.until("a", "ejected")
 	s[0].start()
 	eventually(t, "a to be used again", func() bool { return r.backend("a").Usable })
-	if got := r.names(10); got["a"] != 10 {
-		t.Errorf("answers after its return: %v", got)
-	}
+	r.answeredBy("a", 10)
 }
 
 // overloadedForAWhile makes two backends silent at the same time. One of them sends something
@@ -285,17 +257,8 @@ func TestZoneIsPreferred(t *testing.T) {
 func overloadedForAWhile(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
-	r.until("a", "ready")
-	r.until("b", "ready")
-	old := map[string]*client{}
-	for range 2 {
-		c := r.client()
-		name, err := c.name()
-		if err != nil {
-			t.Fatal(err)
-		}
-		old[name] = c
-	}
+	r.untilReady("a", "b")
+	old := r.clientsByBackend(2)
 	eventually(t, "its last bytes to be old", func() bool { return time.Since(r.member("b").target.Heard()) > r.cfg.Check.Timeout })
 	a, b := r.member("a"), r.member("b")
 	says := func(m *member, answers ...pool.Answer) {
@@ -303,28 +266,22 @@ func overloadedForAWhile(t *testing.T) {
 			r.observed(m, probe.Result{Answer: x, Why: "as the test says", Took: 100 * time.Millisecond})
 		}
 	}
-	ticks := func() {
-		at := r.ticked.Load()
-		eventually(t, "a tick", func() bool { return r.ticked.Load() > at })
-	}
 	says(b, pool.Silent, pool.Silent)
-	ticks()
+	r.untilTick(0)
 	says(b, pool.NotReady)
 	says(a, pool.OK)
-	ticks()
+	r.untilTick(0)
 	if n := r.Status().Counts.Cut; n != 0 || r.backend("b").Connections != 1 {
 		t.Errorf("%d connections cut of a backend that has answered since", n)
 	}
 	says(b, pool.Silent, pool.Silent)
-	ticks()
+	r.untilTick(0)
 	if n := r.Status().Counts.Cut; n != 0 {
 		t.Errorf("%d connections cut, though nobody else has answered since", n)
 	}
 	says(a, pool.OK)
 	eventually(t, "it to be cut", func() bool { return r.Status().Counts.Cut == 1 })
-	if name, err := old["a"].name(); name != "a" || err != nil {
-		t.Errorf("the other one's client: %q %v", name, err)
-	}
+	r.sendTo(old["a"], "a")
 }
 
 // On an overloaded machine no backend seems to answer in time. So one that seems to hang is cut
@@ -363,30 +320,19 @@ func TestFamiliesAndHalfClose(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		t.Cleanup(func() { _ = ln.Close() })
 		name, address := at.network, ln.Addr().String()
 		if at.network == "unix" {
 			address = "unix:" + path
 		}
 		list = append(list, Backend{Name: name, Address: address})
-		go func() {
-			for {
-				c, err := ln.Accept()
-				if err != nil {
-					return
-				}
-				go func() { // answers after the client has closed its direction
-					data, _ := io.ReadAll(c)
-					fmt.Fprintf(c, "%s has read %d", name, len(data))
-					_ = c.Close()
-				}()
-			}
-		}()
+		serve(t, ln, func(c net.Conn) { // answers after the client has closed its direction
+			data, _ := io.ReadAll(c)
+			fmt.Fprintf(c, "%s has read %d", name, len(data))
+		})
 	}
 	for _, listen := range []string{"[::1]:0", ":0", "unix:" + filepath.Join(t.TempDir(), "front.sock")} {
 		r := newRig(t, nil, Config{Listeners: files(listener(t, listen)), Source: Static(list), Check: Check{Kind: CheckTCP}, Algorithm: "round-robin"})
-		r.until("unix", "ready")
-		r.until("tcp", "ready")
+		r.untilReady("unix", "tcp")
 		network, address := "tcp", r.addr
 		if p, ok := strings.CutPrefix(address, "unix:"); ok {
 			network, address = "unix", p

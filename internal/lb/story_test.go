@@ -55,7 +55,7 @@ func (s story) tell(t *testing.T) (got ending) {
 	for _, server := range servers {
 		eventually(t, "the only real probe", func() bool { return !r.backend(server.name).Probe.At.IsZero() })
 		r.observed(r.member(server.name), answers['.']) // each story begins with a good answer
-		r.until(server.name, "ready")
+		r.untilReady(server.name)
 		members = append(members, r.member(server.name))
 	}
 	eventually(t, "a connection to each", func() bool {
@@ -273,7 +273,7 @@ func TestLossyBackendIsAvoided(t *testing.T) {
 func TestALostPacketStartsTheSamplers(t *testing.T) {
 	ca, s := three(t)
 	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Check: seldom(ca)})
-	r.until("a", "ready")
+	r.untilReady("a")
 	r.observed(r.member("a"), answers['l'])
 	eventually(t, "pings to all", func() bool { return min(s[0].pings.Load(), s[1].pings.Load(), s[2].pings.Load()) > 2 })
 }

@@ -62,8 +62,7 @@ func TestVacateLeavesConnectionsToAStoppingAPIServer(t *testing.T) {
 	cfg.Check.Timeout, cfg.Data.ReplayAfter = 2*time.Second, 10*time.Second
 	cfg.Data.Virtual = []netip.AddrPort{netip.MustParseAddrPort(addressOf(t, socket))}
 	r := newRig(t, ca, cfg)
-	r.until("m1", "ready")
-	r.until("m2", "ready")
+	r.untilReady("m1", "m2")
 	connect := func() func(path string) {
 		c := r.client()
 		c.tr.ForceAttemptHTTP2, c.tr.MaxConnsPerHost = true, 0
