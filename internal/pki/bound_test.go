@@ -9,9 +9,7 @@ import (
 // Clients whose permissions come from RBAC are in system:masters until the bindings are known to
 // work, and again when RBAC is no longer used.
 func TestRightsComeFromTheBindings(t *testing.T) {
-	conf := t.TempDir()
-	s, _ := newStore(t, conf+"/pki")
-	mustEnsure(t, s, conf)
+	s, _, conf := master(t)
 	for _, c := range []struct {
 		bound          bool
 		admin, kubelet string
@@ -48,9 +46,7 @@ func TestRightsComeFromTheBindings(t *testing.T) {
 // to their name. From 1.36 on it does the opposite.
 func TestAnAdoptedAPIServerKeepsItsRightsAtTheKubelets(t *testing.T) {
 	for _, c := range []struct{ kubeadms, want []string }{{[]string{"kubeadm:cluster-admins"}, []string{orgSystemMasters}}, {nil, nil}} {
-		conf := t.TempDir()
-		s, _ := newStore(t, conf+"/pki")
-		mustEnsure(t, s, conf)
+		s, _, conf := master(t)
 		s.rbac = true
 		own := leaf{name: "apiserver-kubelet-client", ca: caKubernetes, usages: clientOnly, subject: pkix.Name{CommonName: KubeletClient, Organization: c.kubeadms}}
 		if _, err := s.ensureLeaf(own, true); err != nil {

@@ -44,8 +44,7 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			s, _ := newStore(t, t.TempDir())
-			mustEnsure(t, s, t.TempDir())
+			s, _ := fullStore(t)
 			c.harm(t, s)
 			before := tree(t, s.dir)
 			_, err := s.EnsureCAs()
@@ -61,8 +60,7 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 }
 
 func TestPublicKeyIsMadeAgain(t *testing.T) {
-	s, _ := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, _ := fullStore(t)
 	want := read(t, s.file("sa.pub"))
 	remove(t, s.file("sa.pub"))
 	if changes := mustEnsure(t, s, t.TempDir()); changes[0].File != s.file("sa.pub") || read(t, s.file("sa.pub")) != want {
@@ -71,8 +69,7 @@ func TestPublicKeyIsMadeAgain(t *testing.T) {
 }
 
 func TestClockBehindTheCA(t *testing.T) {
-	s, clk := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, clk := fullStore(t)
 	clk.t = start.Add(-time.Hour)
 	_, err := s.EnsureCAs()
 	if err == nil || !strings.Contains(err.Error(), "clock") {

@@ -5,6 +5,14 @@ import (
 	"testing"
 )
 
+// install writes the files of a stage.
+func install(t *testing.T, s *Store, stage map[string][]byte) {
+	t.Helper()
+	for name, data := range stage {
+		put(t, s.file(name), string(data))
+	}
+}
+
 func TestChangeServiceAccounts(t *testing.T) {
 	s := realStore(t)
 	old, err := s.TokenKey()
@@ -16,11 +24,7 @@ func TestChangeServiceAccounts(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, stage := range []map[string][]byte{stages.Now, stages.Trust, stages.Issue, stages.Alone} {
-		for name, data := range stage {
-			if err := s.write(s.file(name), data, 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
+		install(t, s, stage)
 		if _, err := s.EnsureCAs(); err != nil {
 			t.Errorf("stage %d is no whole set: %v", i, err)
 		}
@@ -45,19 +49,13 @@ func TestChangeCA(t *testing.T) {
 		// old one is dropped.
 		{"ca", []int{0, 2, 6, 3}},
 	} {
-		s, _ := newStore(t, t.TempDir())
-		conf := t.TempDir()
-		mustEnsure(t, s, conf)
+		s, _, conf := master(t)
 		stages, err := s.ChangeCA(ca.file)
 		if err != nil {
 			t.Fatal(err)
 		}
 		for i, stage := range []map[string][]byte{stages.Now, stages.Trust, stages.Issue, stages.Alone} {
-			for name, data := range stage {
-				if err := s.write(s.file(name), data, 0o600); err != nil {
-					t.Fatal(err)
-				}
-			}
+			install(t, s, stage)
 			if changes := mustEnsure(t, s, conf); len(changes) != ca.want[i] {
 				t.Errorf("%s, stage %d: %v, want %d", ca.file, i, changes, ca.want[i])
 			}
@@ -70,17 +68,12 @@ func TestChangeCA(t *testing.T) {
 
 // While clients learn the new Kubernetes CA, they still see a certificate from the old one.
 func TestTheAPIServerWaitsForItsClients(t *testing.T) {
-	s, _ := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, _ := fullStore(t)
 	stages, err := s.ChangeCA(caKubernetes)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for name, data := range stages.Issue {
-		if err := s.write(s.file(name), data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	install(t, s, stages.Issue)
 	old := read(t, s.file("apiserver.crt"))
 	for _, learned := range []bool{false, true, false} {
 		leaves := leavesOf("m1")

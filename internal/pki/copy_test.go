@@ -21,8 +21,7 @@ func copyCAs(src, dst *Store) ([]Change, error) {
 }
 
 func TestWriteCAs(t *testing.T) {
-	src, _ := newStore(t, t.TempDir())
-	mustEnsure(t, src, t.TempDir())
+	src, _ := fullStore(t)
 	dst, _ := newStore(t, t.TempDir()+"/pki")
 	changes, err := copyCAs(src, dst)
 	if err != nil || len(changes) != len(caFiles()) {
@@ -55,8 +54,7 @@ func TestWriteCAs(t *testing.T) {
 // EnsureCAs refuses a set that was copied only partly, because it would create a second CA.
 // Copying again completes it.
 func TestInterruptedCopy(t *testing.T) {
-	src, _ := newStore(t, t.TempDir())
-	mustEnsure(t, src, t.TempDir())
+	src, _ := fullStore(t)
 	set, err := src.ReadCAs()
 	if err != nil {
 		t.Fatal(err)
@@ -89,8 +87,7 @@ func TestInterruptedCopy(t *testing.T) {
 }
 
 func TestWriteCAsRefuses(t *testing.T) {
-	src, _ := newStore(t, t.TempDir())
-	mustEnsure(t, src, t.TempDir())
+	src, _ := fullStore(t)
 	whole, err := src.ReadCAs()
 	if err != nil {
 		t.Fatal(err)
@@ -126,8 +123,7 @@ func TestWriteCAsRefuses(t *testing.T) {
 		})
 	}
 	t.Run("over another cluster", func(t *testing.T) {
-		dst, _ := newStore(t, t.TempDir())
-		mustEnsure(t, dst, t.TempDir())
+		dst, _ := fullStore(t)
 		before := tree(t, dst.dir)
 		_, err := dst.WriteCAs(whole)
 		if exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "another cluster's") {

@@ -16,9 +16,7 @@ var errCut = errors.New("cut")
 // The power fails at each write in turn. The next run completes the set, and keeps what was
 // already written.
 func TestInterruptedAtEachWrite(t *testing.T) {
-	prepared := t.TempDir()
-	s, _ := newStore(t, filepath.Join(prepared, "pki"))
-	mustEnsure(t, s, prepared)
+	_, _, prepared := master(t)
 	scenarios := map[string]struct {
 		from string
 		at   time.Time

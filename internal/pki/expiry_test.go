@@ -11,9 +11,7 @@ import (
 )
 
 func TestCerts(t *testing.T) {
-	conf := t.TempDir()
-	s, clk := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, clk, conf := master(t)
 	confs := []string{filepath.Join(conf, "admin.conf"), filepath.Join(conf, "none.conf")}
 	list := func() map[string]Cert {
 		t.Helper()
@@ -79,9 +77,7 @@ func TestCerts(t *testing.T) {
 }
 
 func TestRenew(t *testing.T) {
-	conf := t.TempDir()
-	s, clk := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, clk, conf := master(t)
 	confs := []string{filepath.Join(conf, "admin.conf"), filepath.Join(conf, "scheduler.conf"), filepath.Join(conf, "none.conf")}
 	before := tree(t, conf)
 	clk.t = start.Add(2 * leafLifetime) // long expired: the machine was off
@@ -144,8 +140,7 @@ func TestRenew(t *testing.T) {
 // With the configuration, a renewal uses its names, and also creates missing or broken
 // certificates.
 func TestRenewFollowsTheConfiguration(t *testing.T) {
-	s, _ := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, _ := fullStore(t)
 	l := leavesOf("m1")
 	l.SANs = []string{"new.example.com"}
 	remove(t, s.file("etcd/peer.crt"))
@@ -199,15 +194,13 @@ func TestRenewRefuses(t *testing.T) {
 		{"a broken key", func(t *testing.T, s *Store) { put(t, s.file("apiserver.key"), "x") }, nil, "no PEM private key", exitcode.Failed},
 		{"no CA key", func(t *testing.T, s *Store) { remove(t, s.file("ca.key")) }, nil, "ca.key", exitcode.Refused},
 		{"of another cluster", func(t *testing.T, s *Store) {
-			o, _ := newStore(t, t.TempDir())
-			mustEnsure(t, o, t.TempDir())
+			o, _ := fullStore(t)
 			copyFile(t, o.file("apiserver.crt"), s.file("apiserver.crt"))
 		}, nil, "none of the CAs", exitcode.Refused},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			s, _ := newStore(t, t.TempDir())
-			mustEnsure(t, s, t.TempDir())
+			s, _ := fullStore(t)
 			c.harm(t, s)
 			if _, err := s.Renew(Renewal{Names: c.names}); err == nil || !strings.Contains(err.Error(), c.want) || exitcode.Of(err) != c.code {
 				t.Errorf("%v (%d), want %q (%d)", err, exitcode.Of(err), c.want, c.code)

@@ -58,16 +58,13 @@ func TestKubeconfigsAreWrittenAgain(t *testing.T) {
 		{"another server", func(*testing.T, *Store, *clock, string) {}, "https://k8s.example.com:443", "its server is " + server, 4},
 		{"expired", func(_ *testing.T, _ *Store, c *clock, _ string) { c.t = start.Add(leafLifetime + 1) }, server, "expired", 2},
 		{"a new CA beside the old", func(t *testing.T, s *Store, _ *clock, _ string) {
-			o, _ := newStore(t, t.TempDir())
-			mustEnsure(t, o, t.TempDir())
+			o, _ := fullStore(t)
 			put(t, s.file("ca.crt"), read(t, s.file("ca.crt"))+read(t, o.file("ca.crt")))
 		}, server, "it has another CA", 2},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			conf := t.TempDir()
-			s, clk := newStore(t, filepath.Join(conf, "pki"))
-			mustEnsure(t, s, conf)
+			s, clk, conf := master(t)
 			admin := filepath.Join(conf, "admin.conf")
 			c.harm(t, s, clk, admin)
 			changes, err := s.EnsureKubeconfigs(conf, c.server)
@@ -93,9 +90,7 @@ func TestKubeconfigsAreWrittenAgain(t *testing.T) {
 // kubeconfig. So the programs' kubeconfigs name files, even if an earlier version left the
 // certificate inside.
 func TestProgramsKubeconfigsNameFiles(t *testing.T) {
-	conf := t.TempDir()
-	s, _ := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, _, conf := master(t)
 	for _, u := range users {
 		path := filepath.Join(conf, u.file+".conf")
 		whole, err := ReadKubeconfig(path)
@@ -146,8 +141,7 @@ func TestReadKubeconfig(t *testing.T) {
 }
 
 func TestKubeconfigServerMustBeAURL(t *testing.T) {
-	s, _ := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, _ := fullStore(t)
 	for _, bad := range []string{"", "10.0.0.1:6443", "http://10.0.0.1:6443", "https://", ":"} {
 		if _, err := s.EnsureKubeconfigs(t.TempDir(), bad); err == nil {
 			t.Errorf("%q: no error", bad)

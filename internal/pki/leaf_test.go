@@ -31,8 +31,7 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 			copyFile(t, s.file("hactl/agent.crt"), s.file(name+".crt"))
 		}, "issued to CN=m1,O=hactl:masters", false},
 		{"of another CA", func(t *testing.T, s *Store, _ *clock) {
-			o, _ := newStore(t, t.TempDir())
-			mustEnsure(t, o, t.TempDir())
+			o, _ := fullStore(t)
 			copyFile(t, o.file(name+".key"), s.file(name+".key"))
 			copyFile(t, o.file(name+".crt"), s.file(name+".crt"))
 		}, "not signed by etcd/ca.crt", false},
@@ -42,9 +41,7 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			s, clk := newStore(t, t.TempDir())
-			conf := t.TempDir()
-			mustEnsure(t, s, conf)
+			s, clk := fullStore(t)
 			c.harm(t, s, clk)
 			changes, err := s.EnsureLeaves(leavesOf("m1"))
 			if err != nil {
@@ -75,8 +72,7 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 }
 
 func TestNewNamesAreIssued(t *testing.T) {
-	s, _ := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, _ := fullStore(t)
 	key := read(t, s.file("apiserver.key"))
 	l := leavesOf("m1")
 	l.Masters = append(l.Masters, Master{"m4", "10.0.0.4"})
@@ -95,8 +91,7 @@ func TestNewNamesAreIssued(t *testing.T) {
 // Each certificate is renewed at a different time, long before anybody is warned about its
 // expiry.
 func TestRenewalsAreSpread(t *testing.T) {
-	s, clk := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, clk := fullStore(t)
 	clk.t = start.Add(leafLifetime - DefaultRenewBefore*3/2 - time.Second)
 	if changes, err := s.EnsureLeaves(leavesOf("m1")); err != nil || len(changes) > 0 {
 		t.Fatalf("too early: %v, %v", changes, err)
@@ -122,8 +117,7 @@ func TestRenewalsAreSpread(t *testing.T) {
 
 // A certificate that expires together with its CA is not reissued repeatedly.
 func TestLeafAtTheEndOfItsCA(t *testing.T) {
-	s, clk := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, clk := fullStore(t)
 	clk.t = start.Add(caLifetime - 10*24*time.Hour)
 	if changes, err := s.EnsureLeaves(leavesOf("m1")); err != nil || len(changes) != len(leafNames) {
 		t.Fatalf("%v, %v", changes, err)

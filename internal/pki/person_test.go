@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"maps"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -13,9 +12,7 @@ import (
 )
 
 func TestIssuePerson(t *testing.T) {
-	dir := t.TempDir()
-	s, clock := newStore(t, filepath.Join(dir, "pki"))
-	mustEnsure(t, s, dir)
+	s, clock, dir := master(t)
 	before := tree(t, dir)
 	p, err := s.IssuePerson(Person{Name: "Ada Ö.", Groups: []string{"dev", "ops"}, TTL: 8 * time.Hour})
 	if err != nil {

@@ -76,6 +76,22 @@ func mustEnsure(t *testing.T, s *Store, conf string) []Change {
 	return changes
 }
 
+// master returns a complete Store, and the directory with its kubeconfigs, in which it is pki.
+func master(t *testing.T) (s *Store, c *clock, conf string) {
+	t.Helper()
+	conf = t.TempDir()
+	s, c = newStore(t, filepath.Join(conf, "pki"))
+	mustEnsure(t, s, conf)
+	return s, c, conf
+}
+
+// fullStore is master for tests that do not look at kubeconfigs.
+func fullStore(t *testing.T) (*Store, *clock) {
+	t.Helper()
+	s, c, _ := master(t)
+	return s, c
+}
+
 // tree reads every file below dir.
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
@@ -136,10 +152,7 @@ func TestEnsureMakesTheWholeSetOnce(t *testing.T) {
 }
 
 func TestModes(t *testing.T) {
-	conf := t.TempDir()
-	dir := filepath.Join(conf, "pki")
-	s, _ := newStore(t, dir)
-	mustEnsure(t, s, conf)
+	s, _, conf := master(t)
 	check := func() {
 		t.Helper()
 		err := filepath.WalkDir(conf, func(path string, d fs.DirEntry, err error) error {
@@ -169,7 +182,7 @@ func TestModes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := os.Chmod(filepath.Join(dir, "etcd"), 0o755); err != nil {
+	if err := os.Chmod(s.file("etcd"), 0o755); err != nil {
 		t.Fatal(err)
 	}
 	if changes := mustEnsure(t, s, conf); len(changes) > 0 {
@@ -179,9 +192,7 @@ func TestModes(t *testing.T) {
 }
 
 func TestContentOfTheCertificates(t *testing.T) {
-	conf := t.TempDir()
-	s, _ := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, _ := fullStore(t)
 	own := []string{"127.0.0.1", "::1", "10.0.0.1", "localhost", "m1"}
 	api := append([]string{"kubernetes", "kubernetes.default", "kubernetes.default.svc", "kubernetes.default.svc.cluster.local", "10.96.0.1",
 		"m2", "m3", "10.0.0.2", "10.0.0.3", "k8s.example.com", "192.0.2.7"}, own...)

@@ -8,8 +8,7 @@ import (
 )
 
 func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
-	s, clock := newStore(t, t.TempDir())
-	mustEnsure(t, s, t.TempDir())
+	s, clock := fullStore(t)
 	renewed := func(have Pair) (Pair, bool) {
 		t.Helper()
 		got, err := s.RenewServer("collector.example", have)
@@ -23,8 +22,7 @@ func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
 		t.Error("a new certificate is replaced")
 	}
 
-	other, _ := newStore(t, t.TempDir())
-	mustEnsure(t, other, t.TempDir())
+	other, _ := fullStore(t)
 	foreign, err := other.RenewServer("collector.example", Pair{})
 	reader, readerErr := s.RenewReader("collector.example", Pair{})
 	if err := errors.Join(err, readerErr); err != nil {

@@ -15,9 +15,7 @@ import (
 
 // Secrets lists exactly the files that contain keys.
 func TestSecretsAreAllThatHoldKeys(t *testing.T) {
-	conf := t.TempDir()
-	s, _ := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, _, conf := master(t)
 	if _, err := s.EnsureGossipKey(); err != nil {
 		t.Fatal(err)
 	}
@@ -48,9 +46,7 @@ func TestSecretsAreAllThatHoldKeys(t *testing.T) {
 // longer be hidden from running units.
 func moved(t *testing.T, write func(string, []byte, fs.FileMode) error) []string {
 	t.Helper()
-	conf := t.TempDir()
-	s, clk := newStore(t, filepath.Join(conf, "pki"))
-	mustEnsure(t, s, conf)
+	s, clk, conf := master(t)
 	before, text := map[string]os.FileInfo{}, tree(t, conf)
 	for name := range text {
 		fi, err := os.Stat(filepath.Join(conf, name))
@@ -94,11 +90,8 @@ func TestARenewedSecretStaysTheSameFile(t *testing.T) {
 // A power cut leaves half of the new text and half of the old one. The next run replaces the
 // file.
 func TestAHalfWrittenSecretIsReplaced(t *testing.T) {
-	conf, other := t.TempDir(), t.TempDir()
-	s, _ := newStore(t, filepath.Join(conf, "pki"))
-	o, _ := newStore(t, filepath.Join(other, "pki"))
-	mustEnsure(t, s, conf)
-	mustEnsure(t, o, other)
+	s, _, conf := master(t)
+	_, _, other := master(t)
 	for _, x := range Secrets("pki", ".") {
 		if x.Path == "pki/"+ownDir || slices.Contains(caFiles(), strings.TrimPrefix(x.Path, "pki/")) {
 			continue

@@ -10,23 +10,15 @@ import (
 	"encoding/pem"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestCheckSuccession(t *testing.T) {
-	ok := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	rotation := func() (*Store, Stages) {
-		s, err := New(Config{Dir: t.TempDir(), Cluster: "prod"})
-		ok(err)
-		_, err = s.EnsureCAs()
-		ok(err)
-		stages, err := s.ChangeCA("ca")
-		ok(err)
-		return s, stages
+		s := must.Get(New(Config{Dir: t.TempDir(), Cluster: "prod"}))(t)
+		must.Get(s.EnsureCAs())(t)
+		return s, must.Get(s.ChangeCA("ca"))(t)
 	}
 	store, ours := rotation()
 	_, theirs := rotation()
@@ -34,20 +26,14 @@ func TestCheckSuccession(t *testing.T) {
 
 	// Anybody can copy the endorsement into a certificate with another key, or the key as well into
 	// one that the key has not signed.
-	genuine, err := parseCerts(next)
-	ok(err)
-	key, err := newKey()
-	ok(err)
-	copied, err := store.selfSign(key, "kubernetes", genuine[0].URIs...)
-	ok(err)
+	genuine := must.Get(parseCerts(next))(t)
+	key := must.Get(newKey())(t)
+	copied := must.Get(store.selfSign(key, "kubernetes", genuine[0].URIs...))(t)
 	template := &x509.Certificate{SerialNumber: genuine[0].SerialNumber, URIs: genuine[0].URIs, IsCA: true, BasicConstraintsValid: true}
-	unsigned, err := x509.CreateCertificate(rand.Reader, template, template, genuine[0].PublicKey, key)
-	ok(err)
+	unsigned := must.Get(x509.CreateCertificate(rand.Reader, template, template, genuine[0].PublicKey, key))(t)
 
-	oldKey, err := parseKey(ours.Now["ca.key"])
-	ok(err)
-	extended, err := store.selfSign(oldKey, "kubernetes")
-	ok(err)
+	oldKey := must.Get(parseKey(ours.Now["ca.key"]))(t)
+	extended := must.Get(store.selfSign(oldKey, "kubernetes"))(t)
 	if !Related(both, next) || !Related(both, old) || Related(slices.Concat(old, theirs.Now["ca.crt"]), both) {
 		t.Error("only the CAs of a rotation are related")
 	}
@@ -104,17 +90,12 @@ func TestCheckSuccession(t *testing.T) {
 	}
 
 	// Users bring their own CAs, and kubeadm's have RSA keys.
-	rsaKey, err := rsa.GenerateKey(rand.Reader, 2048)
-	ok(err)
-	_, edKey, err := ed25519.GenerateKey(rand.Reader)
-	ok(err)
+	rsaKey := must.Get(rsa.GenerateKey(rand.Reader, 2048))(t)
+	edKey := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	for _, own := range []crypto.Signer{rsaKey, edKey} {
-		ca, err := store.selfSign(own, "own")
-		ok(err)
-		endorsement, err := endorse(own, key.Public())
-		ok(err)
-		successor, err := store.selfSign(key, "kubernetes", endorsement)
-		ok(err)
+		ca := must.Get(store.selfSign(own, "own"))(t)
+		endorsement := must.Get(endorse(own, key.Public()))(t)
+		successor := must.Get(store.selfSign(key, "kubernetes", endorsement))(t)
 		if err := CheckSuccession(encodeCert(ca), encodeCert(successor)); err != nil {
 			t.Errorf("%T: %v", own, err)
 		}

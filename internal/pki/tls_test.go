@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // realStore is a set with the current time, for handshakes.
@@ -66,15 +68,6 @@ func shake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionState, 
 	return conn.ConnectionState(), serverErr, clientErr
 }
 
-func mustTLS(t *testing.T, f func(Files) (*tls.Config, error), files Files) *tls.Config {
-	t.Helper()
-	cfg, err := f(files)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return cfg
-}
-
 func TestWhichCertificatesAreAccepted(t *testing.T) {
 	s, other := realStore(t), realStore(t)
 	masters := func(f Files) Files { f.Organization = OrgMasters; f.ServerName = "m1"; return f }
@@ -109,7 +102,7 @@ func TestWhichCertificatesAreAccepted(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			seen, serverErr, clientErr := shake(t, mustTLS(t, ServerTLS, c.server), mustTLS(t, ClientTLS, c.client))
+			seen, serverErr, clientErr := shake(t, must.Get(ServerTLS(c.server))(t), must.Get(ClientTLS(c.client))(t))
 			if c.serverSays == "" {
 				if serverErr != nil || clientErr != nil || seen.Version < tls.VersionTLS12 {
 					t.Fatalf("server %v, client %v, version %x", serverErr, clientErr, seen.Version)
@@ -125,16 +118,16 @@ func TestWhichCertificatesAreAccepted(t *testing.T) {
 		})
 	}
 	t.Run("the refusal can be told", func(t *testing.T) {
-		_, serverErr, _ := shake(t, mustTLS(t, ServerTLS, agent), mustTLS(t, ClientTLS, named(s.files("etcd/healthcheck-client", "etcd/ca"), "m1")))
+		_, serverErr, _ := shake(t, must.Get(ServerTLS(agent))(t), must.Get(ClientTLS(named(s.files("etcd/healthcheck-client", "etcd/ca"), "m1")))(t))
 		var peer *PeerError
 		if !errors.As(serverErr, &peer) || peer.Want != OrgMasters || peer.Subject != "CN=hactl-etcd-client" {
 			t.Errorf("%#v", serverErr)
 		}
 	})
 	t.Run("old TLS", func(t *testing.T) {
-		old := mustTLS(t, ClientTLS, agent)
+		old := must.Get(ClientTLS(agent))(t)
 		old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
-		if _, serverErr, _ := shake(t, mustTLS(t, ServerTLS, agent), old); serverErr == nil {
+		if _, serverErr, _ := shake(t, must.Get(ServerTLS(agent))(t), old); serverErr == nil {
 			t.Error("TLS 1.1 was accepted")
 		}
 	})
@@ -144,7 +137,7 @@ func TestRenewedCertificatesAreUsedWithoutRestart(t *testing.T) {
 	s := realStore(t)
 	f := s.files("hactl/agent", "etcd/ca")
 	f.Organization, f.ServerName = OrgMasters, "m1"
-	server, client := mustTLS(t, ServerTLS, f), mustTLS(t, ClientTLS, f)
+	server, client := must.Get(ServerTLS(f))(t), must.Get(ClientTLS(f))(t)
 	serials := func() (serverSerial, clientSerial string) {
 		t.Helper()
 		var fromClient string
@@ -201,8 +194,8 @@ func TestRenewedCertificatesAreUsedWithoutRestart(t *testing.T) {
 func TestServerTakesANewCA(t *testing.T) {
 	s, other := realStore(t), realStore(t)
 	f := s.files("hactl/agent", "etcd/ca")
-	server := mustTLS(t, ServerTLS, f)
-	client := mustTLS(t, ClientTLS, Files{Cert: other.file("hactl/admin.crt"), Key: other.file("hactl/admin.key"), CA: f.CA, ServerName: "m1"})
+	server := must.Get(ServerTLS(f))(t)
+	client := must.Get(ClientTLS(Files{Cert: other.file("hactl/admin.crt"), Key: other.file("hactl/admin.key"), CA: f.CA, ServerName: "m1"}))(t)
 	if _, serverErr, _ := shake(t, server, client); serverErr == nil {
 		t.Fatal("accepted before its CA was added")
 	}
@@ -219,11 +212,11 @@ func TestHTTP2(t *testing.T) {
 	f := s.files("hactl/agent", "etcd/ca")
 	f.Organization = OrgMasters
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.Proto) }))
-	srv.TLS = mustTLS(t, ServerTLS, f)
+	srv.TLS = must.Get(ServerTLS(f))(t)
 	srv.EnableHTTP2 = true
 	srv.StartTLS()
 	defer srv.Close()
-	tr := &http.Transport{TLSClientConfig: mustTLS(t, ClientTLS, f), ForceAttemptHTTP2: true}
+	tr := &http.Transport{TLSClientConfig: must.Get(ClientTLS(f))(t), ForceAttemptHTTP2: true}
 	defer tr.CloseIdleConnections()
 	resp, err := (&http.Client{Transport: tr}).Get(srv.URL)
 	if err != nil {

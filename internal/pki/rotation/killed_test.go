@@ -78,9 +78,7 @@ func TestTheCommandIsKilledAtEachStep(t *testing.T) {
 	for wasKilled := true; wasKilled; {
 		killAt++
 		c := clusterOf(t, client, fmt.Sprint("command", killAt), "m1", "m2")
-		for _, name := range c.names {
-			c.agent(name)
-		}
+		c.agents(c.names...)
 		var said []string
 		var err error
 		wasKilled = (&process{killAt: killAt}).run(client, func(own *clientv3.Client) { said, err = c.rotateIn(t.Context(), c.storeOf(own)) })
@@ -104,7 +102,7 @@ func TestAnAgentIsKilledAtEachStep(t *testing.T) {
 	for wasKilled := true; wasKilled; {
 		killAt++
 		c := clusterOf(t, client, fmt.Sprint("agent", killAt), "m1", "m2")
-		c.agent("m1")
+		c.agents("m1")
 		ctx, stop := context.WithCancel(t.Context())
 		var agent sync.WaitGroup
 		agent.Go(func() {

@@ -11,7 +11,7 @@ import (
 // keeps both without being told again.
 func TestOverlapPausesBeforeAndAfterIssue(t *testing.T) {
 	c := newCluster(t, "m1")
-	c.agent("m1")
+	c.agents("m1")
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	first := Begin(before, trust, issue, alone)

@@ -58,13 +58,16 @@ func (c *cluster) storeOf(client *clientv3.Client) *Store {
 	return s
 }
 
-// agent runs a master's agent until the test ends.
-func (c *cluster) agent(name string) {
-	store := c.store()
-	ctx, stop := context.WithCancel(context.Background())
+// agents runs the agents of these masters until the test ends.
+func (c *cluster) agents(names ...string) {
 	var done sync.WaitGroup
-	done.Go(func() { store.Follow(ctx, name, func(_ context.Context, o Spec) error { return c.install(name, o) }) })
-	c.t.Cleanup(func() { stop(); done.Wait() })
+	for _, name := range names {
+		store := c.store()
+		done.Go(func() {
+			store.Follow(c.t.Context(), name, func(_ context.Context, o Spec) error { return c.install(name, o) })
+		})
+	}
+	c.t.Cleanup(done.Wait)
 }
 
 func (c *cluster) install(name string, o Spec) error {
@@ -89,6 +92,16 @@ func (c *cluster) install(name string, o Spec) error {
 // Renew; later calls return that nothing is left.
 func (c *cluster) rotate(ctx context.Context, left ...string) ([]string, error) {
 	return c.rotateIn(ctx, c.store(), left...)
+}
+
+// begin runs the command in the background, and returns a channel for its result.
+func (c *cluster) begin(ctx context.Context) <-chan error {
+	ended := make(chan error, 1)
+	go func() {
+		_, err := c.rotate(ctx)
+		ended <- err
+	}()
+	return ended
 }
 
 func (c *cluster) rotateIn(ctx context.Context, store *Store, left ...string) ([]string, error) {
@@ -136,9 +149,7 @@ func (c *cluster) want(files string) {
 
 func TestRun(t *testing.T) {
 	c := newCluster(t, "m1", "m2", "m3")
-	for _, name := range c.names {
-		c.agent(name)
-	}
+	c.agents(c.names...)
 	said, err := c.rotate(t.Context(), "two Secrets", "error: a webhook is down")
 	if err != nil {
 		t.Fatal(err, said)
@@ -168,15 +179,9 @@ func TestRun(t *testing.T) {
 func TestInterruptedCommand(t *testing.T) {
 	c := newCluster(t, "m1", "m2")
 	c.stuck = "m2"
-	for _, name := range c.names {
-		c.agent(name)
-	}
+	c.agents(c.names...)
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() {
-		_, err := c.rotate(ctx)
-		ended <- err
-	}()
+	ended := c.begin(ctx)
 	testwait.For(t, "m2 to be stuck", patience, func() error {
 		if said := c.heard(); len(said) == 0 || !strings.Contains(said[len(said)-1], "m2: stuck") {
 			return fmt.Errorf("it said %q", said)
@@ -200,11 +205,7 @@ func TestInterruptedCommand(t *testing.T) {
 // A second command takes over, and the first one ends with an error that says so.
 func TestTwoCommands(t *testing.T) {
 	c := newCluster(t, "m1")
-	ended := make(chan error, 1)
-	go func() {
-		_, err := c.rotate(t.Context())
-		ended <- err
-	}()
+	ended := c.begin(t.Context())
 	testwait.For(t, "the first command's order", patience, func() error {
 		o, err := c.store().Get(t.Context())
 		if o == nil {
@@ -212,15 +213,11 @@ func TestTwoCommands(t *testing.T) {
 		}
 		return nil
 	})
-	second := make(chan error, 1)
-	go func() {
-		_, err := c.rotate(t.Context())
-		second <- err
-	}()
+	second := c.begin(t.Context())
 	if err := <-ended; !errors.Is(err, ErrTakenOver) {
 		t.Errorf("the first one: %v", err)
 	}
-	c.agent("m1")
+	c.agents("m1")
 	if err := <-second; err != nil {
 		t.Errorf("the second one: %v", err)
 	}
@@ -231,9 +228,7 @@ func TestTwoCommands(t *testing.T) {
 func TestFileChangedByHand(t *testing.T) {
 	c := newCluster(t, "m1", "m2")
 	c.files["m2"] = "mine"
-	for _, name := range c.names {
-		c.agent(name)
-	}
+	c.agents(c.names...)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 	defer cancel()
 	if _, err := c.rotate(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "m2: keys: "+ErrEdited.Error()) {

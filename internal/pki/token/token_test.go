@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -23,17 +24,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 var gossipKey = bytes.Repeat([]byte{7}, 32)
 
-func testSealer(tb testing.TB, key []byte, cluster string) sealer {
-	tb.Helper()
-	s, err := newSealer(key, cluster)
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return s
-}
-
 func TestSeal(t *testing.T) {
-	s := testSealer(t, gossipKey, "prod")
+	s := must.Get(newSealer(gossipKey, "prod"))(t)
 	o := Spec{Token: pki.NewToken(time.Time{}), At: time.Unix(1800000000, 0).UTC(), By: "the-first-master"}
 	value, err := s.seal(o)
 	if err != nil {
@@ -48,18 +40,18 @@ func TestSeal(t *testing.T) {
 	if again, err := s.seal(o); err != nil || bytes.Equal(again, value) {
 		t.Error("sealed twice, it looks the same: the nonce is used again")
 	}
-	if got, err := s.open(must(s.seal(Spec{By: "m2"}))); err != nil || !got.Revoked() {
+	if got, err := s.open(must.Get(s.seal(Spec{By: "m2"}))(t)); err != nil || !got.Revoked() {
 		t.Errorf("a revocation: %+v, %v", got, err)
 	}
 	for name, other := range map[string]sealer{
-		"another gossip key": testSealer(t, bytes.Repeat([]byte{8}, 32), "prod"),
-		"another cluster":    testSealer(t, gossipKey, "test"),
+		"another gossip key": must.Get(newSealer(bytes.Repeat([]byte{8}, 32), "prod"))(t),
+		"another cluster":    must.Get(newSealer(gossipKey, "test"))(t),
 	} {
 		if _, err := other.open(value); !errors.Is(err, ErrSealed) {
 			t.Errorf("opened with %s: %v", name, err)
 		}
 	}
-	if _, err := s.open(must(s.seal(Spec{Token: "a password"}))); !errors.Is(err, pki.ErrToken) {
+	if _, err := s.open(must.Get(s.seal(Spec{Token: "a password"}))(t)); !errors.Is(err, pki.ErrToken) {
 		t.Errorf("a token of somebody's own: %v", err)
 	}
 	if _, err := s.open([]byte(`{"v":2}`)); !errors.Is(err, ErrSealed) || !strings.Contains(err.Error(), "version 2") {
@@ -70,16 +62,9 @@ func TestSeal(t *testing.T) {
 	}
 }
 
-func must(b []byte, err error) []byte {
-	if err != nil {
-		panic(err)
-	}
-	return b
-}
-
 func FuzzOpen(f *testing.F) {
-	s := testSealer(f, gossipKey, "prod")
-	value := must(s.seal(Spec{By: "m1"}))
+	s := must.Get(newSealer(gossipKey, "prod"))(f)
+	value := must.Get(s.seal(Spec{By: "m1"}))(f)
 	f.Add(value)
 	f.Add([]byte(`{"v":1,"nonce":"AAAA","text":"AAAA"}`))
 	f.Add([]byte(`{"v":1,"nonce":"AAAAAAAAAAAAAAAA"}`))
