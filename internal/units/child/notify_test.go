@@ -17,15 +17,14 @@ import (
 )
 
 func TestParseMessage(t *testing.T) {
-	str := func(s string) *string { return &s }
 	for in, want := range map[string]message{
 		"":                                {},
 		"READY=1":                         {ready: true},
 		"READY=0":                         {},
 		"READY=1\nREADY=0":                {ready: true},
-		"READY=1\nSTATUS=serving a=b\n":   {ready: true, status: str("serving a=b")},
-		"STATUS=":                         {status: str("")},
-		"STATUS=\xff":                     {status: str("?")},
+		"READY=1\nSTATUS=serving a=b\n":   {ready: true, status: new("serving a=b")},
+		"STATUS=":                         {status: new("")},
+		"STATUS=\xff":                     {status: new("?")},
 		"WATCHDOG=1":                      {ping: true},
 		"WATCHDOG=trigger":                {trigger: true},
 		"WATCHDOG_USEC=2000000":           {watchdog: 2 * time.Second},

@@ -28,15 +28,21 @@ func stateOf(t *testing.T, s *Supervisor, name string) units.State {
 	return state
 }
 
+// awaitState waits until ok accepts the state of a unit.
+func awaitState(t *testing.T, s *Supervisor, name, what string, ok func(units.State) bool) {
+	t.Helper()
+	testwait.For(t, name+": "+what, unitstest.Limit, func() error {
+		if st := stateOf(t, s, name); !ok(st) {
+			return fmt.Errorf("state %+v", st)
+		}
+		return nil
+	})
+}
+
 func awaitActive(t *testing.T, s *Supervisor, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		testwait.For(t, name+" active", unitstest.Limit, func() error {
-			if st := stateOf(t, s, name); st.Active != units.Active {
-				return fmt.Errorf("state %+v", st)
-			}
-			return nil
-		})
+		awaitState(t, s, name, "active", func(st units.State) bool { return st.Active == units.Active })
 	}
 }
 
@@ -113,18 +119,8 @@ func TestBackOffGrowsAndProgramMayAppearLater(t *testing.T) {
 	if err == nil || !strings.Contains(err.Error(), "/nonexistent/program") {
 		t.Errorf("Start = %v, want the program's name", err)
 	}
-	testwait.For(t, "many tries", unitstest.Limit, func() error {
-		if st := stateOf(t, s, "u"); st.Restarts < 8 || !strings.Contains(st.LastExit, "no such file") {
-			return fmt.Errorf("state %+v", st)
-		}
-		return nil
-	})
-	testwait.For(t, "the longest pause told", unitstest.Limit, func() error {
-		if st := stateOf(t, s, "u"); !strings.Contains(st.Status, "restarts in 20ms") {
-			return fmt.Errorf("status %q", st.Status)
-		}
-		return nil
-	})
+	awaitState(t, s, "u", "many tries", func(st units.State) bool { return st.Restarts >= 8 && strings.Contains(st.LastExit, "no such file") })
+	awaitState(t, s, "u", "the longest pause told", func(st units.State) bool { return strings.Contains(st.Status, "restarts in 20ms") })
 }
 
 func TestStartTimeout(t *testing.T) {
@@ -144,12 +140,7 @@ func TestStopDuringStartEndsIt(t *testing.T) {
 	}
 	result := make(chan error, 1)
 	go func() { result <- s.Start(context.Background(), "u") }()
-	testwait.For(t, "its process", unitstest.Limit, func() error {
-		if stateOf(t, s, "u").MainPID == 0 {
-			return errors.New("none")
-		}
-		return nil
-	})
+	awaitState(t, s, "u", "its process", func(st units.State) bool { return st.MainPID != 0 })
 	if err := s.Stop(t.Context(), "u"); err != nil {
 		t.Fatal(err)
 	}
@@ -189,12 +180,7 @@ func TestRestartGoesOnWithoutItsCaller(t *testing.T) {
 	if err := s.Restart(ctx, "u", false); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Restart = %v, want a deadline", err)
 	}
-	testwait.For(t, "u active again", unitstest.Limit, func() error {
-		if st := stateOf(t, s, "u"); st.Active != units.Active || st.MainPID == pid || st.Restarts != 1 {
-			return fmt.Errorf("state %+v", st)
-		}
-		return nil
-	})
+	awaitState(t, s, "u", "active again", func(st units.State) bool { return st.Active == units.Active && st.MainPID != pid && st.Restarts == 1 })
 }
 
 func TestLogsAndRotates(t *testing.T) {
@@ -348,15 +334,10 @@ func TestUnitsDieWithTheirSupervisor(t *testing.T) {
 		t.Errorf("Units = %v, want ErrUnreachable", err)
 	}
 	// The next supervisor can start, whatever the killed one has left.
-	s, err := New(Config{Socket: socket, NotifySocket: socket + ".n"})
-	if err != nil {
+	s, result := running(t, Config{Socket: socket, NotifySocket: socket + ".n"})
+	if err := s.Shutdown(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	result := make(chan error, 1)
-	go func() { result <- s.Run(ctx) }()
-	awaitOpen(t, socket)
-	cancel()
 	if err := <-result; err != nil {
 		t.Errorf("Run = %v", err)
 	}

@@ -1,7 +1,6 @@
 package process
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"os"
@@ -67,17 +66,8 @@ func TestFuse(t *testing.T) {
 	} {
 		t.Run(how, func(t *testing.T) {
 			t.Parallel()
-			r, w, err := os.Pipe()
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer r.Close()
-			p, err := Start(Config{Path: os.Args[0], Args: []string{how}, Env: append(os.Environ(), roleEnv+"=fused"), Stdout: w})
-			_ = w.Close()
-			if err != nil {
-				t.Fatal(err)
-			}
-			said, err := io.ReadAll(bufio.NewReader(r))
+			p, out := start(t, Config{Path: os.Args[0], Args: []string{how}, Env: role("fused")})
+			said, err := io.ReadAll(out)
 			if end := p.Wait(); err != nil || string(said) != want.said || end.Signal != want.signal {
 				t.Errorf("said %q, ended by %v (%v), want %q and %v", said, end, err, want.said, want.signal)
 			}

@@ -24,40 +24,37 @@ import (
 const roleEnv = "PROCESS_TEST_ROLE"
 
 func TestMain(m *testing.M) {
-	switch role := os.Getenv(roleEnv); role {
+	var err error
+	switch os.Getenv(roleEnv) {
 	case "":
 		goleak.VerifyTestMain(m)
-	case "parent": // starts os.Args[1:], prints its PID, and waits to be killed
-		p, err := Start(Config{Path: os.Args[1], Args: os.Args[2:], Stdout: os.Stdout})
-		if err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
-		fmt.Println(p.PID())
-		select {}
+	case "parent":
+		err = parent()
 	case "fused":
-		if err := fused(os.Args[1]); err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
+		err = fused(os.Args[1])
 	case "concealer":
-		if err := concealer(); err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
+		err = concealer()
 	case "leaderless":
 		endFirstThread()
 	case "suspender":
-		if err := suspender(); err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
+		err = suspender()
 	case "reaper": // a subreaper that kills what its shell has left behind
-		if err := reaper(); err != nil {
-			fmt.Println(err)
-			os.Exit(1)
-		}
+		err = reaper()
 	}
+	if err != nil {
+		fmt.Println(err)
+		os.Exit(1)
+	}
+}
+
+// parent starts os.Args[1:], prints its PID, and waits to be killed.
+func parent() error {
+	p, err := Start(Config{Path: os.Args[1], Args: os.Args[2:], Stdout: os.Stdout})
+	if err != nil {
+		return err
+	}
+	fmt.Println(p.PID())
+	select {}
 }
 
 func reaper() error {

@@ -11,11 +11,7 @@ import (
 
 func TestStarted(t *testing.T) {
 	before := time.Now().Add(-tick)
-	p, err := Start(Config{Path: "/bin/sleep", Args: []string{"60"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = p.Kill() }()
+	p, _ := start(t, Config{Path: "/bin/sleep", Args: []string{"60"}})
 	at, err := Started(p.PID())
 	if err != nil || at.Before(before) || at.After(time.Now()) {
 		t.Errorf("%v, %v; it began after %v", at, err, before)
@@ -33,11 +29,7 @@ func TestChildStarted(t *testing.T) {
 	defer w.Close()
 	defer r.Close()
 	before := time.Now().Add(-tick)
-	p, err := Start(Config{Path: "/bin/sh", Args: []string{"-c", "read x; sleep 60; :"}, Stdin: r})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = p.Kill(); p.Wait() }()
+	p, _ := start(t, Config{Path: "/bin/sh", Args: []string{"-c", "read x; sleep 60; :"}, Stdin: r})
 	if began, err := ChildStarted(p.PID()); err != nil || !began.IsZero() {
 		t.Errorf("without a child: %v, %v", began, err)
 	}

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 )
@@ -40,17 +39,7 @@ func TestDropInBinds(t *testing.T) {
 		"kills nothing":    {"o.service", "none", []string{"KillMode=control-group\n"}, []string{"none\n"}},
 		"no owner":         {"", "control-group", []string{"AssertPathExists="}, []string{"BindsTo"}},
 	} {
-		got := dropIn(target, c.own, c.mode, 2500*time.Millisecond)
-		for _, w := range c.want {
-			if !strings.Contains(got, w) {
-				t.Errorf("%s: no %q in\n%s", name, w, got)
-			}
-		}
-		for _, r := range c.refuse {
-			if strings.Contains(got, r) {
-				t.Errorf("%s: %q in\n%s", name, r, got)
-			}
-		}
+		checkParts(t, name, dropIn(target, c.own, c.mode, 2500*time.Millisecond), c.want, c.refuse)
 	}
 }
 

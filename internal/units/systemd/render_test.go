@@ -90,16 +90,12 @@ func TestGolden(t *testing.T) {
 	golden(t, "hactl-lb.socket", b)
 }
 
-// needAnalyzer stops the test if systemd cannot check the units.
-func needAnalyzer(t *testing.T) {
+// analyze runs systemd-analyze. It stops the test if systemd cannot check the units.
+func analyze(t *testing.T, args ...string) ([]byte, string, error) {
 	t.Helper()
 	if _, err := exec.LookPath("systemd-analyze"); err != nil {
 		t.Fatalf("%v: whether systemd takes the units cannot be checked; apt-get install systemd", err)
 	}
-}
-
-func analyze(t *testing.T, args ...string) ([]byte, string, error) {
-	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "systemd-analyze", args...)
@@ -133,7 +129,6 @@ func write(t *testing.T) (dir string, files []string) {
 }
 
 func TestSystemdAcceptsTheUnits(t *testing.T) {
-	needAnalyzer(t)
 	dir, files := write(t)
 	_, errOut, err := analyze(t, append([]string{"verify", "--man=no", "--recursive-errors=no"}, files...)...)
 	for l := range strings.Lines(errOut) {
@@ -148,7 +143,6 @@ func TestSystemdAcceptsTheUnits(t *testing.T) {
 
 // systemd must detect an error, or the test above proves nothing.
 func TestSystemdNoticesAFault(t *testing.T) {
-	needAnalyzer(t)
 	f := filepath.Join(t.TempDir(), "bad.service")
 	if err := os.WriteFile(f, []byte("[Service]\nExecStart=relative\nProtectSystm=strict\n"), 0o644); err != nil {
 		t.Fatal(err)
@@ -159,7 +153,6 @@ func TestSystemdNoticesAFault(t *testing.T) {
 }
 
 func TestExposureIsLow(t *testing.T) {
-	needAnalyzer(t)
 	_, files := write(t)
 	for _, f := range files {
 		if !strings.HasSuffix(f, ".service") {
@@ -184,7 +177,6 @@ func TestExposureIsLow(t *testing.T) {
 // The unit for podmaster without hactl is well confined, although it allows a user's program what
 // most programs need.
 func TestShippedUnitIsTight(t *testing.T) {
-	needAnalyzer(t)
 	text, err := os.ReadFile("../../../deploy/systemd/podmaster@.service")
 	if err != nil {
 		t.Fatal(err)
@@ -263,10 +255,21 @@ func TestWhichUnitsReachSystemdAndContainers(t *testing.T) {
 }
 
 // hiddenBy lists the paths that a unit file hides.
-func hiddenBy(text []byte) []string {
-	_, line, _ := strings.Cut(string(text), "InaccessiblePaths=")
-	line, _, _ = strings.Cut(line, "\n")
-	return strings.Fields(strings.ReplaceAll(line, "-/", "/"))
+func hiddenBy(text []byte) []string { return setting(text, "InaccessiblePaths") }
+
+// checkParts checks that a file contains each of has, and none of lacks.
+func checkParts(t *testing.T, name, text string, has, lacks []string) {
+	t.Helper()
+	for _, part := range has {
+		if !strings.Contains(text, part) {
+			t.Errorf("%s: %q is missing:\n%s", name, part, text)
+		}
+	}
+	for _, part := range lacks {
+		if strings.Contains(text, part) {
+			t.Errorf("%s: %q is there:\n%s", name, part, text)
+		}
+	}
 }
 
 func badLines(b []byte) string {
@@ -340,16 +343,7 @@ func TestRenderVariants(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		for _, s := range c.has {
-			if !strings.Contains(string(b), s) {
-				t.Errorf("%s: %q is missing:\n%s", name, s, b)
-			}
-		}
-		for _, s := range c.lack {
-			if strings.Contains(string(b), s) {
-				t.Errorf("%s: %q is there:\n%s", name, s, b)
-			}
-		}
+		checkParts(t, name, string(b), c.has, c.lack)
 	}
 }
 

@@ -1,7 +1,6 @@
 package systemd
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -14,16 +13,8 @@ func TestRenderTimer(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, want := range []string{"# Rendered by hactl", "\nType=oneshot\n", "\nExecStart=/usr/bin/hactl config fetch\n", "\nTimeoutStartSec=60\n", "\nReadWritePaths=-/etc/hactl\n", "\nNoNewPrivileges=yes\n", "\nSyslogLevel=notice\nLogLevelMax=notice\n"} {
-		if !strings.Contains(string(service), want) {
-			t.Errorf("the service has no %q:\n%s", want, service)
-		}
-	}
-	for _, want := range []string{"# Rendered by hactl", "\nOnActiveSec=30\n", "\nOnUnitInactiveSec=300\n", "\nWantedBy=timers.target\n"} {
-		if !strings.Contains(string(timer), want) {
-			t.Errorf("the timer has no %q:\n%s", want, timer)
-		}
-	}
+	checkParts(t, "the service", string(service), []string{"# Rendered by hactl", "\nType=oneshot\n", "\nExecStart=/usr/bin/hactl config fetch\n", "\nTimeoutStartSec=60\n", "\nReadWritePaths=-/etc/hactl\n", "\nNoNewPrivileges=yes\n", "\nSyslogLevel=notice\nLogLevelMax=notice\n"}, nil)
+	checkParts(t, "the timer", string(timer), []string{"# Rendered by hactl", "\nOnActiveSec=30\n", "\nOnUnitInactiveSec=300\n", "\nWantedBy=timers.target\n"}, nil)
 	if _, _, err := RenderTimer(u, Sandbox{}, 0); err == nil {
 		t.Error("no error without a pause")
 	}

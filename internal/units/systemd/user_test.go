@@ -146,11 +146,7 @@ func TestTheDropInFollowsTheUnit(t *testing.T) {
 		t.Fatal(err)
 	}
 	have, _ := os.ReadFile(dropIn)
-	for _, want := range []string{"\n[Service]\nExecStartPre=-+/bin/sh -c ", " " + l.LBAdminSocket() + "\n", "\nInaccessiblePaths=-" + aside + "\n"} {
-		if !strings.Contains(string(have), want) {
-			t.Errorf("%q is missing:\n%s", want, have)
-		}
-	}
+	checkParts(t, "the drop-in", string(have), []string{"\n[Service]\nExecStartPre=-+/bin/sh -c ", " " + l.LBAdminSocket() + "\n", "\nInaccessiblePaths=-" + aside + "\n"}, nil)
 	theirs := filepath.Join(path+".d", "override.conf")
 	if err := errors.Join(os.WriteFile(theirs, nil, 0o600), removeUserDropIn(path)); err != nil {
 		t.Fatal(err)
