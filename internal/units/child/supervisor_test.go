@@ -334,10 +334,15 @@ func TestUnitsDieWithTheirSupervisor(t *testing.T) {
 		t.Errorf("Units = %v, want ErrUnreachable", err)
 	}
 	// The next supervisor can start, whatever the killed one has left.
-	s, result := running(t, Config{Socket: socket, NotifySocket: socket + ".n"})
-	if err := s.Shutdown(t.Context()); err != nil {
+	s, err := New(Config{Socket: socket, NotifySocket: socket + ".n"})
+	if err != nil {
 		t.Fatal(err)
 	}
+	ctx, cancel := context.WithCancel(t.Context())
+	result := make(chan error, 1)
+	go func() { result <- s.Run(ctx) }()
+	awaitOpen(t, socket)
+	cancel()
 	if err := <-result; err != nil {
 		t.Errorf("Run = %v", err)
 	}
