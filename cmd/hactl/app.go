@@ -29,13 +29,9 @@ type env struct {
 func commandGroups(e *env) []group {
 	return []group{
 		{"Set up and change", []*cli.Command{configCommand(e), applyCommand(e), kubeconfigCommand(e), contextCommand(e), imageCommand(e), completionCommand(e)}},
-		{"Observe", []*cli.Command{
-			statusCommand(e), dashboardCommand(e),
-			eventsCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return eventSource(c, e) }),
-			logsCommand(e), versionCommand(e),
-		}},
+		{"Observe", []*cli.Command{statusCommand(e), dashboardCommand(e), eventsCommand(e, rootFlag(), eventSource), logsCommand(e), versionCommand(e)}},
 		{"Maintain", []*cli.Command{backupCommand(e), undeleteCommand(e), volumeCommand(e), addonCommand(e), rebootCommand(e), maintenanceCommand(e), upgradeCommand(e)}},
-		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), func(c *cli.Context) (statusOptions, error) { return statusOptionsAt(c, e) })}},
+		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), masterCluster)}},
 		{"Repair and tune, on a master", []*cli.Command{
 			recoverCommand(e), supportCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
 		}},

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master/access"
 	"github.com/hactl/hactl/internal/status/dashboard"
@@ -45,7 +46,7 @@ func dashboardCommand(e *env) *cli.Command {
 				}
 				return servePage(c, e, dashboard.Remote(agents))
 			}
-			o, err := statusOptionsAt(c, e)
+			o, err := masterCluster(c, e)
 			if errors.Is(err, fs.ErrNotExist) && c.String("root") == "" {
 				return exitcode.Errorf(exitcode.Failed, "this machine is not a master: %w", err).
 					WithHint("hactl dashboard --kubeconfig FILE, with a file that `hactl kubeconfig --user dashboard` prints on a master")
@@ -53,14 +54,14 @@ func dashboardCommand(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			return runDashboard(c, e, o.withDev(e))
+			return runDashboard(c, e, withDev(e, o))
 		},
 	}
 }
 
 // runDashboard serves the page of a cluster whose masters this machine can ask.
-func runDashboard(c *cli.Context, e *env, o statusOptions) error {
-	page, err := o.view().Dashboard()
+func runDashboard(c *cli.Context, e *env, o observe.Cluster) error {
+	page, err := o.Dashboard()
 	if err != nil {
 		return err
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -28,7 +29,6 @@ import (
 )
 
 func devCommand(e *env) *cli.Command {
-	open := func(c *cli.Context) (statusOptions, error) { return openDevStatus(c, e) }
 	return &cli.Command{
 		Name:  "dev",
 		Usage: "run a whole control plane on this machine, each master on its own loopback address",
@@ -39,7 +39,7 @@ func devCommand(e *env) *cli.Command {
 			devSignal(e, "kill", "kill a process (SIGKILL); its supervisor starts it again", syscall.SIGKILL),
 			devSignal(e, "pause", "freeze a process (SIGSTOP), as if it hung; the watchdog may restart it", syscall.SIGSTOP),
 			devSignal(e, "resume", "continue a paused process (SIGCONT)", syscall.SIGCONT),
-			drillCommand(e, dirFlag(e), open), eventsCommand(e, dirFlag(e), open), devLogs(e), devRecover(e), devSupervise(e),
+			drillCommand(e, dirFlag(e), openDevCluster), eventsCommand(e, dirFlag(e), openDevCluster), devLogs(e), devRecover(e), devSupervise(e),
 		},
 	}
 }
@@ -102,11 +102,11 @@ func devUp(e *env) *cli.Command {
 				DropIn: c.String("drop-in"), Programs: programs, Timeout: c.Duration("timeout"), Progress: e.stderr,
 				Restore: restore,
 				Report: func(ctx context.Context, f *dev.Directory) (*status.Report, error) {
-					o, err := devStatusOptions(e, f)
+					o, err := devCluster(e, f)
 					if err != nil {
 						return nil, err
 					}
-					col, err := o.collector()
+					col, err := o.Collector()
 					if err != nil {
 						return nil, err
 					}
@@ -213,16 +213,14 @@ func devStatus(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			o, err := statusOptionsOf(c)
+			if err := checkStatusFlags(c); err != nil {
+				return err
+			}
+			cluster, err := devCluster(e, f)
 			if err != nil {
 				return err
 			}
-			d, err := devStatusOptions(e, f)
-			if err != nil {
-				return err
-			}
-			d.output, d.watch, d.every = o.output, o.watch, o.every
-			return runStatus(c.Context, e, d)
+			return runStatus(c, e, cluster)
 		},
 	}
 }
@@ -233,7 +231,7 @@ func devDashboard(e *env) *cli.Command {
 		Usage: "serve the status as a web page on this machine, like `hactl dashboard`",
 		Flags: []cli.Flag{dirFlag(e), dashboardListenFlag()},
 		Action: func(c *cli.Context) error {
-			o, err := openDevStatus(c, e)
+			o, err := openDevCluster(c, e)
 			if err != nil {
 				return err
 			}
@@ -242,18 +240,18 @@ func devDashboard(e *env) *cli.Command {
 	}
 }
 
-// openDevStatus returns devStatusOptions for the directory that --dir names.
-func openDevStatus(c *cli.Context, e *env) (statusOptions, error) {
+// openDevCluster returns devCluster for the directory that --dir names.
+func openDevCluster(c *cli.Context, e *env) (observe.Cluster, error) {
 	f, err := openDev(c)
 	if err != nil {
-		return statusOptions{}, err
+		return observe.Cluster{}, err
 	}
-	return devStatusOptions(e, f)
+	return devCluster(e, f)
 }
 
-// devStatusOptions selects all masters of a dev directory, to be asked with the certificates of the
+// devCluster selects all masters of a dev directory, to be asked with the certificates of the
 // first one that has its files.
-func devStatusOptions(e *env, f *dev.Directory) (statusOptions, error) {
+func devCluster(e *env, f *dev.Directory) (observe.Cluster, error) {
 	names := f.MasterNames()
 	l := f.Layout(names[max(0, slices.IndexFunc(names, func(name string) bool {
 		has, _ := there(f.Layout(name).ConfigFile())
@@ -263,22 +261,24 @@ func devStatusOptions(e *env, f *dev.Directory) (statusOptions, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		err = exitcode.Errorf(exitcode.Failed, "no master in %s has its files: %w", f.Dir, err).WithHint("hactl dev up%s", dirHint(f, e))
 	}
-	return statusOptions{cluster: cluster, layout: l, frontDoor: f.Info.FrontDoor}.withDev(e), err
+	o := seenFrom(l, cluster)
+	o.Endpoint = f.Info.FrontDoor
+	return withDev(e, o), err
 }
 
 // withDev adds what is different for a master of hactl dev: all others are on this machine, too,
 // and hints name them differently.
-func (o statusOptions) withDev(e *env) statusOptions {
-	f, _ := devDirectory(o.layout)
+func withDev(e *env, o observe.Cluster) observe.Cluster {
+	f, _ := devDirectory(o.Layout)
 	if f == nil {
 		return o
 	}
-	o.dev, o.locals = true, map[string]layout.Layout{}
+	o.Dev, o.Paused, o.Locals = true, dev.Paused, map[string]layout.Layout{}
 	for _, name := range f.MasterNames() {
-		o.locals[name] = f.Layout(name)
+		o.Locals[name] = f.Layout(name)
 	}
 	if f.Dir != defaultDevDir(e) {
-		o.devDir = f.Dir
+		o.DevDir = f.Dir
 	}
 	return o
 }
@@ -369,17 +369,17 @@ func devRecover(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			o, err := devStatusOptions(e, f)
+			o, err := devCluster(e, f)
 			if err != nil {
 				return err
 			}
-			cfg := recovery.Config{Cluster: o.cluster, Layout: o.layout, Self: filepath.Base(o.layout.Root), Locals: o.locals, Lost: c.StringSlice("lost")}
+			cfg := recovery.Config{Cluster: o.Config, Layout: o.Layout, Self: filepath.Base(o.Layout.Root), Locals: o.Locals, Lost: c.StringSlice("lost")}
 			self, err := os.Executable()
 			if err != nil {
 				return err
 			}
 			wake := func(ctx context.Context) error { return f.Wake(ctx, self, e.stderr) }
-			for name, l := range o.locals {
+			for name, l := range o.Locals {
 				if recovery.Begun(l) {
 					cfg.Self, cfg.Layout = name, l
 					return runRecover(c, e, cfg, wake)

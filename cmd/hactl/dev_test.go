@@ -69,7 +69,7 @@ func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
 	f := &dev.Directory{Dir: t.TempDir(), Info: dev.Info{Masters: 3}}
 	e := &env{getenv: func(string) string { return "" }}
 	var coded *exitcode.Error
-	if _, err := devStatusOptions(e, f); !errors.As(err, &coded) || coded.Hint != "hactl dev up --dir "+f.Dir {
+	if _, err := devCluster(e, f); !errors.As(err, &coded) || coded.Hint != "hactl dev up --dir "+f.Dir {
 		t.Errorf("without any files: %v, %+v", err, coded)
 	}
 	c := config.Default()
@@ -81,8 +81,8 @@ func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if o, err := devStatusOptions(e, f); err != nil || o.layout != f.Layout("m2") {
-		t.Errorf("with those of m2: %+v, %v", o.layout, err)
+	if o, err := devCluster(e, f); err != nil || o.Layout != f.Layout("m2") {
+		t.Errorf("with those of m2: %+v, %v", o.Layout, err)
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -24,7 +25,7 @@ import (
 const atRandom = "random"
 
 // drillCommand is for masters or, below `hactl dev`, for a dev cluster.
-func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions, error)) *cli.Command {
+func drillCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 	return &cli.Command{
 		Name:  "drill",
 		Usage: "cause a failure on purpose, and measure what clients notice",
@@ -69,7 +70,7 @@ func drillCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions
 	}
 }
 
-func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
+func runDrill(c *cli.Context, e *env, open clusterSource) error {
 	name, all := c.Args().First(), append(drill.Faults(), drill.VIPFaults()...)
 	at := slices.IndexFunc(all, func(f drill.Fault) bool { return f.Name == name })
 	if at < 0 && name != atRandom || c.NArg() != 1 {
@@ -92,7 +93,7 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 			return exitcode.Errorf(exitcode.Usage, "--singleton is for kill-program, freeze-program, kill-podmaster and freeze-podmaster")
 		}
 	}
-	o, err := open(c)
+	o, err := open(c, e)
 	if err != nil {
 		return err
 	}
@@ -102,8 +103,8 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 		c.Context = ctx
 	}
 	run := session.Options{
-		Cluster: o.view(), On: c.String("on"), Seed: c.Uint64("seed"), Lasts: lasts, Begins: begins, MaxGap: c.Duration("max-gap"),
-		By: event.Person(e.getenv), Reason: c.String("reason"), ReportFile: c.String("report"), StatusHint: statusHint(o.withDev(e)),
+		Cluster: o, On: c.String("on"), Seed: c.Uint64("seed"), Lasts: lasts, Begins: begins, MaxGap: c.Duration("max-gap"),
+		By: event.Person(e.getenv), Reason: c.String("reason"), ReportFile: c.String("report"), StatusHint: statusHint(withDev(e, o)),
 		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr,
 	}
 	if name != atRandom {
@@ -116,11 +117,11 @@ func runDrill(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, er
 }
 
 // statusHint is the command that shows the status of o's cluster.
-func statusHint(o statusOptions) string {
+func statusHint(o observe.Cluster) string {
 	switch {
-	case o.devDir != "":
-		return "hactl dev status --dir " + plain.Word(o.devDir)
-	case o.dev:
+	case o.DevDir != "":
+		return "hactl dev status --dir " + plain.Word(o.DevDir)
+	case o.Dev:
 		return "hactl dev status"
 	}
 	return "hactl status"
@@ -178,12 +179,12 @@ func drillTime(c *cli.Context, random bool) (time.Duration, error) {
 	return lasts, nil
 }
 
-func drillReport(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
-	o, err := open(c)
+func drillReport(c *cli.Context, e *env, open clusterSource) error {
+	o, err := open(c, e)
 	if err != nil {
 		return err
 	}
-	all, err := session.Past(o.layout)
+	all, err := session.Past(o.Layout)
 	if err != nil {
 		return err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/base/plain"
@@ -18,7 +19,7 @@ import (
 )
 
 // eventsCommand is for masters or, below `hactl dev`, for a dev cluster.
-func eventsCommand(e *env, where cli.Flag, open func(*cli.Context) (statusOptions, error)) *cli.Command {
+func eventsCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 	return &cli.Command{
 		Name:  "events",
 		Usage: "show what happened on the masters, and why",
@@ -48,7 +49,7 @@ func sinceOf(s string, now time.Time) (time.Time, error) {
 	return t, nil
 }
 
-func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, error)) error {
+func runEvents(c *cli.Context, e *env, open clusterSource) error {
 	if c.Args().Present() {
 		return exitcode.Errorf(exitcode.Usage, "events takes no argument, got %q", c.Args().First()).WithHint("%s --help", c.Command.HelpName)
 	}
@@ -56,11 +57,11 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, e
 	if err != nil {
 		return err
 	}
-	o, err := open(c)
+	o, err := open(c, e)
 	if err != nil {
 		return err
 	}
-	g := o.view().Events(since, c.String("unit"))
+	g := o.Events(since, c.String("unit"))
 	r, err := g.Next(c.Context)
 	if err != nil {
 		return err
@@ -84,8 +85,8 @@ func runEvents(c *cli.Context, e *env, open func(*cli.Context) (statusOptions, e
 }
 
 // unitsWithEvents says which units have events, for a user who may have mistyped one.
-func unitsWithEvents(ctx context.Context, o statusOptions, since time.Time) string {
-	r, err := o.view().Events(since, "").Next(ctx)
+func unitsWithEvents(ctx context.Context, o observe.Cluster, since time.Time) string {
+	r, err := o.Events(since, "").Next(ctx)
 	if err != nil || len(r.Events) == 0 {
 		return "nor of any other unit"
 	}
@@ -117,9 +118,9 @@ func eventStream(w io.Writer, asJSON bool) func([]event.Event) error {
 }
 
 // eventSource selects the masters whose events are read. It does not load the configuration.
-func eventSource(c *cli.Context, e *env) (statusOptions, error) {
+func eventSource(c *cli.Context, e *env) (observe.Cluster, error) {
 	if e.foundDev {
-		return statusOptionsAt(c, e)
+		return masterCluster(c, e)
 	}
-	return statusOptions{layout: layoutOf(c)}, nil
+	return seenFrom(layoutOf(c), nil), nil
 }

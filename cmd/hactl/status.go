@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"net"
 	"os"
 	"slices"
@@ -15,26 +16,10 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
 )
-
-// statusOptions is what runStatus shows, and whom it asks.
-type statusOptions struct {
-	cluster *config.Cluster
-	layout  layout.Layout            // CAs and client certificates
-	locals  map[string]layout.Layout // masters on this machine; nil: determined from layout
-	// frontDoor is host:port; empty: what the configuration says.
-	frontDoor string
-	dev       bool   // hactl dev: different hints
-	devDir    string // of hactl dev, if not the default one
-
-	output string // see status.Formats
-	watch  bool
-	every  time.Duration // between two reports of watch; 0: 1s
-}
 
 func statusFlags() []cli.Flag {
 	return []cli.Flag{
@@ -72,48 +57,47 @@ func statusCommand(e *env) *cli.Command {
 			if c.Bool("all") {
 				return statusAll(c, e)
 			}
-			opts, err := statusOptionsOf(c)
+			if err := checkStatusFlags(c); err != nil {
+				return err
+			}
+			if worker.IsOnlyWorker(layoutOf(c)) {
+				return workerStatus(c, e)
+			}
+			cluster, err := masterCluster(c, e)
 			if err != nil {
 				return err
 			}
-			opts.layout = layoutOf(c)
-			if worker.IsOnlyWorker(opts.layout) {
-				return workerStatus(c.Context, e, opts)
-			}
-			at, err := statusOptionsAt(c, e)
-			if err != nil {
-				return err
-			}
-			opts.cluster, opts.layout, opts.frontDoor = at.cluster, at.layout, at.frontDoor
 			if door := c.String("front-door"); door != "" {
 				if _, _, err := net.SplitHostPort(door); err != nil {
 					return exitcode.Errorf(exitcode.Usage, "--front-door %q: want host:port", door)
 				}
-				opts.frontDoor = door
+				cluster.Endpoint = door
 			}
-			return runStatus(c.Context, e, opts.withDev(e))
+			return runStatus(c, e, withDev(e, cluster))
 		},
 	}
 }
 
-// statusOptionsOf reads statusFlags.
-func statusOptionsOf(c *cli.Context) (statusOptions, error) {
-	o := statusOptions{output: c.String("output"), watch: c.Bool("watch"), every: c.Duration("every")}
-	if !slices.Contains(status.Formats(), o.output) {
-		return o, exitcode.Errorf(exitcode.Usage, "--output %q: want table, wide, json or yaml", o.output)
+// checkStatusFlags checks the values of statusFlags.
+func checkStatusFlags(c *cli.Context) error {
+	if output := c.String("output"); !slices.Contains(status.Formats(), output) {
+		return exitcode.Errorf(exitcode.Usage, "--output %q: want table, wide, json or yaml", output)
 	}
-	if o.every <= 0 {
-		return o, exitcode.Errorf(exitcode.Usage, "--every %v: want more than 0", o.every)
+	if every := c.Duration("every"); every <= 0 {
+		return exitcode.Errorf(exitcode.Usage, "--every %v: want more than 0", every)
 	}
-	return o, nil
+	return nil
 }
 
-// view returns the cluster that o selects.
-func (o statusOptions) view() observe.Cluster {
-	v := observe.Cluster{
-		Config: o.cluster, Layout: o.layout, Locals: o.locals, Endpoint: o.frontDoor, Dev: o.dev, DevDir: o.devDir,
+// clusterSource selects the cluster that a command asks.
+type clusterSource func(*cli.Context, *env) (observe.Cluster, error)
+
+// seenFrom returns a cluster, to be asked with the certificates of the master at l.
+func seenFrom(l layout.Layout, cluster *config.Cluster) observe.Cluster {
+	return observe.Cluster{
+		Config: cluster, Layout: l,
 		Processes: func(ctx context.Context, l layout.Layout) ([]status.Process, error) {
-			m, err := localManager(l, o.cluster)
+			m, err := localManager(l, cluster)
 			if err != nil {
 				return nil, err
 			}
@@ -121,43 +105,37 @@ func (o statusOptions) view() observe.Cluster {
 			return collect.Processes(m)(ctx)
 		},
 	}
-	if o.dev {
-		v.Paused = dev.Paused
-	}
-	return v
 }
 
-func (o statusOptions) collector() (*collect.Collector, error) { return o.view().Collector() }
-
-// statusOptionsAt selects whom to ask: this master's cluster, that of --root, or the dev cluster
+// masterCluster selects whom to ask: this master's cluster, that of --root, or the dev cluster
 // that was found.
-func statusOptionsAt(c *cli.Context, e *env) (statusOptions, error) {
-	o := statusOptions{layout: layoutOf(c)}
-	if f, _ := devDirectory(o.layout); e.foundDev && f != nil {
-		return devStatusOptions(e, f)
+func masterCluster(c *cli.Context, e *env) (observe.Cluster, error) {
+	l := layoutOf(c)
+	if f, _ := devDirectory(l); e.foundDev && f != nil {
+		return devCluster(e, f)
 	}
-	err := mastersOnly(o.layout, "run it on a master; a dashboard also runs here: hactl dashboard --help")
-	if err == nil {
-		o.cluster, err = config.Load(o.layout)
+	if err := mastersOnly(l, "run it on a master; a dashboard also runs here: hactl dashboard --help"); err != nil {
+		return observe.Cluster{}, err
 	}
-	return o, err
+	cluster, err := config.Load(l)
+	return seenFrom(l, cluster), err
 }
 
 // runStatus prints the cluster's report, once or repeatedly. The error carries the exit code:
 // Unhealthy if the cluster is degraded or down, Unreachable if no part of it answered.
-func runStatus(ctx context.Context, e *env, o statusOptions) error {
-	col, err := o.collector()
+func runStatus(c *cli.Context, e *env, cluster observe.Cluster) error {
+	col, err := cluster.Collector()
 	if err != nil {
 		return err
 	}
-	if o.watch {
-		return status.Watch{Format: o.output, Every: o.every, Terminal: isTerminal(e)}.Run(ctx, e.stdout, col.WithWorkloads())
+	if c.Bool("watch") {
+		return status.Watch{Format: c.String("output"), Every: c.Duration("every"), Terminal: isTerminal(e)}.Run(c.Context, e.stdout, col.WithWorkloads())
 	}
-	r := col.WithWorkloads()(ctx)
-	if err := ctx.Err(); err != nil {
+	r := col.WithWorkloads()(c.Context)
+	if err := c.Err(); err != nil {
 		return err // an interrupted report is not the cluster's fault
 	}
-	if err := status.Render(e.stdout, r, o.output); err != nil {
+	if err := status.Render(e.stdout, r, c.String("output")); err != nil {
 		return err
 	}
 	return statusError(r)
@@ -174,16 +152,14 @@ func statusError(r *status.Report) error {
 		}
 		return exitcode.Errorf(exitcode.Unreachable, "no part of cluster %s can be reached from here", r.Cluster).WithHint("%s", hint)
 	case r.Verdict != status.Healthy:
-		return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
+		return errUnhealthy
 	default:
 		return nil
 	}
 }
 
-// errQuiet ends a command with an exit code and without a message.
-type errQuiet struct{}
-
-func (errQuiet) Error() string { return "" }
+// errUnhealthy ends a command with that exit code and without a message.
+var errUnhealthy error = &exitcode.Error{Code: exitcode.Unhealthy, Err: errors.New("")}
 
 func isTerminal(e *env) bool {
 	f, ok := e.stdout.(*os.File)

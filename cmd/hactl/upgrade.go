@@ -209,7 +209,7 @@ func upgradeStatus(c *cli.Context, e *env) error {
 		err = report.Table(e.stdout)
 	}
 	if err == nil && report.Stopped() {
-		return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
+		return errUnhealthy
 	}
 	return err
 }

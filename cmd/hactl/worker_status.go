@@ -1,11 +1,11 @@
 package main
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 
+	"github.com/urfave/cli/v2"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -25,8 +25,9 @@ func mastersOnly(l layout.Layout, hint string) error {
 }
 
 // workerStatus is hactl status on a worker.
-func workerStatus(ctx context.Context, e *env, o statusOptions) error {
-	r, err := worker.Read(o.layout)
+func workerStatus(c *cli.Context, e *env) error {
+	l := layoutOf(c)
+	r, err := worker.Read(l)
 	if err != nil {
 		return exitcode.Errorf(exitcode.Failed, "this machine is a worker: %w", err).WithHint("run it as root")
 	}
@@ -35,28 +36,28 @@ func workerStatus(ctx context.Context, e *env, o statusOptions) error {
 		return err
 	}
 	defer units.Close()
-	show := func(s *worker.Status) error { return printWorkerStatus(e, o, s) }
-	if o.watch {
-		return worker.Watch(ctx, o.layout, r, units, o.every, show)
+	show := func(s *worker.Status) error { return printWorkerStatus(c, e, s) }
+	if c.Bool("watch") {
+		return worker.Watch(c.Context, l, r, units, c.Duration("every"), show)
 	}
-	s := worker.Check(ctx, o.layout, r, units)
-	if err := ctx.Err(); err != nil {
+	s := worker.Check(c.Context, l, r, units)
+	if err := c.Err(); err != nil {
 		return err
 	}
 	if err := show(s); err != nil || s.Verdict == status.Healthy {
 		return err
 	}
-	return &exitcode.Error{Code: exitcode.Unhealthy, Err: errQuiet{}}
+	return errUnhealthy
 }
 
-func printWorkerStatus(e *env, o statusOptions, s *worker.Status) error {
+func printWorkerStatus(c *cli.Context, e *env, s *worker.Status) error {
 	var b strings.Builder
-	switch {
-	case o.output == status.FormatJSON && o.watch:
+	switch output := c.String("output"); {
+	case output == status.FormatJSON && c.Bool("watch"):
 		return json.NewEncoder(e.stdout).Encode(s)
-	case o.output == status.FormatJSON:
+	case output == status.FormatJSON:
 		return writeJSON(e.stdout, s)
-	case o.output == status.FormatYAML:
+	case output == status.FormatYAML:
 		text, err := yaml.Marshal(s)
 		if err != nil {
 			return err
