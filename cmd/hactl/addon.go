@@ -19,11 +19,11 @@ import (
 func addonCommand(e *env) *cli.Command {
 	flags := func(own ...cli.Flag) []cli.Flag {
 		return append(own, rootFlag(), jsonFlag("text"),
-			&cli.DurationFlag{Name: "timeout", Value: 5 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long the check, and then the wait, may take"})
+			envDuration("timeout", 5*time.Minute, "how long the check, and then the wait, may take"))
 	}
 	changes := func(own ...cli.Flag) []cli.Flag {
 		return flags(append(own, pruneFlag(), dryRunFlag(), yesFlag(),
-			&cli.BoolFlag{Name: "no-wait", EnvVars: []string{"HACTL_NO_WAIT"}, Usage: "return as soon as the change is stored"})...)
+			envBool("no-wait", "return as soon as the change is stored"))...)
 	}
 	return &cli.Command{
 		Name:  "addon",
@@ -78,12 +78,12 @@ func addonCommand(e *env) *cli.Command {
 func manifestFlags() []cli.Flag {
 	return append([]cli.Flag{
 		&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, EnvVars: []string{"HACTL_NAMESPACE"}, Usage: "`NAMESPACE` of objects that name none; empty: default"},
-		&cli.BoolFlag{Name: "create-namespace", EnvVars: []string{"HACTL_CREATE_NAMESPACE"}, Usage: "add that namespace to the objects"},
+		envBool("create-namespace", "add that namespace to the objects"),
 	}, takeOverFlags()...)
 }
 
 func policyFlag() cli.Flag {
-	return &cli.StringFlag{Name: "policy", EnvVars: []string{"HACTL_POLICY"}, Usage: "managed (repair drift), create-once or leave-alone (report it); empty: as before, at first managed"}
+	return envString("policy", "managed (repair drift), create-once or leave-alone (report it); empty: as before, at first managed")
 }
 
 // pruneFlag, like takeOverFlags, has no environment variable: it must not apply to every add-on by accident.

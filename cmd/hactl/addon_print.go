@@ -14,8 +14,7 @@ import (
 )
 
 func printAddons(out io.Writer, all []addon.Info) error {
-	var rows plain.Rows
-	rows.Add("ADD-ON", "SOURCE", "POLICY", "STATE", "READY", "NOTE")
+	rows := plain.Rows{{"ADD-ON", "SOURCE", "POLICY", "STATE", "READY", "NOTE"}}
 	for _, a := range all {
 		source, ready := "user", "-"
 		if a.BuiltIn {

@@ -83,8 +83,8 @@ func runAdoptPlan(c *cli.Context, e *env) error {
 // adoptStep completes a command that changes this master, and ends with the words next.
 func adoptStep(e *env, do func(context.Context, converge.Config) (*adopt.Result, error), next string, cmd *cli.Command) *cli.Command {
 	cmd.Flags = append(cmd.Flags,
-		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
-		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
+		envFile("podmaster", "podmaster's binary `FILE`; empty: the one next to hactl"),
+		envDuration("timeout", bootstrapTimeout, resumable),
 		dryRunFlag(), yesFlag(), jsonFlag("table"), warningsFlag())
 	cmd.Before = noArguments
 	cmd.Action = func(c *cli.Context) error {

@@ -16,13 +16,9 @@ import (
 
 func agentCommand(e *env) *cli.Command {
 	return &cli.Command{
-		Name:  "agent",
-		Usage: "run this master's agent: gossip, watchdog, API (the unit hactl-agent runs this)",
-		Flags: append([]cli.Flag{
-			rootFlag(),
-			&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration"},
-			supervisorFlag(),
-		}, logFlags()...),
+		Name:   "agent",
+		Usage:  "run this master's agent: gossip, watchdog, API (the unit hactl-agent runs this)",
+		Flags:  append([]cli.Flag{rootFlag(), masterNameFlag(), supervisorFlag()}, logFlags()...),
 		Action: func(c *cli.Context) error { return runAgent(c, e) },
 	}
 }

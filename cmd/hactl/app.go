@@ -4,6 +4,8 @@ import (
 	"io"
 	"log/slog"
 	"runtime"
+	"slices"
+	"syscall"
 
 	"github.com/urfave/cli/v2"
 
@@ -82,30 +84,21 @@ func newApp(e *env) *cli.App {
 	}
 }
 
-// usageError returns a usage error with the help command to type.
-func usageError(c *cli.Context, err error, _ bool) error {
-	name, flags := c.App.Name, c.App.Flags
-	if c.Command != nil && c.Command.Name != "" {
-		name, flags = c.Command.HelpName, c.Command.Flags
-	}
-	return exitcode.Errorf(exitcode.Usage, "%w", withMeantFlag(flags, err)).WithHint("%s --help", name)
-}
-
 func layoutOf(c *cli.Context) layout.Layout { return layout.Layout{Root: c.String("root")} }
 
 // logFlags are common to all daemons.
 func logFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "log-level", Value: "info", EnvVars: []string{"HACTL_LOG_LEVEL"}, Usage: "debug, info, warn or error"},
+		envStringOr("log-level", "info", "debug, info, warn or error"),
 		&cli.BoolFlag{Name: "version", Usage: "print the version"},
-		&cli.StringFlag{Name: "log-format", Value: "text", EnvVars: []string{"HACTL_LOG_FORMAT"}, Usage: "text or json"},
+		envStringOr("log-format", "text", "text or json"),
 	}
 }
 
 // warningsFlag is for commands that report their own progress: everything else only logs
 // warnings.
 func warningsFlag() cli.Flag {
-	return &cli.StringFlag{Name: "log-level", Value: "warn", EnvVars: []string{"HACTL_LOG_LEVEL"}, Usage: "what to log besides the progress: debug, info, warn or error"}
+	return envStringOr("log-level", "warn", "what to log besides the progress: debug, info, warn or error")
 }
 
 func loggerOf(c *cli.Context, e *env) (*slog.Logger, error) {
@@ -114,4 +107,16 @@ func loggerOf(c *cli.Context, e *env) (*slog.Logger, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err)
 	}
 	return l, nil
+}
+
+// installers are the commands that create a machine's programs and directories, which the units' own users must reach.
+var installers = []string{"adopt", "apply", "bootstrap", "join", "kube", "recover", "restore", "upgrade"}
+
+// setUmask gives what the installers create the modes that the code names. Hardened machines have the umask 027 or 077,
+// and so do the units that run some of these commands. Other commands keep it: their files are the user's, or private.
+func setUmask(c *cli.Context) error {
+	if slices.Contains(installers, c.Args().First()) {
+		syscall.Umask(0o022)
+	}
+	return nil
 }

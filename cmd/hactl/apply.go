@@ -13,6 +13,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -39,15 +40,6 @@ var applyFlagGroups = []flagGroup{
 var adoptSteps = map[string]plan.Action{"plan": plan.AdoptPlan, "apply": plan.AdoptApply, "undo": plan.AdoptUndo, "commit": plan.AdoptCommit}
 
 func applyCommand(e *env) *cli.Command {
-	text := func(name, usage string) cli.Flag {
-		return &cli.StringFlag{Name: name, EnvVars: []string{flagEnv(name)}, TakesFile: true, Usage: usage}
-	}
-	list := func(name, usage string) cli.Flag {
-		return &cli.StringSliceFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage + " (repeatable)"}
-	}
-	yes := func(name, usage string) cli.Flag {
-		return &cli.BoolFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage}
-	}
 	return &cli.Command{
 		Name:  "apply",
 		Usage: "make the machines what cluster.yaml says, over SSH",
@@ -61,34 +53,34 @@ func applyCommand(e *env) *cli.Command {
 			"    hactl apply -f cluster.yaml --packages dist --restore s3://backups/prod --identity recovery.key --to latest",
 		Flags: slices.Concat([]cli.Flag{
 			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`; empty: ./cluster.yaml, or on a master its own"},
-			text("packages", "`DIR` with the .deb or .rpm files to install; empty: the machines have them"),
-			list("images", "import the archive `FILE` on every node; see hactl image bundle"),
-			text("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
-			text("identity", "with --restore: the key `FILE` that opens the backup"),
+			envFile("packages", "`DIR` with the .deb or .rpm files to install; empty: the machines have them"),
+			envList("images", "import the archive `FILE` on every node; see hactl image bundle (repeatable)"),
+			envFile("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
+			envFile("identity", "with --restore: the key `FILE` that opens the backup"),
 			toFlag("with --restore: restore"),
-			yes("again", "with --restore: also if the cluster already comes from that backup"),
-			yes("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
+			envBool("again", "with --restore: also if the cluster already comes from that backup"),
+			envBool("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
-			yes("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
+			envBool("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
 			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, a Helm release, or an add-on from hactl addon apply (repeatable)"},
 			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes (repeatable)"},
-			yes("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
-			yes("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
-			&cli.StringFlag{Name: "kube-release-url", EnvVars: []string{"HACTL_KUBE_RELEASE_URL"}, Usage: "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"},
-			yes("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
+			envBool("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
+			envBool("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
+			envString("kube-release-url", "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"),
+			envBool("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
 			&cli.StringSliceFlag{Name: "rejoin", Usage: "give worker `NAME` a token although the cluster has its node: it was reinstalled, or its certificate has expired; all: every worker (repeatable)"},
-			list("without", "leave master `NAME` alone, for example because it is down"),
-			&cli.IntFlag{Name: "batch", EnvVars: []string{"HACTL_BATCH"}, Usage: "upgrade `N` workers at a time; 0: a tenth of them"},
-			&cli.IntFlag{Name: "parallel", Value: apply.DefaultParallel, EnvVars: []string{"HACTL_PARALLEL"}, Usage: "work on at most `N` machines at a time; new masters always start together"},
-			&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "in an upgrade: how long the other masters wait after the first"},
+			envList("without", "leave master `NAME` alone, for example because it is down (repeatable)"),
+			envInt("batch", 0, "upgrade `N` workers at a time; 0: a tenth of them"),
+			envInt("parallel", apply.DefaultParallel, "work on at most `N` machines at a time; new masters always start together"),
+			envDuration("canary", time.Minute, "in an upgrade: how long the other masters wait after the first"),
 			deleteUnmanagedFlag(),
 			forceFlag("accept-outage", "upgrade or remove a node even if pods have no controller, or no other node"),
-			list("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings"),
+			envList("ignore", "treat the errors of the pre-upgrade check `NAME` as warnings (repeatable)"),
 			ignorePreflightFlag(),
-			yes("allow-even", "accept an even number of masters"),
-			text("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
-			yes("ssh", "on a master: act on all machines, although the file has no ssh section"),
-			&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long bootstrap or join may take on a machine; if it is set, also the drain for a node's upgrade, its return, and an add-on, which otherwise have 10m"},
+			envBool("allow-even", "accept an even number of masters"),
+			envFile("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
+			envBool("ssh", "on a master: act on all machines, although the file has no ssh section"),
+			envDuration("timeout", bootstrapTimeout, "how long bootstrap or join may take on a machine; if it is set, also the drain for a node's upgrade, its return, and an add-on, which otherwise have 10m"),
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
@@ -98,7 +90,7 @@ func applyCommand(e *env) *cli.Command {
 }
 
 func runApply(c *cli.Context, e *env) error {
-	file, onMaster := cmp.Or(c.String("config"), "cluster.yaml"), etcddata.MayHaveIntent(e.machine.State()) && exists(e.machine.ConfigFile())
+	file, onMaster := cmp.Or(c.String("config"), "cluster.yaml"), etcddata.MayHaveIntent(e.machine.State()) && ondisk.Exists(e.machine.ConfigFile())
 	if onMaster && !c.IsSet("config") {
 		file = e.machine.ConfigFile()
 	}
@@ -106,7 +98,7 @@ func runApply(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
-	if !exists(file) {
+	if !ondisk.Exists(file) {
 		return exitcode.Errorf(exitcode.Usage, "%s does not exist", file).WithHint("hactl apply -f FILE; or hactl config init ADDRESS…, which writes one")
 	}
 	source := contexts.Context{File: file}
@@ -178,11 +170,6 @@ func readAddons(c *cli.Context, cluster *config.Cluster, dir string) (apply.Addo
 	all, err := apply.ReadAddons(cluster, dir)
 	all.TakeOver, all.Recreate = c.StringSlice("take-over"), c.StringSlice("recreate")
 	return all, err
-}
-
-func exists(path string) bool {
-	_, err := os.Stat(path)
-	return err == nil
 }
 
 func workersToRejoin(c *cli.Context, cluster *config.Cluster) (names []string, err error) {

@@ -11,7 +11,6 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/backup/job"
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/backups"
@@ -19,14 +18,11 @@ import (
 
 func backupCommand(e *env) *cli.Command {
 	flags := func(more ...cli.Flag) []cli.Flag {
-		return append([]cli.Flag{
-			rootFlag(),
-			&cli.DurationFlag{Name: "timeout", Value: time.Hour, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
-		}, more...)
+		return append([]cli.Flag{rootFlag(), envDuration("timeout", time.Hour, "give up after this long")}, more...)
 	}
-	identity := &cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"},
-		Usage: "the key `FILE` that opens the backup; default: this master's recovery key"}
-	name := &cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME`; default: the host's"}
+	identity := identityFlag("the key `FILE` that opens the backup; default: this master's recovery key")
+	gentle := envBool("gentle", "throttle: take several times as long, so that API clients notice less; scheduled backups do this")
+	name := envString("name", "this master's `NAME`; default: the host's")
 	return &cli.Command{
 		Name:  "backup",
 		Usage: "back up the whole cluster into one encrypted file; list and check backups",
@@ -37,7 +33,7 @@ func backupCommand(e *env) *cli.Command {
 				Name: "save", Usage: "make a backup now", ArgsUsage: "[FILE|-|dir:///directory|s3://bucket/prefix]",
 				Description: "Without an argument the backup goes to the configured destinations, like scheduled ones, and old backups are\n" +
 					"removed there. FILE must not exist yet; - is stdout.",
-				Flags: flags(jsonFlag("table"), gentleFlag(), &cli.TimestampFlag{Name: "due", Layout: time.RFC3339, Hidden: true}, name, dryRunFlag()),
+				Flags: flags(jsonFlag("table"), gentle, &cli.TimestampFlag{Name: "due", Layout: time.RFC3339, Hidden: true}, name, dryRunFlag()),
 				Action: withBackups(e, func(ctx context.Context, c *cli.Context, client *backups.Client) error {
 					saved, err := client.Save(ctx, backups.SaveOptions{To: c.Args().First(), Stdout: e.stdout, Due: c.Timestamp("due"), DryRun: c.Bool("dry-run")})
 					if saved == nil {
@@ -56,11 +52,11 @@ func backupCommand(e *env) *cli.Command {
 				Name: "verify", Usage: "read a whole backup and check it", ArgsUsage: "[FILE|-|NAME|dir:///directory[/NAME]|s3://bucket/prefix[/NAME]]",
 				Description: "Without an argument it checks the newest backup. With --restore it also restores it into a temporary etcd\n" +
 					"member, and starts a kube-apiserver on that, from the backup's files alone. It needs no cluster, only the key.",
-				Flags: flags(jsonFlag("table"), identity, gentleFlag(), toFlag("check"),
-					&cli.BoolFlag{Name: "restore", EnvVars: []string{"HACTL_RESTORE"}, Usage: "also do a test restore"},
-					&cli.DurationFlag{Name: "calm", EnvVars: []string{"HACTL_CALM"}, Usage: "with --gentle, use hardly any CPU time for this long; scheduled test restores do this"},
+				Flags: flags(jsonFlag("table"), identity, gentle, toFlag("check"),
+					envBool("restore", "also do a test restore"),
+					envDuration("calm", 0, "with --gentle, use hardly any CPU time for this long; scheduled test restores do this"),
 					&cli.StringFlag{Name: "id", Usage: "the newest backup with this `ID`, which follows the cluster's name in a backup's name"},
-					&cli.StringFlag{Name: "scratch", TakesFile: true, EnvVars: []string{"HACTL_SCRATCH"}, Usage: "`DIR` for the test restore; default: hactl's own, next to etcd's data"},
+					envFile("scratch", "`DIR` for the test restore; default: hactl's own, next to etcd's data"),
 				),
 				Before: oneOptionalArgument,
 				Action: func(c *cli.Context) error { return backupVerify(c, e) },
@@ -117,10 +113,6 @@ func backupCommand(e *env) *cli.Command {
 	}
 }
 
-func gentleFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "gentle", EnvVars: []string{"HACTL_GENTLE"}, Usage: "throttle: take several times as long, so that API clients notice less; scheduled backups do this"}
-}
-
 // throttled reports whether --gentle was given, and then limits this process to one CPU.
 func throttled(c *cli.Context) bool {
 	gentle := c.Bool("gentle")
@@ -128,14 +120,6 @@ func throttled(c *cli.Context) bool {
 		runtime.GOMAXPROCS(1)
 	}
 	return gentle
-}
-
-// oneOptionalArgument refuses a second argument.
-func oneOptionalArgument(c *cli.Context) error {
-	if c.NArg() > 1 {
-		return exitcode.Errorf(exitcode.Usage, "unexpected argument %q", c.Args().Get(1)).WithHint("%s --help", c.Command.HelpName)
-	}
-	return nil
 }
 
 // withBackups is the action of a command that needs the cluster. Only one with ArgsUsage takes an

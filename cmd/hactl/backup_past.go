@@ -25,11 +25,10 @@ import (
 func pastFlags(namespace string, more ...cli.Flag) []cli.Flag {
 	return append([]cli.Flag{
 		rootFlag(),
-		&cli.DurationFlag{Name: "timeout", Value: time.Hour, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
+		envDuration("timeout", time.Hour, "give up after this long"),
 		&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, Usage: "the objects' `NAMESPACE`; empty: " + namespace},
 		&cli.StringFlag{Name: "from", Usage: "read only this `BACKUP` (a file or a name) or destination; empty: all of this cluster's backups, and its etcd"},
-		&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"},
-			Usage: "the key `FILE` that opens the backups; default: this master's recovery key"},
+		identityFlag("the key `FILE` that opens the backups; default: this master's recovery key"),
 	}, more...)
 }
 
@@ -45,7 +44,7 @@ func backupHistoryCommand(e *env) *cli.Command {
 		Description: "It leaves out changes of a status alone, and events and leases unless TYPE names them. Without a continuous\n" +
 			"backup, it compares the full backups, and has every change only for the last few minutes. See docs/undelete.md",
 		Flags: pastFlags("all", jsonFlag("table"), showSecretsFlag(),
-			&cli.StringFlag{Name: "since", Value: "1h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time such as '2026-12-29 14:02', or all"},
+			envStringOr("since", "1h", "how far back: a duration, a time such as '2026-12-29 14:02', or all"),
 			&cli.BoolFlag{Name: "diff", Usage: "also print what has changed in each object"},
 		),
 		Before: oneOptionalArgument,

@@ -79,7 +79,7 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 func backupVerify(c *cli.Context, e *env) error {
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()
-	to, err := momentOf(c)
+	to, err := momentOf(c, "to")
 	if err != nil {
 		return err
 	}

@@ -54,8 +54,8 @@ func bootstrapCommand(e *env) *cli.Command {
 			"    (umask 077 && hactl token create > /etc/hactl/token)   # once; copy it and cluster.yaml to all masters\n" +
 			"    hactl bootstrap --config cluster.yaml",
 		Flags: append(bootstrapFlags(),
-			&cli.StringSliceFlag{Name: "without", EnvVars: []string{"HACTL_WITHOUT"}, Usage: "create the cluster without master `NAME`, which is not available now and may join later (repeatable)"},
-			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters, which tolerates no more failures than one master fewer"},
+			envList("without", "create the cluster without master `NAME`, which is not available now and may join later (repeatable)"),
+			envBool("allow-even", "accept an even number of masters, which tolerates no more failures than one master fewer"),
 		),
 		Action: func(c *cli.Context) error { return runBootstrap(c, e, false) },
 	}
@@ -75,9 +75,9 @@ func joinCommand(e *env) *cli.Command {
 			"    hactl token create --worker                   # on a master\n" +
 			"    hactl join --worker TOKEN                     # on the new machine",
 		Flags: append(append(bootstrapFlags(),
-			&cli.StringFlag{Name: "in-place-of", EnvVars: []string{"HACTL_IN_PLACE_OF"}, Usage: "replace master `NAME`, which is lost: its etcd member is removed"},
-			&cli.DurationFlag{Name: "lost-for", EnvVars: []string{"HACTL_LOST_FOR"}, Usage: "with --in-place-of: refuse unless all other masters have been unable to reach it for `TIME`"},
-			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"}), workerFlags()...),
+			envString("in-place-of", "replace master `NAME`, which is lost: its etcd member is removed"),
+			envDuration("lost-for", 0, "with --in-place-of: refuse unless all other masters have been unable to reach it for `TIME`"),
+			envBool("allow-even", "accept an even number of masters")), workerFlags()...),
 		Action: func(c *cli.Context) error {
 			if c.Bool("worker") {
 				return joinWorker(c, e)
@@ -93,10 +93,10 @@ func joinCommand(e *env) *cli.Command {
 func bootstrapFlags() []cli.Flag {
 	return []cli.Flag{
 		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there, or for a restore the backup's"},
-		&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: found by this machine's addresses, then its host name"},
-		&cli.StringFlag{Name: "podmaster", EnvVars: []string{"HACTL_PODMASTER"}, TakesFile: true, Usage: "podmaster's binary `FILE`; empty: the one next to hactl"},
+		envString("name", "this master's `NAME` in the configuration; empty: found by this machine's addresses, then its host name"),
+		envFile("podmaster", "podmaster's binary `FILE`; empty: the one next to hactl"),
 		ignorePreflightFlag(),
-		&cli.DurationFlag{Name: "timeout", Value: bootstrapTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
+		envDuration("timeout", bootstrapTimeout, resumable),
 		dryRunFlag(),
 		jsonFlag("table"),
 		rootFlag(),
@@ -165,10 +165,7 @@ func bootstrapConfig(c *cli.Context, e *env, l layout.Layout, ignore ...string) 
 	if err != nil {
 		return converge.Config{}, nil, err
 	}
-	podmaster := c.String("podmaster")
-	if podmaster == "" {
-		podmaster = filepath.Join(filepath.Dir(self), "podmaster")
-	}
+	podmaster := cmp.Or(c.String("podmaster"), filepath.Join(filepath.Dir(self), "podmaster"))
 	logger, err := loggerOf(c, e)
 	if err != nil {
 		return converge.Config{}, nil, err

@@ -35,9 +35,9 @@ func certCommand(e *env) *cli.Command {
 					"expired certificates too. Running components pick up the new ones without a restart.",
 				Flags: []cli.Flag{
 					rootFlag(),
-					&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; default: the name in its certificates"},
-					&cli.BoolFlag{Name: "due", EnvVars: []string{"HACTL_DUE"}, Usage: "only what is missing, expires soon or differs from the configuration; the agent does this regularly"},
-					&cli.BoolFlag{Name: "new-keys", EnvVars: []string{"HACTL_NEW_KEYS"}, Usage: "make new keys too; a leaked one works until you rotate its CA"},
+					envString("name", "this master's `NAME` in the configuration; default: the name in its certificates"),
+					envBool("due", "only what is missing, expires soon or differs from the configuration; the agent does this regularly"),
+					envBool("new-keys", "make new keys too; a leaked one works until you rotate its CA"),
 					dryRunFlag(),
 				},
 				Action: func(c *cli.Context) error { return certRenew(c, e) },
@@ -50,14 +50,26 @@ func certCommand(e *env) *cli.Command {
 					"time, or at once if the CA had expired. FILE is a new certificate for a CA that hactl cannot sign itself.",
 				Flags: []cli.Flag{
 					rootFlag(), dryRunFlag(), jsonFlag("text"),
-					&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; default: the name in its certificates"},
+					envString("name", "this master's `NAME` in the configuration; default: the name in its certificates"),
 				},
 				Action: func(c *cli.Context) error { return certRenewCA(c, e) },
 			},
 			certRotateAllCommand(e),
 			certRotateCACommand(e),
 			certRotateTokensCommand(e),
-			certRevokeNodeCommand(e),
+			{
+				Name:      "revoke-node",
+				Usage:     "revoke the access of a worker whose machine or certificate was stolen",
+				ArgsUsage: "NAME",
+				Description: "Runs on any master. The API servers deny every write of the node, so it can neither register again nor renew its\n" +
+					"certificate. The node and its pods are deleted. It lists them, and asks; without a terminal and without --yes it\n" +
+					"changes nothing. If it is interrupted, run it again.",
+				Flags: []cli.Flag{
+					rootFlag(), yesFlag(), dryRunFlag(),
+					envDuration("timeout", 2*time.Minute, resumable),
+				},
+				Action: func(c *cli.Context) error { return certRevokeNode(c, e) },
+			},
 		},
 	}
 }
@@ -182,4 +194,14 @@ func certRenewCA(c *cli.Context, e *env) error {
 		report.Files = append(report.Files, ch.File)
 	}
 	return writeJSON(e.stdout, report)
+}
+
+func certRevokeNode(c *cli.Context, e *env) error {
+	if c.NArg() != 1 {
+		return exitcode.Errorf(exitcode.Usage, "want the name of one node").WithHint("kubectl get nodes")
+	}
+	return cert.RevokeNode(c.Context, cert.RevokeOptions{
+		Layout: layoutOf(c), Node: c.Args().First(), Timeout: c.Duration("timeout"),
+		DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, previewUnattended), Progress: e.stderr,
+	})
 }

@@ -136,14 +136,12 @@ func read(app *cli.App, words []string) typed {
 	return t
 }
 
+// flagNamed is flagOf for a word that may be no flag at all.
 func flagNamed(flags []cli.Flag, typed string) cli.Flag {
-	name := strings.TrimLeft(typed, "-")
-	for _, f := range flags {
-		if name != typed && slices.Contains(f.Names(), name) {
-			return f
-		}
+	if !strings.HasPrefix(typed, "-") {
+		return nil
 	}
-	return nil
+	return flagOf(flags, typed)
 }
 
 // usageOf is a flag's help on one line, without the marks around its value's name.
@@ -180,15 +178,10 @@ func (t typed) valueOf(f cli.Flag, e *env) []offer {
 	case "name", "without", "lost", "to":
 		return offers(t.masters(e)...)
 	}
-	if d, ok := f.(cli.DocGenerationFlag); strings.HasSuffix(name, "file") || ok && takesFile(d) {
+	if s, ok := f.(*cli.StringFlag); strings.HasSuffix(name, "file") || ok && s.TakesFile {
 		return files
 	}
 	return nil
-}
-
-func takesFile(f cli.DocGenerationFlag) bool {
-	s, ok := f.(*cli.StringFlag)
-	return ok && s.TakesFile
 }
 
 // argument offers what the command's ArgsUsage names: `MASTER PROCESS`, `[FILE|-|NAME]`.
@@ -242,7 +235,7 @@ func (t typed) cluster(e *env) *config.Cluster {
 	return c
 }
 
-func (t typed) masters(e *env) (names []string) {
+func (t typed) masters(e *env) []string {
 	if t.path[0] == "dev" {
 		dir, err := filepath.Abs(cmp.Or(t.values["dir"], e.getenv("HACTL_DEV_DIR"), defaultDevDir(e)))
 		if err != nil {
@@ -255,11 +248,9 @@ func (t typed) masters(e *env) (names []string) {
 		return f.MasterNames()
 	}
 	if c := t.cluster(e); c != nil {
-		for _, m := range c.Masters {
-			names = append(names, m.Name)
-		}
+		return c.MasterNames()
 	}
-	return names
+	return nil
 }
 
 func (t typed) singletons(e *env) (names []string) {

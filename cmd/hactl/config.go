@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply"
@@ -96,19 +97,10 @@ func configCIS(c *cli.Context, e *env) error {
 	return err
 }
 
-// noArguments refuses arguments for a command that takes none.
-func noArguments(c *cli.Context) error {
-	if c.Args().Present() {
-		return exitcode.Errorf(exitcode.Usage, "%s takes no arguments, but got %q", c.Command.FullName(), c.Args().First()).
-			WithHint("%s --help", c.Command.HelpName)
-	}
-	return nil
-}
-
 func configValidate(c *cli.Context, e *env) error {
 	l, files := layoutOf(c), c.Args().Slice()
 	file := c.String("config")
-	if file == "" && len(files) == 0 && l.Root == "" && !exists(e.machine.ConfigFile()) && exists("cluster.yaml") {
+	if file == "" && len(files) == 0 && l.Root == "" && !ondisk.Exists(e.machine.ConfigFile()) && ondisk.Exists("cluster.yaml") {
 		file = "cluster.yaml" // as for hactl apply
 	}
 	if file != "" || c.IsSet("config") {
@@ -161,10 +153,7 @@ func mastersInWords(c *config.Cluster) string {
 	if c.Discovery != nil {
 		return fmt.Sprintf("%d masters by discovery", c.Discovery.Expect)
 	}
-	names := make([]string, len(c.Masters))
-	for i, m := range c.Masters {
-		names[i] = m.Name
-	}
+	names := c.MasterNames()
 	if len(names) == 1 {
 		return "1 master: " + names[0]
 	}

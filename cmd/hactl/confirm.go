@@ -43,6 +43,14 @@ func confirmer(c *cli.Context, e *env, otherwise unattended) func(question strin
 	}
 }
 
+func confirmUnlessDry(c *cli.Context, e *env, question string) (bool, error) {
+	if c.Bool("dry-run") {
+		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
+		return false, nil
+	}
+	return confirmer(c, e, refuseUnattended)(question)
+}
+
 // overrides reads a switch that overrides a safeguard, such as --yes or --force, and warns if it
 // comes from the environment, where it is easily forgotten.
 func overrides(c *cli.Context, e *env, flag string) bool {

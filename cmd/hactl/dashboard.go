@@ -19,10 +19,7 @@ import (
 )
 
 func dashboardListenFlag() cli.Flag {
-	return &cli.StringFlag{
-		Name: "listen", Value: "127.0.0.1:9447", EnvVars: []string{"HACTL_LISTEN"},
-		Usage: "loopback `ADDRESS:PORT` of the page; port 0: any free port",
-	}
+	return envStringOr("listen", "127.0.0.1:9447", "loopback `ADDRESS:PORT` of the page; port 0: any free port")
 }
 
 func dashboardCommand(e *env) *cli.Command {
@@ -33,10 +30,8 @@ func dashboardCommand(e *env) *cli.Command {
 			"somebody has the page open, and changes nothing. Elsewhere than on a master, it needs a context, or one file, which a master makes:\n" +
 			"    ssh root@MASTER hactl kubeconfig --user dashboard > dashboard.conf\n" +
 			"    hactl dashboard --kubeconfig dashboard.conf",
-		Flags: []cli.Flag{rootFlag(), dashboardListenFlag(), &cli.StringFlag{
-			Name: "kubeconfig", EnvVars: []string{"HACTL_KUBECONFIG"}, TakesFile: true,
-			Usage: "`FILE` that `hactl kubeconfig --user dashboard` has made, for a machine that is not a master",
-		}},
+		Flags: []cli.Flag{rootFlag(), dashboardListenFlag(),
+			envFile("kubeconfig", "`FILE` that `hactl kubeconfig --user dashboard` has made, for a machine that is not a master")},
 		Before: noArguments,
 		Action: func(c *cli.Context) error {
 			if file := c.String("kubeconfig"); file != "" {

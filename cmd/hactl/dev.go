@@ -77,7 +77,7 @@ func devUp(e *env) *cli.Command {
 			&cli.StringFlag{Name: "front-door", Usage: "`ADDRESS:PORT` of the control-plane endpoint: one more balancer, as a worker would run it (default: 127.0.0.1:6443)", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"}},
 			&cli.StringFlag{Name: "network", Usage: "loopback /24 whose .1, .2, … are the masters (default: 127.0.1.0)", EnvVars: []string{"HACTL_DEV_NETWORK"}},
 			&cli.StringFlag{Name: "drop-in", TakesFile: true, Usage: "YAML `FILE` merged over the generated configuration"},
-			&cli.StringFlag{Name: "kube-bin", EnvVars: []string{"HACTL_KUBE_BIN"}, TakesFile: true, Usage: "directory with Kubernetes' binaries (default: kube next to hactl, or where hactl kube get puts them)"},
+			envFile("kube-bin", "directory with Kubernetes' binaries (default: kube next to hactl, or where hactl kube get puts them)"),
 			&cli.DurationFlag{Name: "timeout", DefaultText: "3m without progress; 30m to create or restore a cluster", Usage: "how long to wait until everything serves"},
 		}, devRestoreFlags()...),
 		Action: func(c *cli.Context) error {

@@ -32,11 +32,6 @@ func etcdCommand(e *env) *cli.Command {
 	}
 }
 
-// etcdNameFlag says which configured master this machine is.
-func etcdNameFlag() cli.Flag {
-	return &cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration"}
-}
-
 func etcdRunCommand(e *env) *cli.Command {
 	return &cli.Command{
 		Name:  "run",
@@ -44,7 +39,7 @@ func etcdRunCommand(e *env) *cli.Command {
 		Description: "Runs until SIGTERM, then hands over leadership and stops. A machine without data starts only with a\n" +
 			"one-time permission, which bootstrap, join and dev write. A machine that has lost its data does not start\n" +
 			"again as the same member (exit code 3).",
-		Flags:  slices.Concat([]cli.Flag{rootFlag(), etcdNameFlag()}, etcdTLSFlags(), logFlags()),
+		Flags:  slices.Concat([]cli.Flag{rootFlag(), masterNameFlag()}, etcdTLSFlags(), logFlags()),
 		Action: func(c *cli.Context) error { return etcdRun(c, e) },
 	}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"time"
 
@@ -25,10 +24,7 @@ func etcdAdminFlags(more ...cli.Flag) []cli.Flag { return etcdFlags(5*time.Minut
 func etcdDefragFlags(more ...cli.Flag) []cli.Flag { return etcdFlags(time.Hour, more...) }
 
 func etcdFlags(timeout time.Duration, more ...cli.Flag) []cli.Flag {
-	return append([]cli.Flag{
-		rootFlag(),
-		&cli.DurationFlag{Name: "timeout", Value: timeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
-	}, more...)
+	return append([]cli.Flag{rootFlag(), envDuration("timeout", timeout, "give up after this long")}, more...)
 }
 
 // etcdTool is what the etcd commands share.
@@ -95,12 +91,6 @@ func (t etcdTool) proceed(question string, steps ...etcdadmin.Step) (bool, error
 func (t etcdTool) endDryRun() error {
 	_, err := fmt.Fprintln(t.env.stderr, "dry run: nothing was changed")
 	return err
-}
-
-func (t etcdTool) printJSON(v any) error {
-	enc := json.NewEncoder(t.env.stdout)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }
 
 // etcdBytes formats a size for display: 8.0 GiB.

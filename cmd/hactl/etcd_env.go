@@ -1,7 +1,6 @@
 package main
 
 import (
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 )
 
@@ -50,16 +48,15 @@ func etcdEnv(c *cli.Context, e *env) error {
 			return err
 		}
 	}
-	v := etcdEnvOf(cluster, l)
+	files := etcdconf.ClientFiles(l)
+	v := etcdEnvJSON{Endpoints: cluster.EtcdClientURLs(), CACert: files.CA, Cert: files.Cert, Key: files.Key, DataDir: l.EtcdData()}
 	if f, err := os.Open(v.Key); err != nil {
 		return exitcode.Errorf(exitcode.Failed, "read the key for etcd: %w", err).WithHint("on a master, as root: hactl etcd env; there hactl cert ls shows what it has")
 	} else if err := f.Close(); err != nil {
 		return err
 	}
 	if asJSON(c) {
-		enc := json.NewEncoder(e.stdout)
-		enc.SetIndent("", "  ")
-		return enc.Encode(v)
+		return writeEscapedJSON(e.stdout, v)
 	}
 	for _, kv := range [][2]string{
 		{"ETCDCTL_ENDPOINTS", strings.Join(v.Endpoints, ",")},
@@ -73,11 +70,6 @@ func etcdEnv(c *cli.Context, e *env) error {
 		}
 	}
 	return nil
-}
-
-func etcdEnvOf(cluster *config.Cluster, l layout.Layout) etcdEnvJSON {
-	files := etcdconf.ClientFiles(l)
-	return etcdEnvJSON{Endpoints: cluster.EtcdClientURLs(), CACert: files.CA, Cert: files.Cert, Key: files.Key, DataDir: l.EtcdData()}
 }
 
 // shellQuote quotes s as one word for every common shell.

@@ -68,18 +68,14 @@ type etcdMembersJSON struct {
 func etcdMemberList(ctx context.Context, t etcdTool) error {
 	ms, unreachable := t.Members(ctx)
 	slices.SortStableFunc(ms, func(a, b etcdadmin.MemberStatus) int { return strings.Compare(a.Name, b.Name) })
-	out := etcdMembersJSON{Members: ms}
+	out := etcdMembersJSON{Members: ms, Quorum: etcdadmin.Quorum(ms)}
 	for _, m := range ms {
 		if m.Role == etcdadmin.Leader {
 			out.Leader = m.Name
 		}
 	}
-	out.Quorum = etcdadmin.Quorum(ms)
 	if t.json {
-		if err := t.printJSON(out); err != nil {
-			return err
-		}
-		return unreachable
+		return cmp.Or(writeEscapedJSON(t.env.stdout, out), unreachable)
 	}
 	if err := printMembers(t.env.stdout, ms); err != nil {
 		return err
@@ -94,9 +90,8 @@ func etcdMemberList(ctx context.Context, t etcdTool) error {
 func printMembers(w io.Writer, ms []etcdadmin.MemberStatus) error {
 	rows := plain.Rows{{"NAME", "ID", "ROLE", "TERM", "INDEX", "DB", "IN USE", "VERSION", "ENDPOINT", "PROBLEM"}}
 	for _, m := range ms {
-		rows.Add(etcdOrDash(m.Name), etcdOrDash(m.IDText), etcdOrDash(string(m.Role)), etcdOrDash(etcdNumber(m.Term)),
-			etcdOrDash(etcdNumber(m.Index)), etcdOrDash(etcdSize(m.DBSize)), etcdOrDash(etcdSize(m.DBInUse)),
-			etcdOrDash(m.Version), etcdOrDash(m.Endpoint), etcdOrDash(memberProblem(m)))
+		rows.Add(unlessZero(m.Name), unlessZero(m.IDText), unlessZero(string(m.Role)), unlessZero(m.Term), unlessZero(m.Index), etcdSize(m.DBSize), etcdSize(m.DBInUse),
+			unlessZero(m.Version), unlessZero(m.Endpoint), unlessZero(memberProblem(m)))
 	}
 	return plain.Table(w, rows)
 }
@@ -121,20 +116,18 @@ func memberProblem(m etcdadmin.MemberStatus) string {
 	return strings.Join(ps, "; ")
 }
 
-func etcdOrDash(s string) string {
-	return cmp.Or(s, "-")
-}
-
-func etcdNumber(n uint64) string {
-	if n == 0 {
-		return ""
+// unlessZero returns v for a table's cell, or "-" if it is unknown.
+func unlessZero[T comparable](v T) any {
+	var zero T
+	if v == zero {
+		return "-"
 	}
-	return fmt.Sprint(n)
+	return v
 }
 
 func etcdSize(n int64) string {
 	if n == 0 {
-		return ""
+		return "-"
 	}
 	return etcdBytes(n)
 }

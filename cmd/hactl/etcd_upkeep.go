@@ -43,10 +43,9 @@ func etcdSnapshotSave(ctx context.Context, t etcdTool) error {
 		return err
 	}
 	if t.json {
-		return t.printJSON(s)
+		return writeEscapedJSON(t.env.stdout, s)
 	}
-	var rows plain.Rows
-	rows.Add("FILE", "SIZE", "REVISION", "MEMBER", "VERSION", "SHA256")
+	rows := plain.Rows{{"FILE", "SIZE", "REVISION", "MEMBER", "VERSION", "SHA256"}}
 	rows.Add(s.File, etcdBytes(s.Size), s.Revision, s.Member, s.Version, s.SHA256)
 	return plain.Table(t.env.stdout, rows)
 }
@@ -151,14 +150,13 @@ func etcdAlarmList(ctx context.Context, t etcdTool) error {
 	}
 	alarms := append([]etcdadmin.Alarm{}, etcdadmin.Alarms(ms)...) // in JSON a list, even if it is empty
 	if t.json {
-		return t.printJSON(alarms)
+		return writeEscapedJSON(t.env.stdout, alarms)
 	}
 	if len(alarms) == 0 {
 		t.say("no alarms")
 		return nil
 	}
-	var rows plain.Rows
-	rows.Add("MEMBER", "ID", "ALARM", "NEXT")
+	rows := plain.Rows{{"MEMBER", "ID", "ALARM", "NEXT"}}
 	for _, a := range alarms {
 		next := "hactl etcd alarm repair"
 		switch {
@@ -168,7 +166,7 @@ func etcdAlarmList(ctx context.Context, t etcdTool) error {
 		default:
 			next = "hactl etcd alarm disarm, which compares the members; if the alarm stays: hactl etcd member replace " + a.Member + ", on that machine"
 		}
-		rows.Add(etcdOrDash(a.Member), a.ID, a.Kind, next)
+		rows.Add(unlessZero(a.Member), a.ID, a.Kind, next)
 	}
 	return plain.Table(t.env.stdout, rows)
 }

@@ -39,7 +39,7 @@ func etcdUsage(ctx context.Context, t etcdTool) error {
 		return err
 	}
 	if t.json {
-		return t.printJSON(etcdUsageJSON{m.Name, m.DBInUse, m.DBQuota, kinds})
+		return writeEscapedJSON(t.env.stdout, etcdUsageJSON{m.Name, m.DBInUse, m.DBQuota, kinds})
 	}
 	rows := plain.Rows{{"KIND", "KEYS", "SIZE"}}
 	sum := int64(0)

@@ -30,7 +30,7 @@ func eventsCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 			"Exit code 5: no master's events could be read.",
 		Flags: []cli.Flag{
 			where, jsonFlag("table"), unitFlag("only of this `UNIT` (backup, hactl-etcd, …); a trailing * matches any ending"),
-			&cli.StringFlag{Name: "since", Value: "24h", EnvVars: []string{"HACTL_SINCE"}, Usage: "how far back: a duration, a time such as '2026-12-29 14:02', or all"},
+			envStringOr("since", "24h", "how far back: a duration, a time such as '2026-12-29 14:02', or all"),
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new events until Ctrl-C; with -o json, one on each line"},
 		},
 		Action: func(c *cli.Context) error { return runEvents(c, e, open) },

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/urfave/cli/v2"
 
@@ -25,7 +24,7 @@ var targetFlags = []string{"root", "admin", "etcd-servers", "identity", "kubecon
 // fallBackToDev sets a command's --root to a master of the dev cluster, if this machine has no
 // other cluster.
 func fallBackToDev(e *env, path string, command *cli.Command) {
-	if !hasFlag(command, "root") || slices.ContainsFunc(forThisMachine, func(p string) bool { return strings.HasPrefix(path+" ", p+" ") }) {
+	if !hasFlag(command, "root") || among(forThisMachine, path) {
 		return
 	}
 	action := command.Action

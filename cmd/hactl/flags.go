@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
@@ -14,22 +15,28 @@ import (
 
 // rootFlag places all files of a master under one directory.
 func rootFlag() cli.Flag {
-	return &cli.StringFlag{
-		Name: "root", EnvVars: []string{"HACTL_ROOT"}, TakesFile: true,
-		Usage: "`DIR` below which all of the master's files are (etc, var, run); empty: this machine's own",
-	}
+	return envFile("root", "`DIR` below which all of the master's files are (etc, var, run); empty: this machine's own")
 }
-
-// rootNeedsDryRun answers --root for a command that works through systemd.
-const rootNeedsDryRun = "--root needs --dry-run: systemd cannot run a master from another root directory"
 
 // nameFlag names the master on which the command runs.
 func nameFlag() cli.Flag {
-	return &cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: determined from addresses and host name"}
+	return envString("name", "this master's `NAME` in the configuration; empty: determined from addresses and host name")
+}
+
+// masterNameFlag says which configured master this machine is.
+func masterNameFlag() cli.Flag {
+	return envString("name", "this master's `NAME` in the configuration")
+}
+
+// resumable is the usage of --timeout for a command that records its progress.
+const resumable = "give up after this long; run the command again to continue"
+
+func identityFlag(usage string) cli.Flag {
+	return &cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: usage}
 }
 
 func dryRunFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "dry-run", EnvVars: []string{"HACTL_DRY_RUN"}, Usage: "print what would be done, and change nothing"}
+	return envBool("dry-run", "print what would be done, and change nothing")
 }
 
 func yesFlag() cli.Flag {
@@ -71,7 +78,42 @@ func writeJSON(w io.Writer, v any) error {
 	return enc.Encode(v)
 }
 
+// writeEscapedJSON is writeJSON for the commands of etcd and lb, which escape <, > and &.
+func writeEscapedJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}
+
 // flagEnv returns the environment variable of a flag.
 func flagEnv(name string) string {
 	return "HACTL_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
+}
+
+// The following flags can also be set by the variable that flagEnv names.
+
+func envBool(name, usage string) cli.Flag {
+	return &cli.BoolFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage}
+}
+
+func envString(name, usage string) cli.Flag { return envStringOr(name, "", usage) }
+
+func envStringOr(name, value, usage string) cli.Flag {
+	return &cli.StringFlag{Name: name, Value: value, EnvVars: []string{flagEnv(name)}, Usage: usage}
+}
+
+func envFile(name, usage string) cli.Flag {
+	return &cli.StringFlag{Name: name, EnvVars: []string{flagEnv(name)}, TakesFile: true, Usage: usage}
+}
+
+func envList(name, usage string) cli.Flag {
+	return &cli.StringSliceFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage}
+}
+
+func envInt(name string, value int, usage string) cli.Flag {
+	return &cli.IntFlag{Name: name, Value: value, EnvVars: []string{flagEnv(name)}, Usage: usage}
+}
+
+func envDuration(name string, value time.Duration, usage string) cli.Flag {
+	return &cli.DurationFlag{Name: name, Value: value, EnvVars: []string{flagEnv(name)}, Usage: usage}
 }

@@ -37,7 +37,7 @@ func kubeCommand(e *env) *cli.Command {
 					"With --kubelet it gets only the kubelet, into " + layout.DownloadedKubelets + "/VERSION, and prints its path; --from takes no archive\n" +
 					"then. A node keeps its kubelet until `hactl join --worker --kubelet VERSION`. Any other machine joins with the new one.",
 				Flags: []cli.Flag{
-					&cli.StringFlag{Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true, Usage: "`DIR`, archive or https address; default: https://dl.k8s.io/release"},
+					envFile("from", "`DIR`, archive or https address; default: https://dl.k8s.io/release"),
 					&cli.StringFlag{Name: "to", TakesFile: true, Usage: "put them into `DIR`"},
 					&cli.BoolFlag{Name: "kubelet", Usage: "get the kubelet of VERSION instead, for a node"},
 					dryRunFlag(),
@@ -150,8 +150,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	if asJSON(c) {
 		return writeJSON(e.stdout, map[string]any{"folders": found})
 	}
-	var rows plain.Rows
-	rows.Add("DIRECTORY", "VERSION", "USED BY", "NOTE")
+	rows := plain.Rows{{"DIRECTORY", "VERSION", "USED BY", "NOTE"}}
 	for _, f := range found {
 		rows.Add(f.Path, dash(f.Version()), dash(strings.Join(f.UsedBy, ", ")), dash(kubeNote(f)))
 	}

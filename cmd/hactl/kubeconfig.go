@@ -35,8 +35,8 @@ func kubeconfigCommand(e *env) *cli.Command {
 			"For the user dashboard, the file is new, valid for a year, and only for `hactl dashboard --kubeconfig FILE` on another machine.",
 		Flags: slices.Concat([]cli.Flag{
 			rootFlag(),
-			&cli.StringFlag{Name: "server", EnvVars: []string{"HACTL_SERVER"}, Usage: "`URL` of the API; default: frontDoor.host, frontDoor.vip, or else this master's balancer"},
-			&cli.StringFlag{Name: "user", Value: "admin", EnvVars: []string{"HACTL_USER"}, Usage: strings.Join(builtInUsers(), ", ") + "; or a person's name"},
+			envString("server", "`URL` of the API; default: frontDoor.host, frontDoor.vip, or else this master's balancer"),
+			envStringOr("user", "admin", strings.Join(builtInUsers(), ", ")+"; or a person's name"),
 			&cli.StringSliceFlag{Name: "group", Usage: "a `GROUP` of the person; repeat it, or separate groups by commas"},
 			&cli.DurationFlag{Name: "ttl", Value: 8 * time.Hour, Usage: "how long the person's certificate lasts, at most a year"},
 			&cli.StringFlag{Name: "write", TakesFile: true, Usage: "with a context: create or update `FILE`, which survives the loss of any master, but works only on this machine"},
@@ -116,13 +116,7 @@ func checkKubeconfigServer(c *cli.Context) error {
 
 // recordPerson writes an event: the master keeps no other trace of the certificate.
 func recordPerson(c *cli.Context, e *env, p pki.Person) {
-	err := event.Append(layoutOf(c).EventsFile(), event.Event{
-		Time: time.Now().UTC(), Source: "command", Unit: "hactl", Action: "kubeconfig", By: event.Person(e.getenv), Result: "ok",
-		Detail: plain.Text(strings.Join(personFlags(p), " ")),
-	})
-	if err != nil {
-		fmt.Fprintf(e.stderr, "hactl events will not show this command: %v\n", err)
-	}
+	appendEvent(e, layoutOf(c), event.Event{Action: "kubeconfig", Result: "ok", Detail: plain.Text(strings.Join(personFlags(p), " "))})
 }
 
 func personFlags(p pki.Person) []string {

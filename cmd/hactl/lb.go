@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -34,10 +33,7 @@ func lbCommand(e *env) *cli.Command {
 
 // adminFlag names a balancer's admin socket.
 func adminFlag() cli.Flag {
-	return &cli.StringFlag{
-		Name: "admin", EnvVars: []string{"HACTL_ADMIN"},
-		Usage: "admin socket, unix:PATH; default: run/hactl/lb.sock under --root",
-	}
+	return envString("admin", "admin socket, unix:PATH; default: run/hactl/lb.sock under --root")
 }
 
 func adminPath(c *cli.Context) (string, error) {
@@ -103,9 +99,7 @@ func lbStatusCommand(e *env) *cli.Command {
 				return lbFailed(c, err)
 			}
 			if asJSON(c) {
-				enc := json.NewEncoder(e.stdout)
-				enc.SetIndent("", "  ")
-				err = enc.Encode(s)
+				err = writeEscapedJSON(e.stdout, s)
 			} else {
 				err = printLBStatus(e.stdout, s, time.Now())
 			}
@@ -143,8 +137,7 @@ func printLBStatus(w io.Writer, s lb.Status, now time.Time) error {
 		fmt.Fprintf(w, "a file for the health checks cannot be used now, its last content still applies: %s\n", plain.Text(s.FilesErr))
 	}
 	fmt.Fprintln(w)
-	var rows plain.Rows
-	rows.Add("BACKEND", "ADDRESS", "STATE", "SINCE", "CONNS", "TOTAL", "UP", "DOWN", "FAILED", "REPLAYED", "PROBE", "WHY")
+	rows := plain.Rows{{"BACKEND", "ADDRESS", "STATE", "SINCE", "CONNS", "TOTAL", "UP", "DOWN", "FAILED", "REPLAYED", "PROBE", "WHY"}}
 	for _, b := range s.Backends {
 		rows.Add(b.Name, b.Address, stateWord(b), since(b.Since, now), b.Connections, b.Total, size(b.BytesUp), size(b.BytesDown),
 			b.Failed, b.Replayed, fmt.Sprintf("%.1fms", b.Probe.TookMS), cmp.Or(b.Why, "-"))
@@ -185,10 +178,8 @@ func since(t, now time.Time) string {
 	}
 	d := now.Sub(t).Round(time.Second)
 	switch {
-	case d < time.Minute:
-		return d.String()
 	case d < time.Hour:
-		return d.Round(time.Second).String()
+		return d.String()
 	case d < 48*time.Hour:
 		return fmt.Sprintf("%dh%dm", int(d.Hours()), int(d.Minutes())%60)
 	}

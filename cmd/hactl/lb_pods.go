@@ -16,8 +16,8 @@ func lbPodsCommand(e *env) *cli.Command {
 		Flags: append([]cli.Flag{
 			rootFlag(),
 			adminFlag(),
-			&cli.StringFlag{Name: "service", EnvVars: []string{"HACTL_SERVICE"}, Value: "10.96.0.1:443", Usage: "`IP:PORT` of the kubernetes Service"},
-			&cli.StringFlag{Name: "balancer", EnvVars: []string{"HACTL_BALANCER"}, Value: "127.0.0.1:6443", Usage: "`IP:PORT` where the balancer listens"},
+			envStringOr("service", "10.96.0.1:443", "`IP:PORT` of the kubernetes Service"),
+			envStringOr("balancer", "127.0.0.1:6443", "`IP:PORT` where the balancer listens"),
 			&cli.StringSliceFlag{Name: "from", EnvVars: []string{"HACTL_POD_RANGE"}, Usage: "a `RANGE` of pods' addresses; without one, only the host's network is served"},
 		}, logFlags()...),
 		Action: func(c *cli.Context) error {

@@ -23,18 +23,37 @@ func leaveCommand(e *env) *cli.Command {
 			"Refused (exit code 3), before anything is changed, if the remaining masters would have no safe quorum.\n\n" +
 			"On a worker: stops its pods, deletes the node, and disables what would start at the next boot.",
 		Flags: []cli.Flag{
-			&cli.DurationFlag{Name: "timeout", Value: leaveTimeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
-			&cli.BoolFlag{Name: "drain", EnvVars: []string{"HACTL_DRAIN"}, Usage: "on a node: first move its pods to other nodes, as far as their disruption budgets allow"},
+			envDuration("timeout", leaveTimeout, resumable),
+			envBool("drain", "on a node: first move its pods to other nodes, as far as their disruption budgets allow"),
 			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
 		},
-		Action: func(c *cli.Context) error { return runLeave(c, e) },
+		Action: func(c *cli.Context) error {
+			return runRetire(c, e, retire.Leave, proceedUnattended, func(r *converge.Result) string {
+				return fmt.Sprintf("%s has left cluster %s. Next: remove it from cluster.yaml on the other masters", r.Master, r.Cluster)
+			})
+		},
 	}
 }
 
-func runLeave(c *cli.Context, e *env) error {
-	return runRetire(c, e, retire.Leave, proceedUnattended, func(r *converge.Result) string {
-		return fmt.Sprintf("%s has left cluster %s. Next: remove it from cluster.yaml on the other masters", r.Master, r.Cluster)
-	})
+func resetCommand(e *env) *cli.Command {
+	return &cli.Command{
+		Name:  "reset",
+		Usage: "remove hactl's units, keys and state from this machine",
+		Description: "Stops everything and removes unit files, certificates, keys, kubeconfigs and /var/lib/hactl with the etcd data.\n" +
+			"/etc/hactl (configuration, token), logs and backups stay. If it is interrupted, run it again to continue.\n\n" +
+			"Refused (exit code 3) while this machine is a voter of its cluster: run hactl leave first. --wipe-voter wipes it\n" +
+			"anyway, for instance to end a whole cluster. On a worker it also does what hactl leave does.",
+		Flags: []cli.Flag{
+			forceFlag("wipe-voter", "wipe even a voter, which leaves its cluster with a dead member"),
+			envDuration("timeout", leaveTimeout, resumable),
+			dryRunFlag(), yesFlag(), jsonFlag("text"), rootFlag(), warningsFlag(),
+		},
+		Action: func(c *cli.Context) error {
+			return runRetire(c, e, retire.Reset, refuseUnattended, func(*converge.Result) string {
+				return "this machine has no units, keys or state of hactl now; a configuration and a token in /etc/hactl are kept"
+			})
+		},
+	}
 }
 
 // runRetire runs leave or reset. farewell is what it says afterwards about a master.

@@ -23,10 +23,7 @@ func among(commands []string, path string) bool {
 
 // refuseWithoutLinux makes such a command say where to type it, if system is another GOOS. Its help stays.
 func refuseWithoutLinux(system, path string, c *cli.Command) {
-	if system == "linux" || !among(onlyOnLinux, path) {
-		return
-	}
-	if len(c.Subcommands) > 0 {
+	if system == "linux" || !among(onlyOnLinux, path) || len(c.Subcommands) > 0 {
 		return
 	}
 	c.Before = nil

@@ -15,12 +15,8 @@ import (
 
 func maintenanceCommand(e *env) *cli.Command {
 	flags := func(more ...cli.Flag) []cli.Flag { return append(more, jsonFlag("text"), rootFlag()) }
-	timeout := func() cli.Flag {
-		return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"}
-	}
-	nodeOnly := func() cli.Flag {
-		return &cli.BoolFlag{Name: "node-only", EnvVars: []string{"HACTL_NODE_ONLY"}, Usage: "of a master, only move the pods: it keeps serving, and may not go down"}
-	}
+	timeout := envDuration("timeout", 10*time.Minute, resumable)
+	nodeOnly := envBool("node-only", "of a master, only move the pods: it keeps serving, and may not go down")
 	return &cli.Command{
 		Name:  "maintenance",
 		Usage: "take a master or worker out of service, and bring it back",
@@ -31,7 +27,7 @@ func maintenanceCommand(e *env) *cli.Command {
 					"and hands over singletons, the virtual IP and etcd's leadership. This lasts until hactl maintenance end, also\n" +
 					"across reboots. Run it on any master; if it is interrupted, run it again.\n\n" +
 					"Refused (exit code 3) if the cluster cannot do without the machine, or another master is in maintenance.",
-				Flags: flags(timeout(), nodeOnly(), deleteUnmanagedFlag(), forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
+				Flags: flags(timeout, nodeOnly, deleteUnmanagedFlag(), forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.Begin, func(r *maintenance.Result) string {
 						if !r.MayGoDown {
@@ -44,9 +40,8 @@ func maintenanceCommand(e *env) *cli.Command {
 			{
 				Name: "end", Usage: "bring a machine back into service, and wait until it is healthy", ArgsUsage: "MACHINE",
 				Description: "Undoes what begin did: a node that was cordoned before stays cordoned.",
-				Flags: flags(timeout(), forceFlag("skip-wait", "do not wait until it is healthy"), dryRunFlag(), &cli.BoolFlag{
-					Name: "wait-for-workloads", EnvVars: []string{"HACTL_WAIT_FOR_WORKLOADS"}, Usage: "also wait until the evicted workloads have as many ready pods as before",
-				}),
+				Flags: flags(timeout, forceFlag("skip-wait", "do not wait until it is healthy"), dryRunFlag(),
+					envBool("wait-for-workloads", "also wait until the evicted workloads have as many ready pods as before")),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.End, func(*maintenance.Result) string { return "%s is not in maintenance" })
 				},
@@ -56,14 +51,14 @@ func maintenanceCommand(e *env) *cli.Command {
 				Description: "Changes and reserves nothing. MACHINE defaults to this one. A worker can only check itself, and does not see\n" +
 					"whether other nodes would take its pods.\n" +
 					"Exit code 0: it may go down; 3: it may not; 5: the cluster cannot be asked.",
-				Flags: flags(nodeOnly(), deleteUnmanagedFlag()),
+				Flags: flags(nodeOnly, deleteUnmanagedFlag()),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.Check, func(*maintenance.Result) string { return "the cluster can do without %s now" })
 				},
 			},
 			{
 				Name: "ls", Usage: "list the machines that are in maintenance",
-				Flags:  []cli.Flag{&cli.BoolFlag{Name: "all", EnvVars: []string{"HACTL_ALL"}, Usage: "also the masters and nodes that are in service"}, jsonFlag("table"), rootFlag()},
+				Flags:  []cli.Flag{envBool("all", "also the masters and nodes that are in service"), jsonFlag("table"), rootFlag()},
 				Action: func(c *cli.Context) error { return listMaintenance(c, e) },
 			},
 		},
@@ -71,7 +66,7 @@ func maintenanceCommand(e *env) *cli.Command {
 }
 
 func deleteUnmanagedFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "delete-unmanaged", EnvVars: []string{"HACTL_DELETE_UNMANAGED"}, Usage: "also evict pods that no controller would replace"}
+	return envBool("delete-unmanaged", "also evict pods that no controller would replace")
 }
 
 // runMaintenance runs begin, end or check. success returns what to say, as a format for the machine's name.
@@ -115,8 +110,7 @@ func listMaintenance(c *cli.Context, e *env) error {
 		fmt.Fprintln(e.stderr, "no machine is in maintenance")
 		return nil
 	}
-	var rows plain.Rows
-	rows.Add("MACHINE", "ROLE", "STATE", "SINCE", "BY", "REASON")
+	rows := plain.Rows{{"MACHINE", "ROLE", "STATE", "SINCE", "BY", "REASON"}}
 	for _, m := range l.Machines {
 		rows.Add(m.Machine, m.Role, cmp.Or(m.State, "in service"), since(m.Since, time.Now()), dash(m.By), dash(m.Reason))
 	}

@@ -18,10 +18,7 @@ import (
 
 // ignorePreflightFlag is for preflight and the commands that begin with it.
 func ignorePreflightFlag() cli.Flag {
-	return &cli.StringSliceFlag{
-		Name: "ignore-preflight", EnvVars: []string{"HACTL_IGNORE_PREFLIGHT"},
-		Usage: "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated",
-	}
+	return envList("ignore-preflight", "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated")
 }
 
 func preflightCommand(e *env) *cli.Command {
@@ -49,10 +46,10 @@ func preflightCommand(e *env) *cli.Command {
 				Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
 				Usage: "the cluster's configuration `FILE`, with its drop-ins in FILE.d and /etc/hactl/cluster.yaml.d; empty: /etc/hactl/cluster.yaml",
 			},
-			&cli.StringFlag{Name: "name", EnvVars: []string{"HACTL_NAME"}, Usage: "this master's `NAME` in the configuration; empty: determined from addresses and host name"},
-			&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "check whether this machine can become a worker"},
+			nameFlag(),
+			envBool("worker", "check whether this machine can become a worker"),
 			ignorePreflightFlag(),
-			&cli.BoolFlag{Name: "firewall", EnvVars: []string{"HACTL_FIREWALL"}, Usage: "check nothing; print the rules that open a master's ports in firewalld, nftables and ufw"},
+			envBool("firewall", "check nothing; print the rules that open a master's ports in firewalld, nftables and ufw"),
 			&cli.BoolFlag{Name: "probe", Hidden: true, Usage: "let hactl apply try ports from and to this machine"},
 			output,
 		},

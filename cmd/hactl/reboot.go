@@ -9,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/desk/reboot"
@@ -28,7 +29,7 @@ func rebootCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "run", Usage: "a shell `COMMAND` to run as root before each reboot"},
 			&cli.IntFlag{Name: "batch", Value: 1, Usage: "reboot `N` workers together"},
 			&cli.BoolFlag{Name: "again", Usage: "also reboot the machines that an unfinished run has rebooted"},
-			&cli.DurationFlag{Name: "timeout", Value: 10 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long a machine may take for each of: leaving service, booting, becoming healthy"},
+			envDuration("timeout", 10*time.Minute, "how long a machine may take for each of: leaving service, booting, becoming healthy"),
 			forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace"),
 			deleteUnmanagedFlag(), dryRunFlag(), jsonFlag("text"),
 		),
@@ -76,7 +77,7 @@ func rebootTarget(c *cli.Context, e *env) (target relay.Target, err error) {
 		return deskTarget(c, e)
 	}
 	file, err := filepath.Abs(c.String("config"))
-	if err == nil && !exists(file) {
+	if err == nil && !ondisk.Exists(file) {
 		err = exitcode.Errorf(exitcode.Usage, "%s does not exist", file)
 	}
 	if err != nil {

@@ -2,7 +2,6 @@ package main
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
@@ -37,7 +37,7 @@ func recorded(e *env, path string, c *cli.Command) {
 	if !slices.Contains(changing, path) {
 		return
 	}
-	c.Flags = append(c.Flags, &cli.StringFlag{Name: "reason", EnvVars: []string{"HACTL_REASON"}, Usage: "`TEXT` that hactl events and the dashboard show with this command"})
+	c.Flags = append(c.Flags, envString("reason", "`TEXT` that hactl events and the dashboard show with this command"))
 	action := c.Action
 	c.Action = func(ctx *cli.Context) error {
 		if n := len(ctx.String("reason")); n > maxReason {
@@ -67,18 +67,21 @@ func record(c *cli.Context, e *env, name string, began time.Time, err error) {
 		l = devLayout(f, c.Args().First())
 	}
 	// A successful reset has deleted the machine's events, and must not leave a new file.
-	if _, serr := os.Stat(l.State()); serr != nil || name == "reset" && err == nil {
+	if !ondisk.Exists(l.State()) || name == "reset" && err == nil {
 		return
 	}
-	ev := event.Event{
-		Time: time.Now().UTC(), Source: "command", Unit: "hactl", Action: name, Reason: c.String("reason"), Detail: wordsOf(c, name),
-		By: event.Person(e.getenv), Result: "ok", Took: time.Since(began).Seconds(),
-	}
+	ev := event.Event{Action: name, Reason: c.String("reason"), Detail: wordsOf(c, name), Result: "ok", Took: time.Since(began).Seconds()}
 	if err != nil {
 		ev.Result, _, _ = strings.Cut(err.Error(), "\n")
 	}
-	if aerr := event.Append(l.EventsFile(), ev); aerr != nil {
-		fmt.Fprintf(e.stderr, "hactl events will not show this command: %v\n", aerr)
+	appendEvent(e, l, ev)
+}
+
+// appendEvent completes the event of a command, and writes it on the master at l.
+func appendEvent(e *env, l layout.Layout, ev event.Event) {
+	ev.Time, ev.Source, ev.Unit, ev.By = time.Now().UTC(), "command", "hactl", event.Person(e.getenv)
+	if err := event.Append(l.EventsFile(), ev); err != nil {
+		fmt.Fprintf(e.stderr, "hactl events will not show this command: %v\n", err)
 	}
 }
 

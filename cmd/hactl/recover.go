@@ -31,7 +31,7 @@ func recoverCommand(e *env) *cli.Command {
 			"of a running cluster list again, and loses no write.\n\n" +
 			"    hactl recover --dry-run --lost m1,m2\n" +
 			"    hactl recover --lost m1,m2",
-		Flags: append(recoverFlags(), rootFlag(), etcdNameFlag()),
+		Flags: append(recoverFlags(), rootFlag(), masterNameFlag()),
 		Action: func(c *cli.Context) error {
 			l := layoutOf(c)
 			cluster, err := config.Load(l)
@@ -61,12 +61,12 @@ func recoverSelf[T any](cluster *config.Cluster, name string, locals map[string]
 
 func recoverFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringSliceFlag{Name: "lost", EnvVars: []string{"HACTL_LOST"}, Usage: "`MASTERS` that are unreachable and permanently lost"},
-		&cli.BoolFlag{Name: "use-damaged", EnvVars: []string{"HACTL_USE_DAMAGED"}, Usage: "accept this master's data although it differs from that of other members"},
+		envList("lost", "`MASTERS` that are unreachable and permanently lost"),
+		envBool("use-damaged", "accept this master's data although it differs from that of other members"),
 		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"}, Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
-		&cli.BoolFlag{Name: "bump-revision", EnvVars: []string{"HACTL_BUMP_REVISION"}, Usage: "if etcd's revision has gone back: raise it, as a restore does"},
-		&cli.DurationFlag{Name: "backup-wait", Value: time.Minute, EnvVars: []string{"HACTL_BACKUP_WAIT"}, Usage: "how long the backup before the recovery may take; 0: make none"},
-		&cli.DurationFlag{Name: "timeout", Value: 30 * time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long"},
+		envBool("bump-revision", "if etcd's revision has gone back: raise it, as a restore does"),
+		envDuration("backup-wait", time.Minute, "how long the backup before the recovery may take; 0: make none"),
+		envDuration("timeout", 30*time.Minute, "give up after this long"),
 		dryRunFlag(), yesFlag(), jsonFlag("table"),
 	}
 }

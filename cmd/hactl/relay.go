@@ -137,7 +137,7 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 			return nil, exitcode.Errorf(exitcode.Usage, "--at: %w", err)
 		}
 		values[0] = timeForMaster(values[0], at)
-	case name == "since" && values[0] != "":
+	case name == "since":
 		since, err := sinceOf(values[0], time.Now())
 		if err != nil {
 			return nil, err

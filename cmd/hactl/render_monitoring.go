@@ -21,7 +21,7 @@ func renderMonitoringCommand(e *env) *cli.Command {
 			"docs/monitoring.md lists the alerts, and says how to add this to an existing Prometheus.",
 		Flags: []cli.Flag{
 			rootFlag(),
-			&cli.StringFlag{Name: "dir", EnvVars: []string{"HACTL_DIR"}, TakesFile: true, Usage: "write the files, and a certificate, into `DIR`"},
+			envFile("dir", "write the files, and a certificate, into `DIR`"),
 		},
 		Before: noArguments,
 		Action: func(c *cli.Context) error { return renderMonitoring(c, e) },

@@ -30,15 +30,15 @@ func restoreCommand(e *env) *cli.Command {
 			"    hactl restore --pki /mnt/old/etc/kubernetes/pki --config cluster.yaml snapshot.db # an etcd snapshot\n" +
 			"    hactl restore --undo                                                              # on every master",
 		Flags: append(bootstrapFlags(),
-			&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup; default: this master's recovery key"},
-			&cli.StringSliceFlag{Name: "without", EnvVars: []string{"HACTL_WITHOUT"}, Usage: "start without master `NAME`, which is not available now and may join later (repeatable)"},
-			&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this master's"},
-			&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki"},
-			&cli.BoolFlag{Name: "force-foreign", EnvVars: []string{"HACTL_FORCE_FOREIGN"}, Usage: "restore another cluster's backup here; this machine's keys are moved aside"},
-			&cli.BoolFlag{Name: "again", EnvVars: []string{"HACTL_AGAIN"}, Usage: "restore the same backup again; everything written since is lost"},
-			&cli.BoolFlag{Name: "allow-even", EnvVars: []string{"HACTL_ALLOW_EVEN"}, Usage: "accept an even number of masters"},
-			&cli.BoolFlag{Name: "undo", EnvVars: []string{"HACTL_UNDO"}, Usage: "undo an unfinished restore, or one of the last 24 hours: stop the services, and put back etcd's data, the keys and the configuration"},
-			&cli.StringFlag{Name: "put-back", TakesFile: true, EnvVars: []string{"HACTL_PUT_BACK"}, Usage: "on a stopped master: put back the old data in `DIR`, with the keys and the configuration that belong to it"},
+			identityFlag("the key `FILE` that opens the backup; default: this master's recovery key"),
+			envList("without", "start without master `NAME`, which is not available now and may join later (repeatable)"),
+			envFile("pki", "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this master's"),
+			encryptionFlag(),
+			envBool("force-foreign", "restore another cluster's backup here; this machine's keys are moved aside"),
+			envBool("again", "restore the same backup again; everything written since is lost"),
+			envBool("allow-even", "accept an even number of masters"),
+			envBool("undo", "undo an unfinished restore, or one of the last 24 hours: stop the services, and put back etcd's data, the keys and the configuration"),
+			envFile("put-back", "on a stopped master: put back the old data in `DIR`, with the keys and the configuration that belong to it"),
 			toFlag("restore"), skipTestFlag(), yesFlag()),
 		Before: oneOptionalArgument,
 		Action: func(c *cli.Context) error { return runRestore(c, e) },
@@ -46,30 +46,32 @@ func restoreCommand(e *env) *cli.Command {
 }
 
 // encryptionFlag names the file with the key that encrypts Secrets.
-const encryptionFlag = "encryption-config"
+func encryptionFlag() cli.Flag {
+	return envFile("encryption-config", "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki")
+}
 
 // toFlag has no variable in the environment, because HACTL_TO names a master.
 func toFlag(verb string) cli.Flag {
 	return &cli.StringFlag{Name: "to", Usage: verb + " the changes after the backup, too, up to a `MOMENT`: latest, '10m ago', '2026-12-29 14:02:11' in local time, or a revision"}
 }
 
-// momentOf checks --to; nil: it was not given. An empty one is an error, since a script may have lost the moment.
-func momentOf(c *cli.Context) (*chain.Moment, error) {
-	if !c.IsSet("to") {
+// momentOf checks --to or --at; nil: it was not given. An empty one is an error, since a script may have lost the moment.
+func momentOf(c *cli.Context, flag string) (*chain.Moment, error) {
+	if !c.IsSet(flag) {
 		return nil, nil
 	}
-	m, err := chain.ParseMoment(c.String("to"), time.Now())
+	m, err := chain.ParseMoment(c.String(flag), time.Now())
 	return &m, err
 }
 
 func skipTestFlag() cli.Flag {
-	return &cli.BoolFlag{Name: "skip-test-restore", EnvVars: []string{"HACTL_SKIP_TEST_RESTORE"}, Usage: "do not try the data with a temporary API server first; the restored cluster may not serve"}
+	return envBool("skip-test-restore", "do not try the data with a temporary API server first; the restored cluster may not serve")
 }
 
 // restoreFrom reads the flags that go with the backup or snapshot that arg names.
 func restoreFrom(c *cli.Context, e *env, arg string) restore.From {
 	return restore.From{
-		Backup: arg, To: c.String("to"), Stdin: e.stdin, Identity: c.String("identity"), PKI: c.String("pki"), EncryptionConfig: c.String(encryptionFlag),
+		Backup: arg, To: c.String("to"), Stdin: e.stdin, Identity: c.String("identity"), PKI: c.String("pki"), EncryptionConfig: c.String("encryption-config"),
 		SkipTest: c.Bool("skip-test-restore"), KubeDir: fallbackKubeDir(e),
 	}
 }
@@ -85,7 +87,7 @@ func runRestore(c *cli.Context, e *env) error {
 	if c.Bool("undo") && (aside != "" || c.Args().Present()) {
 		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").WithHint("hactl restore --undo, or hactl restore --put-back DIR")
 	}
-	if to, err := momentOf(c); err != nil {
+	if to, err := momentOf(c, "to"); err != nil {
 		return err
 	} else if to != nil && (c.Bool("undo") || aside != "") {
 		return exitcode.Errorf(exitcode.Usage, "--undo and --put-back return to old data as it is, and take no --to").WithHint("hactl restore --to MOMENT")

@@ -16,10 +16,10 @@ import (
 // devRestoreFlags are the flags with which dev up starts a new cluster from a backup.
 func devRestoreFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "restore", TakesFile: true, EnvVars: []string{"HACTL_RESTORE"}, Usage: "start a new cluster from a backup: `FILE`, dir:///directory, s3://bucket/prefix or an etcd snapshot"},
-		&cli.StringFlag{Name: "identity", Aliases: []string{"i"}, TakesFile: true, EnvVars: []string{"HACTL_IDENTITY"}, Usage: "the key `FILE` that opens the backup"},
-		&cli.StringFlag{Name: "pki", TakesFile: true, EnvVars: []string{"HACTL_PKI"}, Usage: "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this machine's"},
-		&cli.StringFlag{Name: encryptionFlag, TakesFile: true, EnvVars: []string{"HACTL_ENCRYPTION_CONFIG"}, Usage: "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki"},
+		envFile("restore", "start a new cluster from a backup: `FILE`, dir:///directory, s3://bucket/prefix or an etcd snapshot"),
+		identityFlag("the key `FILE` that opens the backup"),
+		envFile("pki", "the cluster's keys for an etcd snapshot: a `DIR` like kubeadm's /etc/kubernetes/pki; default: this machine's"),
+		encryptionFlag(),
 		toFlag("with --restore: restore"), skipTestFlag(),
 	}
 }
@@ -28,7 +28,7 @@ func devRestoreFlags() []cli.Flag {
 // it.
 func devRestore(c *cli.Context, e *env) (*dev.Restore, func(), error) {
 	from := c.String("restore")
-	if to, err := momentOf(c); err != nil {
+	if to, err := momentOf(c, "to"); err != nil {
 		return nil, nil, err
 	} else if to != nil && from == "" {
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "--to goes with --restore").WithHint("--restore DESTINATION --identity KEY --to MOMENT")

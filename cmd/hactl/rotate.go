@@ -25,10 +25,8 @@ func secretsCommand(e *env) *cli.Command {
 			Name:        "rotate",
 			Usage:       "encrypt every Secret with a new key",
 			Description: rotateHelp + " Nothing is restarted.",
-			Flags: append(rotateFlags(time.Hour), &cli.StringFlag{
-				Name: "kms", EnvVars: []string{"HACTL_KMS"},
-				Usage: "encrypt with the KMS v2 plugin that listens at `unix:///PATH` on every master; without this flag, with a key in a file",
-			}),
+			Flags: append(rotateFlags(time.Hour),
+				envString("kms", "encrypt with the KMS v2 plugin that listens at `unix:///PATH` on every master; without this flag, with a key in a file")),
 			Action: func(c *cli.Context) error { return runRotation(c, e, rotate.Secrets) },
 		}},
 	}
@@ -40,14 +38,8 @@ func certRotateTokensCommand(e *env) *cli.Command {
 		Usage:       "sign service account tokens with a new key",
 		Description: rotateHelp + "\nRun the same command again 25 hours later to drop the old key.",
 		Flags: append(rotateFlags(time.Hour),
-			&cli.DurationFlag{
-				Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"},
-				Usage: "how long the new public key is published before the new key signs, for clients that keep a copy of /openid/v1/jwks",
-			},
-			&cli.BoolFlag{
-				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-				Usage: "if the key has leaked: reject tokens of the old one immediately; pods fail until their kubelet renews them",
-			}),
+			envDuration("pause-between", 0, "how long the new public key is published before the new key signs, for clients that keep a copy of /openid/v1/jwks"),
+			envBool("at-once", "if the key has leaked: reject tokens of the old one immediately; pods fail until their kubelet renews them")),
 		Action: func(c *cli.Context) error { return runRotation(c, e, rotate.ServiceAccounts) },
 	}
 }
@@ -63,10 +55,7 @@ func certRotateCACommand(e *env) *cli.Command {
 				Name: "pause-between", EnvVars: []string{"HACTL_CA_PAUSE_BETWEEN"}, DefaultText: rotate.LearnTime.String(),
 				Usage: "how long each pause lasts in which others learn the new CA, or replace their certificates",
 			},
-			&cli.BoolFlag{
-				Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-				Usage: "if the key has leaked, or only hactl knows the CA: do not pause for others",
-			}),
+			envBool("at-once", "if the key has leaked, or only hactl knows the CA: do not pause for others")),
 		Action: func(c *cli.Context) error { return runRotation(c, e, rotate.CA) },
 	}
 }
@@ -76,21 +65,14 @@ func certRotateAllCommand(e *env) *cli.Command {
 		Name:        "rotate-all",
 		Usage:       "replace every key that a lost or stolen master knew",
 		Description: rotateHelp + "\nRemove the lost master first. The command takes about 90 minutes, most of which pods need to renew their tokens.",
-		Flags: append(rotateFlags(3*time.Hour), &cli.BoolFlag{
-			Name: "at-once", EnvVars: []string{"HACTL_AT_ONCE"},
-			Usage: "do not wait for pods; those that use the API fail until you restart them",
-		}),
-		Action: func(c *cli.Context) error { return runRotation(c, e, rotate.All) },
+		Flags:       append(rotateFlags(3*time.Hour), envBool("at-once", "do not wait for pods; those that use the API fail until you restart them")),
+		Action:      func(c *cli.Context) error { return runRotation(c, e, rotate.All) },
 	}
 }
 
 // rotateFlags are common to the commands that change a key which all masters share.
 func rotateFlags(timeout time.Duration) []cli.Flag {
-	return []cli.Flag{
-		rootFlag(), yesFlag(), dryRunFlag(),
-		&cli.DurationFlag{Name: "timeout", Value: timeout, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up after this long; run the command again to continue"},
-		jsonFlag("text"),
-	}
+	return []cli.Flag{rootFlag(), yesFlag(), dryRunFlag(), envDuration("timeout", timeout, resumable), jsonFlag("text")}
 }
 
 // runRotation is the action of the commands that change a shared key.

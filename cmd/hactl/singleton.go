@@ -22,36 +22,33 @@ import (
 )
 
 func singletonCommand(e *env) *cli.Command {
+	timeout := envDuration("timeout", 30*time.Second, "how long to wait for the result")
 	return &cli.Command{
 		Name:  "singleton",
 		Usage: "list and control what runs on one master at a time, such as the scheduler",
 		Subcommands: []*cli.Command{
 			{
 				Name: "ls", Usage: "list every singleton with its holder, fencing token and candidates", ArgsUsage: "[NAME…]",
-				Flags: append(singletonFlags(), jsonFlag("table"), &cli.BoolFlag{
-					Name: "stale", EnvVars: []string{"HACTL_STALE"}, Usage: "show what the nearest etcd member knows, even without a quorum",
-				}),
+				Flags:  append(singletonFlags(), jsonFlag("table"), envBool("stale", "show what the nearest etcd member knows, even without a quorum")),
 				Action: func(c *cli.Context) error { return singletonLs(c, e) },
 			},
 			{
 				Name: "move", Usage: "move a singleton to another master, without ever running two instances", ArgsUsage: "NAME",
-				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag(), &cli.StringFlag{
-					Name: "to", EnvVars: []string{"HACTL_TO"}, Usage: "candidate that should hold it; default: the first one in line",
-				}),
+				Flags: append(singletonFlags(), dryRunFlag(), timeout, envString("to", "candidate that should hold it; default: the first one in line")),
 				Action: func(c *cli.Context) error {
 					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Move(c.Context, name, c.String("to")) })
 				},
 			},
 			{
 				Name: "pause", Usage: "stop a singleton everywhere until it is resumed", ArgsUsage: "NAME",
-				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag()),
+				Flags: append(singletonFlags(), dryRunFlag(), timeout),
 				Action: func(c *cli.Context) error {
 					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Pause(c.Context, name) })
 				},
 			},
 			{
 				Name: "resume", Usage: "end a pause, or cancel a move", ArgsUsage: "NAME",
-				Flags: append(singletonFlags(), dryRunFlag(), timeoutFlag()),
+				Flags: append(singletonFlags(), dryRunFlag(), timeout),
 				Action: func(c *cli.Context) error {
 					return withSingleton(c, e, func(a singleton.Admin, name string) error { return a.Resume(c.Context, name) })
 				},
@@ -60,28 +57,21 @@ func singletonCommand(e *env) *cli.Command {
 				Name: "rm", Usage: "delete the record of a singleton that is no longer used", ArgsUsage: "NAME",
 				Description: "Deletes the name's record from etcd. Refused while the singleton has a holder or a candidate, and while it is paused.\n" +
 					"If its holder died, the command waits until its lease expires, as another candidate would.",
-				Flags:  append(singletonFlags(), dryRunFlag(), timeoutFlag(), jsonFlag("text")),
+				Flags:  append(singletonFlags(), dryRunFlag(), timeout, jsonFlag("text")),
 				Action: func(c *cli.Context) error { return singletonRm(c, e) },
 			},
 		},
 	}
 }
 
-func timeoutFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "timeout", Value: 30 * time.Second, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long to wait for the result"}
-}
-
 // singletonFlags say where etcd is; the default is this master's own configuration.
 func singletonFlags() []cli.Flag {
-	str := func(name, usage string) cli.Flag {
-		return &cli.StringFlag{Name: name, EnvVars: []string{flagEnv(name)}, Usage: usage}
-	}
 	return []cli.Flag{
 		rootFlag(),
-		str("etcd-servers", "etcd's client URLs, separated by commas; default: the masters' of cluster.yaml"),
-		str("etcd-cafile", "CA file; with --etcd-servers"),
-		str("etcd-certfile", "client certificate; with --etcd-servers"),
-		str("etcd-keyfile", "its key; with --etcd-servers"),
+		envString("etcd-servers", "etcd's client URLs, separated by commas; default: the masters' of cluster.yaml"),
+		envString("etcd-cafile", "CA file; with --etcd-servers"),
+		envString("etcd-certfile", "client certificate; with --etcd-servers"),
+		envString("etcd-keyfile", "its key; with --etcd-servers"),
 	}
 }
 

@@ -31,10 +31,7 @@ func statusFlags() []cli.Flag {
 			Name: "watch", Aliases: []string{"w"}, EnvVars: []string{"HACTL_WATCH"},
 			Usage: "keep running: redraw on a terminal, otherwise print a report for every change",
 		},
-		&cli.DurationFlag{
-			Name: "every", Value: time.Second, EnvVars: []string{"HACTL_EVERY"},
-			Usage: "time between two reports of --watch",
-		},
+		envDuration("every", time.Second, "time between two reports of --watch"),
 	}
 }
 
@@ -46,10 +43,8 @@ func statusCommand(e *env) *cli.Command {
 			"It then takes up to as long again to find the workloads that wait for a lost node or a missing volume.\n" +
 			"It needs neither the local agent nor a quorum of etcd. On a worker it reports on that node.\n" +
 			"Exit code 0: healthy; 4: degraded or down; 5: nothing is reachable.",
-		Flags: append(append(statusFlags(), fleetFlags()...), rootFlag(), &cli.StringFlag{
-			Name: "front-door", EnvVars: []string{"HACTL_FRONT_DOOR"},
-			Usage: "the control-plane endpoint, as `HOST:PORT`; empty: the one in the configuration",
-		}),
+		Flags: append(append(statusFlags(), fleetFlags()...), rootFlag(),
+			envString("front-door", "the control-plane endpoint, as `HOST:PORT`; empty: the one in the configuration")),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return exitcode.Errorf(exitcode.Usage, "status takes no arguments, but got %q", c.Args().First()).WithHint("hactl status --help")

@@ -24,10 +24,7 @@ const (
 )
 
 func supervisorFlag() cli.Flag {
-	return &cli.StringFlag{
-		Name: "supervisor", EnvVars: []string{"HACTL_SUPERVISOR"},
-		Usage: "what runs the master's units: systemd, or child for hactl's own supervisor; empty: systemd, with --root child",
-	}
+	return envString("supervisor", "what runs the master's units: systemd, or child for hactl's own supervisor; empty: systemd, with --root child")
 }
 
 // systemdRuns reports whether this machine's systemd runs the units of l. This is where --root
@@ -39,7 +36,7 @@ func needsSystemd(c *cli.Context, hint string) error {
 	if systemdRuns(layoutOf(c)) || c.Bool("dry-run") {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Usage, rootNeedsDryRun).WithHint("%s", hint)
+	return exitcode.Errorf(exitcode.Usage, "--root needs --dry-run: systemd cannot run a master from another root directory").WithHint("%s", hint)
 }
 
 // closingManager is a manager that must be closed after use.

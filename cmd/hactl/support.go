@@ -30,7 +30,7 @@ func supportCommand(e *env) *cli.Command {
 			"before you pass it on. Exit code 6: the archive is written, but a master was too slow to send all that it has.",
 		Flags: []cli.Flag{
 			rootFlag(),
-			&cli.DurationFlag{Name: "timeout", Value: time.Minute, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "give up on a master that sends nothing for this long"},
+			envDuration("timeout", time.Minute, "give up on a master that sends nothing for this long"),
 		},
 		Action: func(c *cli.Context) error { return runSupport(c, e) },
 	}
@@ -75,11 +75,7 @@ func writeSupport(e *env, to, dir, contents string, files []support.File) error 
 	if err != nil {
 		return err
 	}
-	err = support.Archive(out, dir, contents, files)
-	if cerr := out.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
+	if err := cmp.Or(support.Archive(out, dir, contents, files), out.Close()); err != nil {
 		_ = os.Remove(to) // half an archive is useless
 		return fmt.Errorf("write %s: %w", to, err)
 	}

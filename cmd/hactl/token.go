@@ -22,10 +22,8 @@ import (
 const defaultTokenTTL = 24 * time.Hour
 
 func tokenCommand(e *env) *cli.Command {
-	ttl := &cli.DurationFlag{
-		Name: "ttl", Value: defaultTokenTTL, EnvVars: []string{"HACTL_TTL"},
-		Usage: "how long it is valid; 0: it never expires",
-	}
+	ttl := envDuration("ttl", defaultTokenTTL, "how long it is valid; 0: it never expires")
+	timeout := envDuration("timeout", 10*time.Second, "how long etcd may take to respond")
 	return &cli.Command{
 		Name:  "token",
 		Usage: "manage the tokens with which machines join as masters or workers",
@@ -40,19 +38,19 @@ func tokenCommand(e *env) *cli.Command {
 					"unless --node limits it to one.",
 				Flags: []cli.Flag{
 					ttl,
-					&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "on a running master: make a token that only lets machines join as workers"},
+					envBool("worker", "on a running master: make a token that only lets machines join as workers"),
 					&cli.StringFlag{Name: "node", Usage: "with --worker: the token only admits the node with this `NAME`, and only once"},
-					&cli.BoolFlag{Name: "discovery-file", EnvVars: []string{"HACTL_DISCOVERY_FILE"}, Usage: "with --worker: print a file for kubeadm join --discovery-file instead"},
+					envBool("discovery-file", "with --worker: print a file for kubeadm join --discovery-file instead"),
 					rootFlag(), dryRunFlag(),
 				},
-				Action: func(c *cli.Context) error { return tokenCreate(c, e) },
+				Action: tokenAction(e, tokenCreate),
 			},
 			{
 				Name:        "ls",
 				Usage:       "show whether this master's token is valid, and until when, but never the token itself",
 				Description: "TOKEN is a fingerprint, the same on every machine with the same token. Workers' tokens are listed by their ids.",
-				Flags:       append(singletonFlags(), jsonFlag("table"), tokenTimeoutFlag()),
-				Action:      func(c *cli.Context) error { return tokenLs(c, e) },
+				Flags:       append(singletonFlags(), jsonFlag("table"), timeout),
+				Action:      tokenAction(e, tokenLs),
 			},
 			{
 				Name:  "rotate",
@@ -60,8 +58,8 @@ func tokenCommand(e *env) *cli.Command {
 				Description: "Runs on any master. The new token is stored encrypted in etcd, and each master's agent writes it to its token file. It\n" +
 					"is not printed: copy the file to a machine that should join. After `token revoke`, or when a token has expired, this\n" +
 					"makes joining possible again.",
-				Flags:  append(singletonFlags(), ttl, dryRunFlag(), tokenTimeoutFlag()),
-				Action: func(c *cli.Context) error { return tokenRotate(c, e) },
+				Flags:  append(singletonFlags(), ttl, dryRunFlag(), timeout),
+				Action: tokenAction(e, func(c *cli.Context, _ *env, o jointoken.Options) error { return jointoken.Rotate(c.Context, o) }),
 			},
 			{
 				Name:      "revoke",
@@ -70,15 +68,11 @@ func tokenCommand(e *env) *cli.Command {
 				Description: "Runs on any master. Each master's agent empties its token file and closes the port through which machines join. The\n" +
 					"masters themselves need no token. `hactl token rotate` makes a new one.\n\n" +
 					"With the IDs of workers' tokens (hactl token ls), only these are revoked. Nodes that joined with them stay.",
-				Flags:  append(singletonFlags(), dryRunFlag(), tokenTimeoutFlag(), yesFlag()),
-				Action: func(c *cli.Context) error { return tokenRevoke(c, e) },
+				Flags:  append(singletonFlags(), dryRunFlag(), timeout, yesFlag()),
+				Action: tokenAction(e, tokenRevoke),
 			},
 		},
 	}
-}
-
-func tokenTimeoutFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "timeout", Value: 10 * time.Second, EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "how long etcd may take to respond"}
 }
 
 // tokenOptions reads the flags of any token command.
@@ -106,17 +100,25 @@ func tokenOptions(c *cli.Context, e *env) (jointoken.Options, error) {
 	return o, err
 }
 
-func tokenCreate(c *cli.Context, e *env) error {
-	o, err := tokenOptions(c, e)
+// tokenAction is the action of any token command.
+func tokenAction(e *env, do func(*cli.Context, *env, jointoken.Options) error) cli.ActionFunc {
+	return func(c *cli.Context) error {
+		o, err := tokenOptions(c, e)
+		if err != nil {
+			return err
+		}
+		return do(c, e, o)
+	}
+}
+
+func tokenCreate(c *cli.Context, e *env, o jointoken.Options) error {
 	switch {
-	case err != nil:
-		return err
 	case !c.Bool("worker") && c.Bool("discovery-file"):
 		return exitcode.Errorf(exitcode.Usage, "--discovery-file only goes with --worker").WithHint("hactl token create --worker --discovery-file")
 	case c.IsSet("node") && (!c.Bool("worker") || o.Node == ""):
 		return exitcode.Errorf(exitcode.Usage, "--node needs a name, and only goes with --worker").WithHint("hactl token create --worker --node w1")
 	case !c.Bool("worker"): // nothing is stored, so a dry run is the same
-		_, err = fmt.Fprintln(e.stdout, pki.NewToken(o.Until))
+		_, err := fmt.Fprintln(e.stdout, pki.NewToken(o.Until))
 		return err
 	}
 	t, err := jointoken.CreateWorker(c.Context, o)
@@ -130,19 +132,7 @@ func tokenCreate(c *cli.Context, e *env) error {
 	return err
 }
 
-func tokenRotate(c *cli.Context, e *env) error {
-	o, err := tokenOptions(c, e)
-	if err != nil {
-		return err
-	}
-	return jointoken.Rotate(c.Context, o)
-}
-
-func tokenRevoke(c *cli.Context, e *env) error {
-	o, err := tokenOptions(c, e)
-	if err != nil {
-		return err
-	}
+func tokenRevoke(c *cli.Context, e *env, o jointoken.Options) error {
 	if c.Args().Present() {
 		return jointoken.RevokeWorkers(c.Context, o, c.Args().Slice())
 	}
@@ -150,11 +140,7 @@ func tokenRevoke(c *cli.Context, e *env) error {
 	return jointoken.Revoke(c.Context, o)
 }
 
-func tokenLs(c *cli.Context, e *env) error {
-	o, err := tokenOptions(c, e)
-	if err != nil {
-		return err
-	}
+func tokenLs(c *cli.Context, e *env, o jointoken.Options) error {
 	r, err := jointoken.List(c.Context, o)
 	if err != nil {
 		return err
@@ -173,10 +159,8 @@ func printToken(out io.Writer, r jointoken.Info, now time.Time) error {
 	if r.Until != nil {
 		until, left = r.Until.Format(time.RFC3339), max(0, r.Until.Sub(now)).Round(time.Minute).String()
 	}
-	note := cmp.Or(r.Problem, "-")
-	var rows plain.Rows
-	rows.Add("FILE", "TOKEN", "UNTIL", "LEFT", "STATUS", "NOTE")
-	rows.Add(r.File, print, until, left, r.Status, note)
+	rows := plain.Rows{{"FILE", "TOKEN", "UNTIL", "LEFT", "STATUS", "NOTE"}}
+	rows.Add(r.File, print, until, left, r.Status, cmp.Or(r.Problem, "-"))
 	return plain.Table(out, rows)
 }
 
@@ -184,8 +168,7 @@ func printWorkerTokens(out io.Writer, tokens []joining.Token, now time.Time) err
 	if len(tokens) == 0 {
 		return nil
 	}
-	var rows plain.Rows
-	rows.Add("WORKERS' TOKEN", "UNTIL", "LEFT", "NOTE")
+	rows := plain.Rows{{"WORKERS' TOKEN", "UNTIL", "LEFT", "NOTE"}}
 	for _, t := range tokens {
 		until, left := "no end", "-"
 		if !t.Until.IsZero() {

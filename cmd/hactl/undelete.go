@@ -10,7 +10,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/backups"
@@ -57,12 +56,8 @@ func undeleteOptions(c *cli.Context, e *env) (o undelete.Options, err error) {
 	if o.Target, err = oneObject(c); err != nil {
 		return o, err
 	}
-	if c.IsSet("at") {
-		at, err := chain.ParseMoment(c.String("at"), time.Now())
-		if err != nil {
-			return o, err
-		}
-		o.At = &at
+	if o.At, err = momentOf(c, "at"); err != nil {
+		return o, err
 	}
 	o.AllBackups = c.Bool("all-backups")
 	for flag, list := range map[string]*[]stored.Selector{"without": &o.Without, "without-status": &o.WithoutStatus, "operator-stopped": &o.OperatorStopped} {
@@ -90,15 +85,11 @@ func undeleteOptions(c *cli.Context, e *env) (o undelete.Options, err error) {
 		if err := printUndeletePlan(c, e, p); err != nil {
 			return false, err
 		}
-		switch writes := p.Count(undelete.Create, undelete.Update); {
-		case writes == 0:
+		if p.Count(undelete.Create, undelete.Update) == 0 {
 			fmt.Fprintln(e.stderr, "there is nothing to bring back")
-		case c.Bool("dry-run"):
-			fmt.Fprintln(e.stderr, "dry run: nothing was changed")
-		default:
-			return confirmer(c, e, refuseUnattended)(fmt.Sprintf("Bring back %s?", plain.Text(p.Object)))
+			return false, nil
 		}
-		return false, nil
+		return confirmUnlessDry(c, e, fmt.Sprintf("Bring back %s?", plain.Text(p.Object)))
 	}
 	return o, nil
 }

@@ -96,38 +96,29 @@ func upgradeCommand(e *env) *cli.Command {
 // paceFlags are those of the commands that begin a rollout.
 func paceFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.DurationFlag{Name: "canary", Value: time.Minute, EnvVars: []string{"HACTL_CANARY"}, Usage: "how long the other masters wait after the first"},
-		&cli.DurationFlag{Name: "pause-between", EnvVars: []string{"HACTL_PAUSE_BETWEEN"}, Usage: "how long each master waits after the previous one"},
-		&cli.StringFlag{Name: "window", EnvVars: []string{"HACTL_WINDOW"}, Usage: "`WHEN` a master may start, in UTC: \"Sat 02:00-05:00\", \"Mon-Fri 22:00-04:00\""},
+		envDuration("canary", time.Minute, "how long the other masters wait after the first"),
+		envDuration("pause-between", 0, "how long each master waits after the previous one"),
+		envString("window", "`WHEN` a master may start, in UTC: \"Sat 02:00-05:00\", \"Mon-Fri 22:00-04:00\""),
 		dryRunFlag(), followFlag(),
 	}
 }
 
 func followFlag() cli.Flag {
-	return &cli.DurationFlag{Name: "timeout", EnvVars: []string{"HACTL_TIMEOUT"}, Usage: "stop showing the progress after this long; the upgrade continues. 0: show it to the end"}
+	return envDuration("timeout", 0, "stop showing the progress after this long; the upgrade continues. 0: show it to the end")
 }
 
 func planFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{
-			Name: "from", EnvVars: []string{"HACTL_FROM"}, TakesFile: true,
-			Usage: "`DIR` with Kubernetes' new binaries, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get",
-		},
-		&cli.BoolFlag{Name: "hactl", EnvVars: []string{"HACTL_HACTL"}, Usage: "upgrade hactl itself, and etcd with it, to the version of this binary; upgrade apply takes --from, too, and upgrades Kubernetes afterwards"},
-		&cli.StringFlag{
-			Name: "package", EnvVars: []string{"HACTL_PACKAGE"}, TakesFile: true,
-			Usage: "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too",
-		},
-		&cli.IntFlag{
-			Name: "steps", Value: 1, EnvVars: []string{"HACTL_STEPS"},
-			Usage: "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback",
-		},
+		envFile("from", "`DIR` with Kubernetes' new binaries, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get"),
+		envBool("hactl", "upgrade hactl itself, and etcd with it, to the version of this binary; upgrade apply takes --from, too, and upgrades Kubernetes afterwards"),
+		envFile("package", "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too"),
+		envInt("steps", 1, "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback"),
 		ignoreCheckFlag(), nameFlag(), rootFlag(),
 	}
 }
 
 func ignoreCheckFlag() cli.Flag {
-	return &cli.StringSliceFlag{Name: "ignore", EnvVars: []string{"HACTL_IGNORE"}, Usage: "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated"}
+	return envList("ignore", "treat the errors of the check `NAME` (as printed, or all) as warnings; may be repeated")
 }
 
 // upgradeOptions reads the flags of any upgrade command.

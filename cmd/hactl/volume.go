@@ -12,11 +12,9 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/volume"
-	"github.com/hactl/hactl/internal/volumes/node"
 )
 
 func volumeCommand(e *env) *cli.Command {
@@ -125,14 +123,6 @@ func withAPI(do func(context.Context, *cli.Context, *apiclient.Client) error) cl
 	}
 }
 
-func confirmUnlessDry(c *cli.Context, e *env, question string) (bool, error) {
-	if c.Bool("dry-run") {
-		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
-		return false, nil
-	}
-	return confirmer(c, e, refuseUnattended)(question)
-}
-
 func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 	if asJSON(c) {
 		return writeJSON(forTerminal(e), map[string]any{"volumes": all})
@@ -149,23 +139,4 @@ func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 		rows.Add(v.Claim, v.Name, v.Node, copied, deleted)
 	}
 	return plain.Table(e.stdout, rows)
-}
-
-// volumeAgentCommand is hidden, because only its unit is to run it.
-func volumeAgentCommand(e *env) *cli.Command {
-	return &cli.Command{
-		Name: "volume-agent", Hidden: true,
-		Usage: "look after this node's volumes (the unit hactl-volumes runs this)",
-		Flags: append([]cli.Flag{&cli.StringFlag{Name: "node", EnvVars: []string{"HACTL_NODE"}, Usage: "this node's `NAME`"}}, logFlags()...),
-		Action: func(c *cli.Context) error {
-			log, err := loggerOf(c, e)
-			if err != nil {
-				return err
-			}
-			if c.String("node") == "" {
-				return exitcode.Errorf(exitcode.Usage, "--node is missing").WithHint("nothing, because hactl starts this command on the nodes that need it; see docs/volumes.md")
-			}
-			return node.Run(c.Context, layout.Layout{}, c.String("node"), log)
-		},
-	}
 }

@@ -34,7 +34,7 @@ func watchdogCommand(e *env) *cli.Command {
 				Description: "The watchdog keeps checking and says what it would do. A pause survives restarts of the agent and reboots;\n" +
 					"hactl status warns of it.",
 				Flags: append(watchdogFlags(), jsonFlag("table"), dryRunFlag(),
-					&cli.DurationFlag{Name: "for", EnvVars: []string{"HACTL_FOR"}, Usage: "how long; 0: until it is resumed"},
+					envDuration("for", 0, "how long; 0: until it is resumed"),
 					unitFlag("only this `UNIT`, such as kube-apiserver; default: all units")),
 				Action: func(c *cli.Context) error {
 					if d := c.Duration("for"); d < 0 {
@@ -53,11 +53,11 @@ func watchdogCommand(e *env) *cli.Command {
 }
 
 func watchdogFlags() []cli.Flag {
-	return []cli.Flag{rootFlag(), &cli.BoolFlag{Name: "all", EnvVars: []string{"HACTL_ALL"}, Usage: "on every master, not only on this one"}}
+	return []cli.Flag{rootFlag(), envBool("all", "on every master, not only on this one")}
 }
 
 func unitFlag(usage string) cli.Flag {
-	return &cli.StringFlag{Name: "unit", EnvVars: []string{"HACTL_UNIT"}, Usage: usage}
+	return envString("unit", usage)
 }
 
 // watchdogDo calls do, and prints the watchdogs' state. what describes the order for a dry run; it
@@ -99,8 +99,7 @@ func printWatchdogs(w io.Writer, r watchdogs.Report, asJSON bool, now time.Time)
 	if len(r.Watchdogs) == 0 {
 		return nil
 	}
-	var rows plain.Rows
-	rows.Add("MASTER", "UNIT", "DECISION", "SINCE", "FAILS", "RESTARTS", "NOTE")
+	rows := plain.Rows{{"MASTER", "UNIT", "DECISION", "SINCE", "FAILS", "RESTARTS", "NOTE"}}
 	for _, s := range r.Watchdogs {
 		for _, u := range s.Units {
 			since := "-"

@@ -21,14 +21,14 @@ import (
 // workerFlags are the flags of hactl join for workers.
 func workerFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.BoolFlag{Name: "worker", EnvVars: []string{"HACTL_WORKER"}, Usage: "make this machine a worker, or let a master also run pods; TOKEN comes from hactl token create --worker"},
-		&cli.StringFlag{Name: "token-file", EnvVars: []string{"HACTL_TOKEN_FILE"}, TakesFile: true, Usage: "with --worker: `FILE` with the token, instead of the argument; -: standard input"},
-		&cli.StringSliceFlag{Name: "label", EnvVars: []string{"HACTL_LABEL"}, Usage: "with --worker: a label of the node, `KEY=VALUE` (repeatable)"},
-		&cli.StringSliceFlag{Name: "taint", EnvVars: []string{"HACTL_TAINT"}, Usage: "with --worker: a taint of the new node, `KEY=VALUE:EFFECT` (repeatable)"},
-		&cli.StringFlag{Name: "node-ip", EnvVars: []string{"HACTL_NODE_IP"}, Usage: "with --worker: the node's `IP`, or two with a comma; empty: the one in cluster.yaml, else the one that reaches the masters"},
-		&cli.StringFlag{Name: "runtime-socket", EnvVars: []string{"HACTL_RUNTIME_SOCKET"}, TakesFile: true, Usage: "with --worker: the container runtime's `SOCKET`; empty: the one found"},
+		envBool("worker", "make this machine a worker, or let a master also run pods; TOKEN comes from hactl token create --worker"),
+		envFile("token-file", "with --worker: `FILE` with the token, instead of the argument; -: standard input"),
+		envList("label", "with --worker: a label of the node, `KEY=VALUE` (repeatable)"),
+		envList("taint", "with --worker: a taint of the new node, `KEY=VALUE:EFFECT` (repeatable)"),
+		envString("node-ip", "with --worker: the node's `IP`, or two with a comma; empty: the one in cluster.yaml, else the one that reaches the masters"),
+		envFile("runtime-socket", "with --worker: the container runtime's `SOCKET`; empty: the one found"),
 		&cli.StringFlag{Name: "kubelet", Usage: "with --worker: switch to the kubelet of `VERSION`, from hactl-node or hactl kube get --kubelet; drain the node first"},
-		&cli.BoolFlag{Name: "no-wait", EnvVars: []string{"HACTL_NO_WAIT"}, Usage: "with --worker: do not wait until the node is ready"},
+		envBool("no-wait", "with --worker: do not wait until the node is ready"),
 	}
 }
 

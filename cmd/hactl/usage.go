@@ -9,7 +9,77 @@ import (
 	"github.com/xrash/smetrics"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/version"
 )
+
+// strict makes a command answer wrong use with an error, exit code 2 and the right command.
+// urfave/cli does not apply the application's OnUsageError to subcommands, prints the whole help
+// on stdout instead, and takes an unknown subcommand for a request for help.
+func strict(c *cli.Command) {
+	c.OnUsageError = usageError
+	if len(c.Subcommands) == 0 {
+		c.HideHelpCommand = true // "hactl status help" would be an argument
+		answerVersion(c)
+	} else if c.Action == nil {
+		c.Action = unknownSubcommand
+	}
+}
+
+// answerVersion makes a daemon's --version print the version and exit before anything else is
+// checked.
+func answerVersion(c *cli.Command) {
+	if !hasFlag(c, "version") {
+		return
+	}
+	action := c.Action
+	c.Action = func(ctx *cli.Context) error {
+		if ctx.Bool("version") {
+			_, err := fmt.Fprintln(ctx.App.Writer, "hactl", version.String())
+			return err
+		}
+		return action(ctx)
+	}
+}
+
+// unknownSubcommand is the action of a command that only has subcommands.
+func unknownSubcommand(c *cli.Context) error {
+	if !c.Args().Present() {
+		return cli.ShowSubcommandHelp(c)
+	}
+	var names []string
+	for _, sub := range c.Command.Subcommands {
+		if !sub.Hidden && sub.Name != "help" {
+			names = append(names, sub.Name)
+		}
+	}
+	return unknownCommand(c.Command.Subcommands, c.Args().First(), c.Command.HelpName, c.Command.HelpName+" "+strings.Join(names, "|"))
+}
+
+// usageError returns a usage error with the help command to type.
+func usageError(c *cli.Context, err error, _ bool) error {
+	name, flags := c.App.Name, c.App.Flags
+	if c.Command != nil && c.Command.Name != "" {
+		name, flags = c.Command.HelpName, c.Command.Flags
+	}
+	return exitcode.Errorf(exitcode.Usage, "%w", withMeantFlag(flags, err)).WithHint("%s --help", name)
+}
+
+// noArguments refuses arguments for a command that takes none.
+func noArguments(c *cli.Context) error {
+	if c.Args().Present() {
+		return exitcode.Errorf(exitcode.Usage, "%s takes no arguments, but got %q", c.Command.FullName(), c.Args().First()).
+			WithHint("%s --help", c.Command.HelpName)
+	}
+	return nil
+}
+
+// oneOptionalArgument refuses a second argument.
+func oneOptionalArgument(c *cli.Context) error {
+	if c.NArg() > 1 {
+		return exitcode.Errorf(exitcode.Usage, "unexpected argument %q", c.Args().Get(1)).WithHint("%s --help", c.Command.HelpName)
+	}
+	return nil
+}
 
 // unknownCommand is the error for a command that does not exist. It names the one that the user
 // probably meant. Otherwise it hints at all of them.
