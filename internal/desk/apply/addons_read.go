@@ -68,8 +68,7 @@ func ReadAddons(c *config.Cluster, dir string) (all Addons, err error) {
 // CheckAddons returns a fault for each add-on that ReadAddons would refuse.
 func CheckAddons(c *config.Cluster, dir string) (faults []*config.FieldError) {
 	for _, entry := range c.Addons.Own {
-		_, err := readAddon(entry, dir)
-		if err != nil {
+		if _, err := readAddon(entry, dir); err != nil {
 			faults = append(faults, &config.FieldError{Path: "addons." + entry.Name, Err: err})
 		}
 	}
@@ -92,8 +91,7 @@ func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 	var values []string
 	for _, file := range entry.Values {
 		values = append(values, localPath(file, dir))
-		_, err = helm.ReadValues(localPath(file, dir))
-		if err != nil {
+		if _, err := helm.ReadValues(localPath(file, dir)); err != nil {
 			return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
 		}
 	}

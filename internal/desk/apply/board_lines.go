@@ -3,6 +3,9 @@ package apply
 import (
 	"regexp"
 	"strings"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/relay"
 )
 
 // kind is what a line from a machine means to the user. It is read from the words, because the machine may
@@ -54,3 +57,12 @@ func bare(line string) string { return strings.TrimSpace(elapsed.ReplaceAllStrin
 
 // withoutNumbers is the same for lines that differ only in sizes, addresses and other numbers.
 func withoutNumbers(line string) string { return numbers.ReplaceAllString(bare(line), "0") }
+
+// forItsMachine matches the commands in a machine's hint that examine it.
+var forItsMachine = regexp.MustCompile(`(^|; |try: )(journalctl |systemctl |hactl status(?:;|$))`)
+
+// fromDesk returns a machine's hint as it is typed here. A new cluster has no context yet, so it takes ssh.
+func fromDesk(machines []config.Machine, machine, hint string) string {
+	placed := forItsMachine.ReplaceAllString(hint, "${1}on "+machine+": $2")
+	return (&relay.Hints{Machines: machines}).Adapt(placed)
+}

@@ -4,7 +4,7 @@
 //	     lock.go          survey.go                    prepare.go             tasks.go     addons.go
 //
 // apply.go has that order, machine.go and scripts/ what runs on a machine, and inputs.go reads local files.
-// join.go decides which worker gets a token, and adopt.go has the tasks for a kubeadm cluster.
+// join.go has the tokens, and decides which worker gets one. adopt.go has the tasks for a kubeadm cluster.
 // releases.go has the add-ons that are Helm releases, and helm.go renders the other charts.
 //
 // Invariants:
