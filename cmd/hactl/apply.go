@@ -313,7 +313,11 @@ func reportApplied(c *cli.Context, e *env, cfg apply.Config, r *apply.Result, er
 func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubeconfig.Options) error {
 	machines := o.Cluster.Machines()
 	lead := machines[slices.IndexFunc(machines, func(m config.Machine) bool { return m.Name == r.Lead })]
-	if _, err := kubeconfig.Fetch(ctx, s.Host(lead).Output, o); err != nil {
+	var err error
+	if o.Admin, err = s.Host(lead).Output(ctx, "hactl", "kubeconfig"); err != nil {
+		return fmt.Errorf("get the administrator's kubeconfig: %w", err)
+	}
+	if _, err := kubeconfig.Write(o); err != nil {
 		return err
 	}
 	r.Kubeconfig = o.Path
@@ -321,7 +325,7 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 		r.Notes = append(r.Notes, "this is a practice copy with the real cluster's keys: when you are done, run hactl reset --force on its masters")
 		return nil
 	}
-	if _, err := contexts.Add(o.Getenv, o.Cluster.Name, o.ClusterFile, false); err != nil {
+	if err := contexts.Add(o.Getenv, o.Cluster.Name, o.ClusterFile, false); err != nil {
 		r.Notes = append(r.Notes, "no context was added: "+err.Error())
 	}
 	for _, x := range contexts.Naming(o.Getenv, o.ClusterFile) {

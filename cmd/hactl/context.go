@@ -35,7 +35,7 @@ func contextCommand(e *env) *cli.Command {
 			{
 				Name: "use", Usage: "make a context the current one", ArgsUsage: "NAME",
 				Action: withContextName(func(name string) error {
-					if _, err := contexts.Use(e.getenv, name); err != nil {
+					if err := contexts.Use(e.getenv, name); err != nil {
 						return err
 					}
 					fmt.Fprintf(e.stderr, "the current context is %s\n", name)
@@ -86,7 +86,7 @@ func contextAdd(c *cli.Context, e *env) error {
 	if c.NArg() == 2 {
 		name = c.Args().First()
 	}
-	if _, err := contexts.Add(e.getenv, name, file, c.Bool("force")); err != nil {
+	if err := contexts.Add(e.getenv, name, file, c.Bool("force")); err != nil {
 		return err
 	}
 	added, err := contexts.Get(e.getenv, name)

@@ -118,16 +118,16 @@ func checkName(name string) error {
 // Add makes name a context for the file. The first context also becomes the current one; later ones never
 // do, so that adding a cluster does not change what a command acts on. For the same reason, unless force
 // is set, it refuses (exit code Refused) to take a name away from a file with entirely different masters.
-func Add(getenv func(string) string, name, clusterFile string, force bool) (changed bool, err error) {
+func Add(getenv func(string) string, name, clusterFile string, force bool) (err error) {
 	if err := checkName(name); err != nil {
-		return false, err
+		return err
 	}
 	next := Context{Name: name}
 	if next.File, err = filepath.Abs(clusterFile); err != nil {
-		return false, err
+		return err
 	}
 	if fi, err := os.Stat(next.File); err == nil && !fi.Mode().IsRegular() {
-		return false, exitcode.Errorf(exitcode.Usage, "context %s: %s is not a regular file", name, clusterFile).WithHint("hactl context add %s FILE", name)
+		return exitcode.Errorf(exitcode.Usage, "context %s: %s is not a regular file", name, clusterFile).WithHint("hactl context add %s FILE", name)
 	}
 	return update(getenv, func(f *file) error {
 		old := f.context(name)
@@ -161,7 +161,7 @@ func mayReplace(old, next Context) bool {
 }
 
 // Use makes name the current context.
-func Use(getenv func(string) string, name string) (changed bool, err error) {
+func Use(getenv func(string) string, name string) error {
 	return update(getenv, func(f *file) error {
 		f.Current = name
 		return f.has(name)
@@ -170,7 +170,7 @@ func Use(getenv func(string) string, name string) (changed bool, err error) {
 
 // Remove forgets a context. If it was the current one, there is none afterwards.
 func Remove(getenv func(string) string, name string) error {
-	_, err := update(getenv, func(f *file) error {
+	err := update(getenv, func(f *file) error {
 		err := f.has(name)
 		delete(f.Contexts, name)
 		if f.Current == name {

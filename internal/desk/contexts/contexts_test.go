@@ -49,16 +49,18 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 	}
 	current("")
 	for i, k := range [][2]string{{"a", a}, {"b", b}, {"b", b}} {
-		if changed, err := Add(env, k[0], k[1], false); err != nil || changed != (i < 2) {
-			t.Fatalf("%d: changed %v, %v", i, changed, err)
+		before, _ := os.Stat(Path(env)) // a change replaces the file
+		err := Add(env, k[0], k[1], false)
+		if after, _ := os.Stat(Path(env)); err != nil || os.SameFile(before, after) != (i == 2) {
+			t.Fatalf("%d: unchanged %v, %v", i, os.SameFile(before, after), err)
 		}
 		current("a")
 	}
-	if _, err := Use(env, "c"); exitcode.Of(err) != exitcode.Usage {
+	if err := Use(env, "c"); exitcode.Of(err) != exitcode.Usage {
 		t.Errorf("use c: %v", err)
 	}
 	current("a")
-	if _, err := Use(env, "b"); err != nil {
+	if err := Use(env, "b"); err != nil {
 		t.Fatal(err)
 	}
 	current("b")
@@ -66,7 +68,7 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 		t.Fatal(err)
 	}
 	current("")
-	if _, err := Add(env, "b", b, false); err != nil {
+	if err := Add(env, "b", b, false); err != nil {
 		t.Fatal(err)
 	}
 	current("")
@@ -88,13 +90,13 @@ func TestANameStaysWithItsCluster(t *testing.T) {
 		"other masters, by force": {address: "192.0.2.2", force: true},
 	} {
 		env, old, next := home(t), clusterFile(t, "192.0.2.1", ""), clusterFile(t, k.address, k.ssh)
-		if _, err := Add(env, "prod", old, false); err != nil {
+		if err := Add(env, "prod", old, false); err != nil {
 			t.Fatal(err)
 		}
 		if k.gone {
 			os.Remove(old)
 		}
-		_, err := Add(env, "prod", next, k.force)
+		err := Add(env, "prod", next, k.force)
 		if c, _ := Get(env, "prod"); exitcode.Of(err) != k.want || (c.File == next) != (err == nil) {
 			t.Errorf("%s: %v; it names %s", name, err, c.File)
 		}
@@ -113,7 +115,7 @@ func TestFilesThatPeopleWrite(t *testing.T) {
 	}
 	for _, bad := range []string{"contexts: [a]", "context: {a: b}", "contexts: {a: }", "contexts: {'a b': c}", "contexts: {a: b, a: c}"} {
 		write(t, Path(env), bad)
-		_, err := Add(env, "x", clusterFile(t, "192.0.2.1", ""), false)
+		err := Add(env, "x", clusterFile(t, "192.0.2.1", ""), false)
 		if after, _ := os.ReadFile(Path(env)); exitcode.Of(err) != exitcode.Usage || string(after) != bad {
 			t.Errorf("%s: %v; it is now %q", bad, err, after)
 		}
@@ -133,7 +135,7 @@ func TestNoSimultaneousChangeIsLost(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 20 {
 		wg.Go(func() {
-			if _, err := Add(env, fmt.Sprint("c", i), file, false); err != nil {
+			if err := Add(env, fmt.Sprint("c", i), file, false); err != nil {
 				t.Error(err)
 			}
 		})

@@ -96,40 +96,39 @@ func read(getenv func(string) string) (*file, error) {
 
 // update changes the file, unless change fails or changes nothing. It locks the directory, because the
 // file itself is replaced.
-func update(getenv func(string) string, change func(*file) error) (changed bool, err error) {
+func update(getenv func(string) string, change func(*file) error) error {
 	path := Path(getenv)
 	if path == "" {
-		return false, exitcode.Errorf(exitcode.Usage, "there is no directory for the contexts: HOME is not set").WithHint("HACTL_CONTEXTS=FILE")
+		return exitcode.Errorf(exitcode.Usage, "there is no directory for the contexts: HOME is not set").WithHint("HACTL_CONTEXTS=FILE")
 	}
 	target := path
 	if resolved, err := filepath.EvalSymlinks(path); err == nil { // a link into a repository of dotfiles stays one
 		target = resolved
 	}
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
-		return false, fmt.Errorf("write the contexts: %w", err)
+		return fmt.Errorf("write the contexts: %w", err)
 	}
 	dir, err := os.Open(filepath.Dir(target))
 	if err != nil {
-		return false, fmt.Errorf("write the contexts: %w", err)
+		return fmt.Errorf("write the contexts: %w", err)
 	}
 	defer flock.Release(dir)
 	if err := flock.Lock(dir); err != nil {
-		return false, fmt.Errorf("lock %s: %w", dir.Name(), err)
+		return fmt.Errorf("lock %s: %w", dir.Name(), err)
 	}
 	f, err := read(getenv)
 	if err != nil {
-		return false, err
+		return err
 	}
 	current, before := f.Current, maps.Clone(f.Contexts)
 	if err := change(f); err != nil || current == f.Current && maps.Equal(before, f.Contexts) {
-		return false, err
+		return err
 	}
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)
 	enc.SetIndent(2)
 	if err := errors.Join(enc.Encode(f), enc.Close()); err != nil {
-		return false, err
+		return err
 	}
-	err = atomicfile.Write(target, text.Bytes(), 0o644)
-	return err == nil, err
+	return atomicfile.Write(target, text.Bytes(), 0o644)
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 // Known is a file with the Identity that a context's cluster had when it was last used, like an entry of ssh's
@@ -55,9 +56,5 @@ func (k Known) Forget() { _ = os.Remove(string(k)) }
 // Naming returns the contexts of a cluster.yaml, given by its absolute path. There are none if the list cannot be read.
 func Naming(getenv func(string) string, clusterFile string) []Context {
 	all, _ := List(getenv)
-	file, missing := os.Stat(clusterFile)
-	return slices.DeleteFunc(all, func(c Context) bool {
-		other, err := os.Stat(c.File)
-		return missing != nil || err != nil || !os.SameFile(file, other)
-	})
+	return slices.DeleteFunc(all, func(c Context) bool { return !ondisk.Same(clusterFile, c.File) })
 }

@@ -126,7 +126,7 @@ func entry[T any](entries map[string]*T, name string) *T {
 func plugin(o Options, s settings) *api.ExecConfig {
 	return &api.ExecConfig{
 		APIVersion: credentialVersion, InteractiveMode: api.NeverExecInteractiveMode, ProvideClusterInfo: true,
-		Command: command(o.Hactl, o.Getenv("PATH")), Args: []string{Command, "credential", o.Path},
+		Command: command(o.hactl, o.Getenv("PATH")), Args: []string{Command, "credential", o.Path},
 		InstallHint: "Put hactl into your PATH, or use one master: kubectl --context " + s.only(s.Masters[0]),
 	}
 }

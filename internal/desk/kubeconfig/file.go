@@ -3,6 +3,8 @@ package kubeconfig
 import (
 	"bytes"
 	"cmp"
+	"crypto/tls"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -29,9 +31,10 @@ type Options struct {
 	ClusterFile string              // a relative ssh.key is looked for beside it, then in the working directory
 	Admin       []byte              // what hactl kubeconfig prints on a master, for any user but the dashboard
 	Renew       bool                // take Admin's certificate even if the file's lasts
-	Hactl       string              // this binary; default: os.Executable
 	Getenv      func(string) string // default: os.Getenv
 	Warnings    io.Writer           // default: none are printed
+
+	hactl string // this binary
 }
 
 // DefaultPath is ~/.kube/CLUSTER.yaml.
@@ -140,12 +143,10 @@ func (o Options) complete() (_ Options, err error) {
 	if o.Getenv == nil {
 		o.Getenv = os.Getenv
 	}
-	if o.Hactl == "" {
-		if o.Hactl, err = os.Executable(); err != nil {
-			return o, fmt.Errorf("find hactl's own binary: %w", err)
-		}
+	if o.hactl, err = os.Executable(); err != nil {
+		return o, fmt.Errorf("find hactl's own binary: %w", err)
 	}
-	if o.Hactl, err = filepath.Abs(o.Hactl); err != nil {
+	if o.hactl, err = filepath.Abs(o.hactl); err != nil {
 		return o, err
 	}
 	o.Path, err = filepath.Abs(cmp.Or(o.Path, DefaultPath(o.Getenv, o.Cluster.Name)))
@@ -178,4 +179,27 @@ const anotherFile = "name another file, or rename this one; kubectl reads severa
 func isRegular(path string) bool {
 	fi, err := os.Stat(path)
 	return err == nil && fi.Mode().IsRegular()
+}
+
+// lasts reports whether have's certificate is as good as fresh's. Each master has its own, so without this the
+// file would change with the master that was asked.
+func lasts(have, fresh pki.Kubeconfig, now time.Time) bool {
+	a, errA := tls.X509KeyPair(have.Cert, have.Key)
+	b, errB := tls.X509KeyPair(fresh.Cert, fresh.Key)
+	if errA != nil || errB != nil {
+		return false
+	}
+	old, next := a.Leaf, b.Leaf
+	same := bytes.Equal(have.CA, fresh.CA) && bytes.Equal(old.AuthorityKeyId, next.AuthorityKeyId) && bytes.Equal(old.RawSubject, next.RawSubject)
+	return same && (old.NotAfter.Sub(now) > pki.DefaultRenewBefore || !next.NotAfter.After(old.NotAfter))
+}
+
+// shareCA reports whether two bundles have a certificate in common, as those of one cluster do.
+func shareCA(a, b []byte) bool {
+	for block, rest := pem.Decode(a); block != nil; block, rest = pem.Decode(rest) {
+		if bytes.Contains(b, bytes.TrimSpace(pem.EncodeToMemory(block))) {
+			return true
+		}
+	}
+	return false
 }

@@ -2,7 +2,6 @@ package kubeconfig
 
 import (
 	"bytes"
-	"context"
 	"net"
 	"os"
 	"path/filepath"
@@ -77,9 +76,8 @@ func TestItIsWrittenOnlyIfNeeded(t *testing.T) {
 	k := newKeys(t)
 	o := k.options(t)
 	f := write(t, o, true)
-	if changed, err := Fetch(t.Context(), func(context.Context, ...string) ([]byte, error) { return k.admin(), nil }, o); changed || err != nil {
-		t.Errorf("from another master: changed %v, %v", changed, err)
-	}
+	o.Admin = k.admin() // from another master
+	write(t, o, false)
 	os.Chmod(o.Path, 0o644)
 	write(t, o, true)
 

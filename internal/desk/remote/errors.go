@@ -79,7 +79,15 @@ func (h *Host) sessionRejected(code int, output string) error {
 }
 
 // loginCommand returns the command with which a person logs in.
-func (h *Host) loginCommand() string { return "ssh " + quoteArgs(SSHArgs(h.machine.SSH)) }
+func (h *Host) loginCommand() string {
+	command := "ssh"
+	for _, a := range SSHArgs(h.machine.SSH) {
+		if a != "--" {
+			command += " " + plain.Word(a)
+		}
+	}
+	return command
+}
 
 // messageTail returns the end of a text as one line, without the frames that ssh draws around warnings. A banner may precede it.
 func messageTail(text string) string {
@@ -90,17 +98,6 @@ func messageTail(text string) string {
 		text = "…" + text[len(text)-limit:]
 	}
 	return plain.Text(text)
-}
-
-// quoteArgs returns ssh's arguments as a person would type them.
-func quoteArgs(args []string) string {
-	var words []string
-	for _, a := range args {
-		if a != "--" {
-			words = append(words, plain.Word(a))
-		}
-	}
-	return strings.Join(words, " ")
 }
 
 func lastLine(text string) string {
