@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/master/logs"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/recovery"
 	"github.com/hactl/hactl/internal/pki"
@@ -350,11 +351,11 @@ func devLogs(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			opts := dev.LogOptions{Host: args[0], Follow: c.Bool("follow"), Lines: c.Int("lines")}
-			if len(args) > 1 {
-				opts.Proc = args[1]
+			o := logs.Options{Follow: c.Bool("follow"), Lines: c.Int("lines")}
+			if process := c.Args().Get(1); process != "" {
+				o.Units = []string{process}
 			}
-			return f.Logs(c.Context, e.stdout, opts)
+			return f.Logs(c.Context, args[0], o, e.stdout)
 		},
 	}
 }

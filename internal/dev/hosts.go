@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -139,23 +140,22 @@ func (f *Directory) stopHosts(ctx context.Context, hosts []string, progress io.W
 // the hosts themselves.
 func (f *Directory) endAPIServers(ctx context.Context, hosts []string, progress io.Writer) {
 	limit := cmp.Or(f.lastDrain, lastDrain)
-	var g errgroup.Group
+	var wg sync.WaitGroup
 	killed := make([]bool, len(hosts))
 	for i, h := range hosts {
 		if h == EndpointHost {
 			continue
 		}
-		g.Go(func() error {
+		wg.Go(func() {
 			_ = f.client(h).Stop(ctx, master.Agent) // it would restart a hung unit
 			drain, cancel := context.WithTimeout(ctx, limit)
 			defer cancel()
 			if err := f.client(h).Stop(drain, master.APIServer); err != nil && drain.Err() != nil && ctx.Err() == nil {
 				killed[i] = f.client(h).Signal(ctx, master.APIServer, syscall.SIGKILL) == nil
 			}
-			return nil
 		})
 	}
-	_ = g.Wait()
+	wg.Wait()
 	for i, h := range hosts {
 		if killed[i] {
 			fmt.Fprintf(progress, "%s: killed %s, which had not stopped after %v\n", h, master.APIServer, limit)

@@ -2,11 +2,13 @@ package dev
 
 import (
 	"errors"
+	"io"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/master/logs"
 )
 
 func TestLogs(t *testing.T) {
@@ -35,14 +37,14 @@ func TestLogs(t *testing.T) {
 	}
 	for _, c := range cases {
 		var b strings.Builder
-		if err := f.Logs(t.Context(), &b, LogOptions{Host: "m1", Proc: c.proc, Lines: c.lines}); err != nil {
+		if err := f.Logs(t.Context(), "m1", logs.Options{Units: strings.Fields(c.proc), Lines: c.lines}, &b); err != nil {
 			t.Errorf("%q: %v", c.proc, err)
 		}
 		if b.String() != c.want {
 			t.Errorf("%q, %d lines: got %q, want %q", c.proc, c.lines, b.String(), c.want)
 		}
 	}
-	err := f.Logs(t.Context(), &strings.Builder{}, LogOptions{Host: "m1", Proc: "nginx"})
+	err := f.Logs(t.Context(), "m1", logs.Options{Units: []string{"nginx"}}, io.Discard)
 	if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "hactl-etcd") {
 		t.Errorf("no such log: %v", err)
 	}

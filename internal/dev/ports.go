@@ -25,15 +25,12 @@ func checkFree(addrs, shared []string) error {
 		if i >= len(addrs) {
 			try = backstop.Free
 		}
-		err := try(a)
-		if err == nil {
-			continue
-		}
-		if errors.Is(err, syscall.EADDRINUSE) {
+		switch err := try(a); {
+		case errors.Is(err, syscall.EADDRINUSE):
 			errs = append(errs, fmt.Errorf("%s is taken by %s", a, listener(a)))
-			continue
+		case err != nil:
+			errs = append(errs, fmt.Errorf("cannot listen on %s: %w", a, err))
 		}
-		errs = append(errs, fmt.Errorf("cannot listen on %s: %w", a, err))
 	}
 	if len(errs) == 0 {
 		return nil
@@ -75,11 +72,9 @@ func listener(addr string) string {
 		if err != nil {
 			continue // it has ended, or we may not look at it
 		}
-		for _, fd := range fds {
-			if fd == target {
-				exe, _ := p.Executable()
-				return fmt.Sprintf("process %d (%s)", p.PID, filepath.Base(exe))
-			}
+		if slices.Contains(fds, target) {
+			exe, _ := p.Executable()
+			return fmt.Sprintf("process %d (%s)", p.PID, filepath.Base(exe))
 		}
 	}
 	return unknown

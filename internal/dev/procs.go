@@ -3,12 +3,14 @@ package dev
 import (
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"syscall"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/master/logs"
 	"github.com/hactl/hactl/internal/units/child"
 )
 
@@ -81,4 +83,16 @@ func (f *Directory) runs(ctx context.Context, name string) string {
 		}
 	}
 	return ""
+}
+
+// Logs prints the logs of a host's processes.
+func (f *Directory) Logs(ctx context.Context, host string, o logs.Options, w io.Writer) error {
+	if err := f.host(host); err != nil {
+		return err
+	}
+	err := logs.Files(ctx, f.Layout(host), o, w)
+	if exitcode.Of(err) == exitcode.Usage { // no such process
+		return exitcode.Errorf(exitcode.Usage, "%s: %w", host, err).WithHint("%s", Command(f.Dir, "logs "+host))
+	}
+	return err
 }

@@ -49,8 +49,7 @@ type Config struct {
 // everything serves, and returns the last report. If it fails or ctx ends, it stops what it has
 // started.
 func Up(ctx context.Context, cfg Config) (_ *Directory, _ *status.Report, err error) {
-	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
-	cfg.Progress = &lockedWriter{w: cfg.Progress}
+	cfg.Progress = &lockedWriter{w: cmp.Or(cfg.Progress, io.Discard)}
 	cfg.Timeout = max(cfg.Timeout, 0)
 	if err := cfg.Programs.Find(ctx); err != nil {
 		return nil, nil, err
