@@ -4,14 +4,17 @@ import (
 	"bytes"
 	"cmp"
 	_ "embed"
+	"errors"
 	"fmt"
 	"html/template"
 	"io"
+	"io/fs"
 	"os"
 	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -187,7 +190,7 @@ func (r *Report) view() view {
 		v.Strips = append(v.Strips, strip{c, served(c.Good, 3*c.every, place)})
 	}
 	for _, e := range r.Events {
-		v.Events = append(v.Events, timedEvent{e, fmt.Sprintf("%.2f s", e.Time.Sub(r.Harmed).Seconds())})
+		v.Events = append(v.Events, timedEvent{e, seconds(e.Time.Sub(r.Harmed).Seconds())})
 	}
 	return v
 }
@@ -196,4 +199,27 @@ func (r *Report) view() view {
 type timedEvent struct {
 	event.Event
 	After string
+}
+
+// kept is how many results a ledger keeps: the latest ones.
+const kept = 100
+
+// AppendToLedger adds a result to the ledger at path, without its events.
+func AppendToLedger(path string, r Report) error {
+	all, err := ReadLedger(path)
+	if err != nil {
+		return err
+	}
+	r.Events = nil
+	all = append(all, &r)
+	return jsonfile.Compact.Write(path, all[max(0, len(all)-kept):])
+}
+
+// ReadLedger returns the results in the ledger at path, the oldest first.
+func ReadLedger(path string) ([]*Report, error) {
+	all, err := jsonfile.Read[[]*Report](path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return []*Report{}, nil
+	}
+	return all, err
 }

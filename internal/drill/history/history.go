@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -84,14 +86,9 @@ func (h *History) Run(ctx context.Context, stores ...Store) {
 	var all sync.WaitGroup
 	for _, s := range stores {
 		all.Go(func() {
-			tick := time.NewTicker(cmp.Or(h.Every, defaultEvery))
-			defer tick.Stop()
-			for i := 1; ; i++ {
-				select {
-				case <-ctx.Done():
-					return
-				case <-tick.C:
-				}
+			i := 0
+			for range sleep.Ticks(ctx, cmp.Or(h.Every, defaultEvery)) {
+				i++
 				if i%readEach == 0 {
 					_ = h.Read(ctx, s) // a read without an answer proves nothing
 				} else {

@@ -86,11 +86,7 @@ func (c *Clients) Judge(ctx context.Context) (history.Report, error) {
 // until calls f until it returns nil, and returns its last error if ctx ends before that.
 func until(ctx context.Context, f func() error) error {
 	for {
-		err := f()
-		if err == nil {
-			return nil
-		}
-		if !sleep.For(ctx, again) {
+		if err := f(); err == nil || !sleep.For(ctx, again) {
 			return err
 		}
 	}
