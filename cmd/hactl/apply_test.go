@@ -3,13 +3,15 @@ package main
 import (
 	"errors"
 	"flag"
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply"
 	"github.com/hactl/hactl/internal/desk/contexts"
 )
@@ -36,9 +38,7 @@ func TestApplyWarnsOfForceFromTheEnvironment(t *testing.T) {
 
 func TestValidateReadsTheDropInsThatApplyReads(t *testing.T) {
 	d := newDesk(t, "exit 1")
-	if err := atomicfile.MkdirWrite("prod.yaml.d/typo.yaml", []byte("bogus: 1\n"), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	d.write("prod.yaml.d/typo.yaml", "bogus: 1\n")
 	if out, err := d.run(t.Context(), "", "config", "validate", "-f", "prod.yaml"); err == nil || !strings.Contains(err.Error(), "typo.yaml") {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -55,7 +55,7 @@ func TestApplysHintsAddressItsOwnCluster(t *testing.T) {
 		"nameless.yaml": "try: hactl volume restore --lost m2 (type hactl volume restore on a machine of the cluster)\n",
 	} {
 		var said strings.Builder
-		e := &env{stdout: &said, stderr: &said, getenv: func(name string) string { return map[string]string{"HACTL_CONTEXTS": "contexts.yaml"}[name] }}
+		e := &env{stdout: &said, stderr: &said, getenv: variables{"HACTL_CONTEXTS": "contexts.yaml"}.get}
 		flags := flag.NewFlagSet("apply", flag.ContinueOnError)
 		flags.String("config", "", "")
 		cluster, err := contexts.Context{File: file}.Cluster()
@@ -72,6 +72,22 @@ func TestApplysHintsAddressItsOwnCluster(t *testing.T) {
 		}
 		if exitcode.Of(err) != exitcode.Unhealthy || !errors.Is(err, cause) {
 			t.Errorf("%s: %#v", file, err)
+		}
+	}
+}
+
+func TestOnlyTheUsersOwnFileSaysWhichAddonsAreGone(t *testing.T) {
+	const bare = "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n"
+	const header, entry = apply.WrittenBy + "apply\n", "addons: {shop: {files: [a]}}\n"
+	l := layout.Layout{Root: t.TempDir()}
+	mine := filepath.Join(l.Root, "mine.yaml")
+	for _, c := range []struct {
+		file, text string
+		want       bool
+	}{{mine, bare, false}, {mine, header + bare, true}, {mine, header + bare + entry, false}, {l.ConfigFile(), bare + entry, true}} {
+		writeFile(t, c.file, c.text)
+		if cluster, err := config.LoadFiles(c.file); err != nil || isCopy(l, c.file, cluster) != c.want {
+			t.Errorf("%+v: %v", c, err)
 		}
 	}
 }

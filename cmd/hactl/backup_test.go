@@ -14,7 +14,6 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/backups"
@@ -25,13 +24,10 @@ import (
 func TestRecoveryKeyWithoutEtcd(t *testing.T) {
 	m := newOnlyMaster(t)
 	var key string
-	m.run(func(*clientv3.Client) {
-		var talk string
-		var err error
-		if key, talk, err = hactl(t, "", "backup", "key", "--root", m.layout.Root); err != nil || !strings.Contains(key, "AGE-SECRET-KEY-1") {
-			t.Fatal(talk, err)
-		}
-	})
+	m.run(func(*clientv3.Client) { key, _ = m.succeeds("backup", "key") })
+	if !strings.Contains(key, "AGE-SECRET-KEY-1") {
+		t.Fatalf("the key is %q", key)
+	}
 	out, talk, err := hactl(t, "", "backup", "key", "--root", m.layout.Root, "--timeout", "100ms")
 	if err != nil || out != key || !strings.Contains(talk, "etcd does not respond") {
 		t.Errorf("without etcd: %q, %v, %v", talk, err, out == key)
@@ -82,18 +78,9 @@ func TestSaveWaitsForAScheduledBackup(t *testing.T) {
 // prune first shows what it will remove, and keeps a backup that a master is restoring.
 func TestPrune(t *testing.T) {
 	m := newOnlyMaster(t)
-	if err := atomicfile.MkdirWrite(filepath.Join(m.layout.ConfigDropIns(), "to.yaml"), []byte("etcd: {backup: {keep: 1, to: [\"dir:///a\"]}}\n"), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	m.writeDropIn("etcd: {backup: {keep: 1, to: [\"dir:///a\"]}}\n")
 	m.run(func(*clientv3.Client) {
-		run := func(args ...string) (string, string) {
-			t.Helper()
-			out, talk, err := hactl(t, "", append(append([]string{"backup"}, args...), "--root", m.layout.Root)...)
-			if err != nil {
-				t.Fatal(talk)
-			}
-			return out, talk
-		}
+		run := func(args ...string) (string, string) { return m.succeeds(append([]string{"backup"}, args...)...) }
 		var saved struct { // as scripts read it
 			Name     string
 			Places   []struct{ Place string }
@@ -122,9 +109,7 @@ func TestPrune(t *testing.T) {
 			return backup.Manifest{Cluster: "prod", ID: id, Made: time.Date(2026, 1, 1, 0, 0, revision, 0, time.UTC), Revision: int64(revision)}.Name()
 		}
 		for revision := 1; revision <= 3; revision++ {
-			if err := os.WriteFile(m.layout.Under("/a/"+name(revision)), make([]byte, 648), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			m.write(m.layout.Under("/a/"+name(revision)), make([]byte, 648))
 		}
 		if err := backups.Protect(t.Context(), m.layout, name(2)); err != nil {
 			t.Fatal(err)
@@ -148,14 +133,10 @@ func TestPrune(t *testing.T) {
 func TestVerifyReadsAnotherCopy(t *testing.T) {
 	m := newOnlyMaster(t)
 	places := []string{m.layout.Under("/a"), m.layout.Under("/b")}
-	if err := atomicfile.MkdirWrite(filepath.Join(m.layout.ConfigDropIns(), "to.yaml"), []byte("etcd: {backup: {to: [\"dir:///a\", \"dir:///b\"]}}\n"), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	m.writeDropIn("etcd: {backup: {to: [\"dir:///a\", \"dir:///b\"]}}\n")
 	file := filepath.Join(t.TempDir(), "whole")
 	m.run(func(*clientv3.Client) {
-		if _, talk, err := hactl(t, "", "backup", "save", file, "--root", m.layout.Root, "--name", "m1"); err != nil {
-			t.Fatal(talk)
-		}
+		m.succeeds("backup", "save", file, "--name", "m1")
 	})
 	whole, err := os.ReadFile(file)
 	if err != nil {
@@ -166,9 +147,7 @@ func TestVerifyReadsAnotherCopy(t *testing.T) {
 	told := 0
 	for _, name := range []string{"prod-1a2b3c4d-20261218T010203Z-r100.tar.zst.age", "prod-1a2b3c4d-20261219T010203Z-r200.tar.zst.age"} {
 		for i, data := range [][]byte{damaged, whole} {
-			if err := atomicfile.MkdirWrite(filepath.Join(places[i], name), data, 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			m.write(filepath.Join(places[i], name), data)
 		}
 		out, talk, err := hactl(t, "", "backup", "verify", "--root", m.layout.Root)
 		if !strings.HasPrefix(out, "dir://"+places[1]+"/"+name+" is intact") {

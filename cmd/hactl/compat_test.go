@@ -26,7 +26,7 @@ import (
 // asTyped runs a command line like a user of the first release.
 func asTyped(ctx context.Context, args ...string) (stdout string, err error) {
 	var b strings.Builder
-	getenv := func(name string) string { return map[string]string{"HOME": compat.Home}[name] }
+	getenv := variables{"HOME": compat.Home}.get
 	app := newApp(&env{stdin: strings.NewReader(""), stdout: &b, stderr: io.Discard, getenv: getenv})
 	// Hidden spellings must keep working, too.
 	walk("", app.Commands, func(path string, c *cli.Command) { c.Hidden = c.Hidden && !slices.Contains(superseded, path) })

@@ -2,7 +2,6 @@ package main
 
 import (
 	"io"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -26,19 +25,9 @@ singletons:
 
 func TestComplete(t *testing.T) {
 	root, dev := t.TempDir(), t.TempDir()
-	for file, text := range map[string]string{
-		filepath.Join(root, "etc/hactl/cluster.yaml"): completionCluster,
-		filepath.Join(dev, "dev.json"):                `{"format": 1, "masters": 3}`,
-	} {
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
-	vars := map[string]string{"HACTL_ROOT": root, "HACTL_DEV_DIR": dev}
-	e := &env{stdout: io.Discard, stderr: io.Discard, getenv: func(key string) string { return vars[key] }}
+	writeFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), completionCluster)
+	writeFile(t, filepath.Join(dev, "dev.json"), `{"format": 1, "masters": 3}`)
+	e := &env{stdout: io.Discard, stderr: io.Discard, getenv: variables{"HACTL_ROOT": root, "HACTL_DEV_DIR": dev}.get}
 	for line, want := range map[string]string{ // the cursor is at the end, and spaces separate the words
 		"vers":                            "version",
 		"dev st":                          "status stop start",
@@ -83,32 +72,27 @@ func TestComplete(t *testing.T) {
 
 // Every command and flag in the help is offered, without being listed anywhere else.
 func TestCompleteOffersEverything(t *testing.T) {
-	e := &env{stdout: io.Discard, stderr: io.Discard, getenv: func(string) string { return "" }}
+	e := testEnv(io.Discard)
 	app := newApp(e)
-	commands := 0
-	var walk func(path []string, c *cli.Command)
-	walk = func(path []string, c *cli.Command) {
-		commands++
-		for _, f := range c.Flags {
-			if v, ok := f.(cli.VisibleFlag); !ok || !v.IsVisible() {
-				continue
-			}
-			typed := "--" + f.Names()[0]
-			if !slices.ContainsFunc(complete(app, e, append(slices.Clone(path), typed)), func(o offer) bool { return o.word == typed }) {
-				t.Errorf("hactl %s %s is not offered", strings.Join(path, " "), typed)
-			}
-		}
-		for _, sub := range c.Subcommands {
-			if sub.Hidden {
-				continue
-			}
-			if !slices.ContainsFunc(complete(app, e, append(slices.Clone(path), sub.Name)), func(o offer) bool { return o.word == sub.Name }) {
-				t.Errorf("hactl %s %s is not offered", strings.Join(path, " "), sub.Name)
-			}
-			walk(append(slices.Clone(path), sub.Name), sub)
+	wantOffered := func(line string) {
+		words := strings.Fields(line)
+		if !slices.ContainsFunc(complete(app, e, words), func(o offer) bool { return o.word == words[len(words)-1] }) {
+			t.Errorf("hactl %s is not offered", line)
 		}
 	}
-	walk(nil, &cli.Command{Subcommands: app.Commands})
+	var hidden []string
+	commands := 0
+	walk("", app.Commands, func(path string, c *cli.Command) {
+		if c.Hidden || among(hidden, path) {
+			hidden = append(hidden, path)
+			return
+		}
+		commands++
+		wantOffered(path)
+		for _, f := range c.VisibleFlags() {
+			wantOffered(path + " --" + f.Names()[0])
+		}
+	})
 	if commands < 50 {
 		t.Errorf("only %d commands seen", commands)
 	}

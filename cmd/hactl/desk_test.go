@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/kubeconfig"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // become makes the machine that all hosts lead to a master of a new cluster.
@@ -28,6 +29,14 @@ func (d desk) become(name, cluster string) {
 	if _, err := store.EnsureCAs(); err != nil {
 		d.t.Fatal(err)
 	}
+}
+
+// writePrinted writes the file "printed", with a kubeconfig for the masters to print, and returns its text.
+func (d desk) writePrinted() string {
+	k := pki.Kubeconfig{Cluster: "prod", User: "ada", Server: "https://k8s.test", CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}
+	text := string(must.Get(k.Marshal())(d.t))
+	d.write("printed", text)
+	return text
 }
 
 func TestAContextActsOnlyOnItsCluster(t *testing.T) {
@@ -83,14 +92,7 @@ func TestViaDoesNotLogInToARevokedWorker(t *testing.T) {
 
 func TestApplyLeavesAContextItsCluster(t *testing.T) {
 	d := newDesk(t, `[ "$1" != kubeconfig ] || cat "$DESK/printed"`)
-	printed, err := pki.Kubeconfig{Cluster: "prod", User: "ada", Server: "https://k8s.test", CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	d.write("printed", string(printed))
-	getenv := func(name string) string {
-		return map[string]string{"HOME": d.dir, "HACTL_CONTEXTS": d.dir + "/contexts.yaml"}[name]
-	}
+	d.writePrinted()
 	applied := func(file string) (notes string) {
 		t.Helper()
 		cluster, err := contexts.Context{File: file}.Cluster()
@@ -100,7 +102,7 @@ func TestApplyLeavesAContextItsCluster(t *testing.T) {
 		}
 		defer session.Close()
 		r := &apply.Result{Lead: "m1"}
-		if err := keepAccess(t.Context(), session, r, kubeconfig.Options{Cluster: cluster, ClusterFile: filepath.Join(d.dir, file), Getenv: getenv}); err != nil {
+		if err := keepAccess(t.Context(), session, r, kubeconfig.Options{Cluster: cluster, ClusterFile: filepath.Join(d.dir, file), Getenv: d.getenv}); err != nil {
 			t.Fatal(err)
 		}
 		return strings.Join(r.Notes, "\n")
@@ -134,5 +136,24 @@ func TestAPracticeNeedsABackupAndItsOwnKubeconfig(t *testing.T) {
 		if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), words) {
 			t.Errorf("%q: %v", flags, err)
 		}
+	}
+}
+
+func TestKubeconfigFromTheDesk(t *testing.T) {
+	d := newDesk(t, `printf '<%s>' "$@" >>"$DESK/asked"; cat "$DESK/printed" || { echo '{"error":{"code":3,"message":"no key"}}' >&2; exit 3; }`)
+	d.want(exitcode.Refused, "", "kubeconfig")
+	d.want(exitcode.OK, d.writePrinted(), "kubeconfig", "--server", "https://k8s.test")
+
+	d.write("asked", "")
+	d.want(exitcode.Refused, "", "kubeconfig", "--user", "ada", "--ttl", "1h", "--write", "printed") // and nothing is issued
+	out, err := d.run(t.Context(), "", "kubeconfig", "--user", "ada $HOME", "--group", "a b")
+	asked, _ := os.ReadFile("asked")
+	if err != nil || string(asked) != "<kubeconfig><--server=><--user=ada $HOME><--ttl=8h0m0s><--group=a b>" || !strings.Contains(out, "prod-m3") || strings.Contains(out, "exec:") {
+		t.Errorf("%v; asked %s, and printed\n%s", err, asked, out)
+	}
+
+	d.want(exitcode.OK, "", "kubeconfig", "--write", "new.yaml")
+	if text, err := os.ReadFile("new.yaml"); !strings.Contains(string(text), "__kubeconfig") {
+		t.Errorf("%v\n%s", err, text)
 	}
 }

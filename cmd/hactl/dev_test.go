@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -10,9 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/units/child"
@@ -22,7 +21,7 @@ import (
 // Without a configuration on this machine, a user probably means the cluster of hactl dev.
 func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 	state := t.TempDir()
-	e := &env{getenv: func(name string) string { return map[string]string{"XDG_STATE_HOME": state}[name] }}
+	e := &env{getenv: variables{"XDG_STATE_HOME": state}.get}
 	dir := defaultDevDir(e)
 	m1 := layout.Layout{Root: filepath.Join(dir, "m1")}
 	missing := func(path string) error {
@@ -40,12 +39,7 @@ func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 	if got := hint(missing(own)); got != "hactl config print-defaults" {
 		t.Errorf("without one: try %s", got)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"format": 1, "masters": 3}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
 	if got := hint(missing(own)); got != "hactl config print-defaults" {
 		t.Errorf("with one that is stopped: try %s", got)
 	}
@@ -67,20 +61,11 @@ func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 // A master that has lost its directory does not keep hactl dev status from showing the others.
 func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
 	f := &dev.Directory{Dir: t.TempDir(), Info: dev.Info{Masters: 3}}
-	e := &env{getenv: func(string) string { return "" }}
-	var coded *exitcode.Error
-	if _, err := devCluster(e, f); !errors.As(err, &coded) || coded.Hint != "hactl dev up --dir "+f.Dir {
-		t.Errorf("without any files: %v, %+v", err, coded)
+	e := testEnv(io.Discard)
+	if _, err := devCluster(e, f); exitcode.HintOf(err) != "hactl dev up --dir "+f.Dir {
+		t.Errorf("without any files: %#v", err)
 	}
-	c := config.Default()
-	c.Name, c.Masters = "dev", []config.Master{{Name: "m1", Address: "127.0.1.1"}}
-	text, err := config.Marshal(c)
-	if err == nil {
-		err = atomicfile.MkdirWrite(f.Layout("m2").ConfigFile(), text, 0o644, 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	writeConfig(t, f.Layout("m2"), clusterOf("127.0.1.1"))
 	if o, err := devCluster(e, f); err != nil || o.Layout != f.Layout("m2") {
 		t.Errorf("with those of m2: %+v, %v", o.Layout, err)
 	}
@@ -162,9 +147,7 @@ func TestDryRunsOfDevChangeNothing(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"format": 1, "masters": 1}`), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 1}`)
 	l := layout.Layout{Root: filepath.Join(dir, "m1")}
 	superviseNothing(t, l)
 	for command, want := range map[string]string{"stop m1": "would stop m1", "down": "would stop m1", "down --purge": "would delete " + dir} {

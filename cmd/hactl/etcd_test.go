@@ -1,11 +1,8 @@
 package main
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -14,7 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -27,52 +23,12 @@ import (
 func etcdTestMaster(t *testing.T) (*etcdtest.Cluster, layout.Layout) {
 	t.Helper()
 	c := etcdtest.Start(t, 3, etcdtest.Options{TLS: true})
-	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	conf := config.Default()
-	conf.Name = "prod"
-	for _, m := range c.Members {
-		conf.Masters = append(conf.Masters, config.Master{Name: m.Name, Address: m.Address})
-	}
-	text, err := config.Marshal(conf)
-	if err != nil {
-		t.Fatal(err)
-	}
-	files := etcdconf.ClientFiles(l)
-	if err := os.MkdirAll(filepath.Dir(files.CA), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	write := func(path string, data []byte) {
-		t.Helper()
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write(l.ConfigFile(), text)
-	from := c.TLSFiles()
-	for src, dst := range map[string]string{from.CA: files.CA, from.Cert: files.Cert, from.Key: files.Key} {
-		data, err := os.ReadFile(src)
-		if err != nil {
-			t.Fatal(err)
-		}
-		write(dst, data)
+	l := rootWith(t, clusterOf(c.Members[0].Address, c.Members[1].Address, c.Members[2].Address))
+	from, to := c.TLSFiles(), etcdconf.ClientFiles(l)
+	for src, dst := range map[string]string{from.CA: to.CA, from.Cert: to.Cert, from.Key: to.Key} {
+		writeFile(t, dst, readFile(t, src))
 	}
 	return c, l
-}
-
-// hactl runs a command line, and returns its output.
-func hactl(t *testing.T, stdin string, args ...string) (stdout, stderr string, err error) {
-	t.Helper()
-	var out, errOut bytes.Buffer
-	e := &env{stdin: strings.NewReader(stdin), stdout: &out, stderr: &errOut, getenv: func(string) string { return "" }}
-	app := newApp(e)
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	err = app.RunContext(ctx, flagsFirst(app, append([]string{"hactl"}, args...)))
-	exitcode.Print(&errOut, "hactl", err)
-	return out.String(), errOut.String(), err
 }
 
 func TestEtcdCommands(t *testing.T) {

@@ -5,22 +5,16 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
 func TestTheDevClusterIsFoundWithoutRoot(t *testing.T) {
 	dir := t.TempDir()
-	write := func(path, text string) {
-		if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write(filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
+	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
 	for _, name := range []string{"m1", "m2"} {
 		l := layout.Layout{Root: filepath.Join(dir, name)}
-		write(l.UnitsFile(), "{}")
-		write(l.LogFile("hactl-etcd"), "etcd of "+name+"\n")
+		writeFile(t, l.UnitsFile(), "{}")
+		writeFile(t, l.LogFile("hactl-etcd"), "etcd of "+name+"\n")
 	}
 	for _, k := range []struct{ trace, command, stdout, found string }{
 		{"", "logs etcd", "etcd of m1\n", "m1"},
@@ -36,20 +30,17 @@ func TestTheDevClusterIsFoundWithoutRoot(t *testing.T) {
 		{"var/log/hactl/audit.log", "status x", "", ""},
 		{"etc/kubernetes/kubelet.conf", "status x", "", ""},
 	} {
-		var stdout, stderr strings.Builder
-		e := &env{stdout: &stdout, stderr: &stderr, machine: layout.Layout{Root: t.TempDir()}}
-		e.getenv = func(name string) string { return map[string]string{"HACTL_DEV_DIR": dir}[name] }
+		e := &env{getenv: variables{"HACTL_DEV_DIR": dir}.get, machine: layout.Layout{Root: t.TempDir()}}
 		if k.trace != "" {
-			write(e.machine.Under(k.trace), "")
+			writeFile(t, e.machine.Under(k.trace), "")
 		}
-		app := newApp(e)
-		err := app.RunContext(t.Context(), flagsFirst(app, strings.Fields("hactl "+k.command)))
+		stdout, stderr, err := e.capture(t.Context(), "", strings.Fields(k.command)...)
 		notice := ""
 		if k.found != "" {
 			notice = "using master " + k.found + " of the dev cluster in " + dir + "\n"
 		}
-		if stdout.String() != k.stdout || stderr.String() != notice {
-			t.Errorf("%s, with %q: %v, stdout %q, stderr %q", k.command, k.trace, err, &stdout, &stderr)
+		if stdout != k.stdout || stderr != notice {
+			t.Errorf("%s, with %q: %v, stdout %q, stderr %q", k.command, k.trace, err, stdout, stderr)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,10 +8,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 )
-
-func testApp() *cli.App {
-	return newApp(&env{getenv: func(string) string { return "" }, stdout: io.Discard, stderr: io.Discard})
-}
 
 func TestHelpListsEveryCommandInAGroup(t *testing.T) {
 	help, err := asTyped(t.Context(), "--help")
@@ -91,7 +86,7 @@ func TestBothSpellingsWork(t *testing.T) {
 func TestListsNameCommandsThatExist(t *testing.T) {
 	var paths []string
 	walk("", testApp().Commands, func(path string, _ *cli.Command) { paths = append(paths, path) })
-	for _, path := range slices.Concat(forThisMachine, superseded) {
+	for _, path := range slices.Concat(forThisMachine, superseded, onlyOnLinux) {
 		if !slices.Contains(paths, path) {
 			t.Errorf("there is no command %q", path)
 		}

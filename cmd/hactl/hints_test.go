@@ -1,7 +1,6 @@
 package main
 
 import (
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -11,7 +10,7 @@ import (
 )
 
 func TestTheCommandsOfAllHintsExist(t *testing.T) {
-	app, checked := newApp(&env{stdout: io.Discard, stderr: io.Discard, getenv: os.Getenv}), 0
+	app, checked := testApp(), 0
 	hints := regexp.MustCompile(`(?:WithHint\(|[hH]int:? :?=? ?|(hint\.anywhere\(|hint\.hactl\([\w.]+, ))"([^"]*)"`)
 	commands := regexp.MustCompile(`(?:^|[;:] |then |run |or )hactl((?: [a-z-][a-z-]*| [A-Z]+| %s)+)`)
 	prose := regexp.MustCompile(` (on|with|without|or|and|then|there) .*`)

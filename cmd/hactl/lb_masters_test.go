@@ -98,13 +98,10 @@ func startLB(t *testing.T, dir string, args ...string) (stop func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	// Two commands in one process must not read their flags at the same time; see
-	// TestLBRunStatusDrain.
+	// The library keeps its --help flag in a global: two commands in one process
+	// must not read their flags at the same time.
 	spoke := &firstWrite{at: make(chan struct{})}
-	go func() {
-		e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: spoke, getenv: os.Getenv}
-		done <- newApp(e).RunContext(ctx, append([]string{"hactl", "lb", "run", "--root", dir}, args...))
-	}()
+	go func() { done <- testEnv(spoke).run(ctx, append([]string{"lb", "run", "--root", dir}, args...)...) }()
 	stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -148,12 +145,6 @@ func TestLBFollowsTheMasters(t *testing.T) {
 		return b.String()
 	}
 	const head = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: test\n"
-	write := func(path, content string) {
-		t.Helper()
-		if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-			t.Fatal(err)
-		}
-	}
 	status := func() (s lb.Status, err error) {
 		out, _, err := hactlLB(t.Context(), "status", "--root", dir, "-o", "json")
 		if err == nil {
@@ -195,14 +186,14 @@ func TestLBFollowsTheMasters(t *testing.T) {
 	}
 	args := []string{"--from-masters", "--check", "tcp", "--listen", "unix:" + front, "--algorithm", "round-robin", "--slow-start", "-1s", "--rebalance", "0", "--drain-timeout", "1s"}
 
-	write(file, head+masters("m1", "m2"))
+	writeFile(t, file, head+masters("m1", "m2"))
 	stop := startLB(t, dir, args...)
 	ready("m1", "m2")
 	old := []masterClient{dialFront(t, front), dialFront(t, front)}
 	if old[0].master == old[1].master {
 		t.Fatalf("both lead to %s", old[0].master)
 	}
-	write(file, head+masters("m1", "m3"))
+	writeFile(t, file, head+masters("m1", "m3"))
 	ready("m1", "m3")
 	lead("m1", "m3")
 	for _, c := range old {
@@ -211,9 +202,9 @@ func TestLBFollowsTheMasters(t *testing.T) {
 		}
 	}
 
-	write(dropIn, masters("m3"))
+	writeFile(t, dropIn, masters("m3"))
 	ready("m3")
-	write(dropIn, masters("m3", "m2")) // in place, so that the directory's own time stays the same
+	writeFile(t, dropIn, masters("m3", "m2")) // in place, so that the directory's own time stays the same
 	ready("m2", "m3")
 	lead("m2", "m3")
 	kept := dialFront(t, front)
@@ -223,7 +214,7 @@ func TestLBFollowsTheMasters(t *testing.T) {
 		"masters:\n  - {name: m3, adress: 10.0.0.1}\n":     "masters.yaml:2: masters[0].adress",
 		"masters:\n  - {name: m3, address: 10.0.0.1}\n[\n": "masters.yaml:",
 	} {
-		write(dropIn, bad)
+		writeFile(t, dropIn, bad)
 		testwait.For(t, "the bad file to be refused", 20*time.Second, func() error {
 			s, err := status()
 			if err == nil && !strings.Contains(s.ListErr, want) {

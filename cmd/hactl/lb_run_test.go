@@ -23,7 +23,6 @@ import (
 
 	"github.com/urfave/cli/v2"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/server"
@@ -41,30 +40,14 @@ func writeTestPair(t *testing.T, cert, key string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for path, block := range map[string]*pem.Block{
-		cert: {Type: "CERTIFICATE", Bytes: pair.Certificate[0]}, key: {Type: "PRIVATE KEY", Bytes: der},
-	} {
-		if err := os.WriteFile(path, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// writeTestCA writes a CA's certificate.
-func writeTestCA(t *testing.T, path string) {
-	t.Helper()
-	s := httptest.NewTLSServer(http.NotFoundHandler())
-	defer s.Close()
-	data := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]})))
+	writeFile(t, key, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
 
 // configuredLB returns the configuration with which `hactl lb run ARGS…` would run.
 func configuredLB(t *testing.T, args ...string) (o server.Options, err error) {
 	t.Helper()
-	cmd := lbRunCommand(&env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, getenv: os.Getenv})
+	cmd := lbRunCommand(testEnv(io.Discard))
 	cmd.Action = func(c *cli.Context) (err error) {
 		o, err = lbOptions(c, slog.New(slog.DiscardHandler))
 		return err
@@ -77,9 +60,7 @@ func configuredLB(t *testing.T, args ...string) (o server.Options, err error) {
 func TestACheckOfAMasterAsksEtcdOnce(t *testing.T) {
 	root := t.TempDir()
 	cluster := "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n"
-	if err := atomicfile.MkdirWrite(filepath.Join(root, "etc/hactl/cluster.yaml"), []byte(cluster), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), cluster)
 	for flags, want := range map[string]string{"": "/readyz?exclude=etcd-readiness", "--check-path /readyz": "/readyz"} {
 		o, err := configuredLB(t, append([]string{"--root", root}, strings.Fields("--from-masters --listen 127.0.0.1:1 --check tcp "+flags)...)...)
 		if got := o.Balancer.Check.Path; err != nil || got != want {
@@ -91,17 +72,13 @@ func TestACheckOfAMasterAsksEtcdOnce(t *testing.T) {
 // Every flag of `lb run` ends up in the right field.
 func TestLBRunFlags(t *testing.T) {
 	dir := t.TempDir()
-	ca := filepath.Join(dir, "ca.crt")
-	writeTestCA(t, ca)
 	list := filepath.Join(dir, "list")
-	if err := os.WriteFile(list, []byte("10.0.0.9:1,weight=3,zone=z\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, list, "10.0.0.9:1,weight=3,zone=z\n")
 	cert, key, token := filepath.Join(dir, "probe.crt"), filepath.Join(dir, "probe.key"), filepath.Join(dir, "token")
 	writeTestPair(t, cert, key)
-	if err := os.WriteFile(token, []byte("secret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	ca := filepath.Join(dir, "ca.crt")
+	writeFile(t, ca, readFile(t, cert))
+	writeFile(t, token, "secret\n")
 	backends := func(c lb.Config) any {
 		got, err := c.Source(false)
 		if err != nil {

@@ -92,13 +92,8 @@ func TestLBReportsUnusedSockets(t *testing.T) {
 func TestLBServesAnAddressThatMoves(t *testing.T) {
 	const moves = "192.0.2.10:6443"
 	dir, own := t.TempDir(), etcdtest.Address(t)
-	if err := os.MkdirAll(filepath.Join(dir, "etc", "hactl"), 0o755); err != nil {
-		t.Fatal(err)
-	}
 	file := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: test\nmasters: [{name: m1, address: " + own + "}]\nfrontDoor: {host: 192.0.2.10, virtual: true}\n"
-	if err := os.WriteFile(filepath.Join(dir, "etc", "hactl", "cluster.yaml"), []byte(file), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(dir, "etc", "hactl", "cluster.yaml"), file)
 	free := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error { // FreeBind= of the socket unit
 		var err error
 		return errors.Join(c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) }), err)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -24,10 +23,7 @@ import (
 
 // hactlLB runs `hactl lb ARGS…` in this process.
 func hactlLB(ctx context.Context, args ...string) (stdout, stderr string, err error) {
-	var out, talk bytes.Buffer
-	e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &talk, getenv: os.Getenv}
-	err = newApp(e).RunContext(ctx, append([]string{"hactl", "lb"}, args...))
-	return out.String(), talk.String(), err
+	return testEnv(nil).capture(ctx, "", append([]string{"lb"}, args...)...)
 }
 
 // firstWrite signals when something is written to it.
@@ -62,18 +58,8 @@ func TestLBRunStatusDrain(t *testing.T) {
 	defer func() { _ = ln.Close(); <-served }()
 
 	front := filepath.Join(dir, "front.sock")
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	done := make(chan error, 1)
-	// The library keeps its --help flag in a global: two commands in one process
-	// must not read their flags at the same time.
-	spoke := &firstWrite{at: make(chan struct{})}
-	go func() {
-		e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: spoke, getenv: os.Getenv}
-		done <- newApp(e).RunContext(ctx, []string{"hactl", "lb", "run", "--root", dir, "--name", "front", "--check", "tcp", "--listen", "unix:" + front,
-			"--backend", "unix:" + backend + ",name=a", "--drain-timeout", "1s", "--loops", "1"})
-	}()
-	<-spoke.at
+	ctx := t.Context()
+	stop := startLB(t, dir, "--name", "front", "--check", "tcp", "--listen", "unix:"+front, "--backend", "unix:"+backend+",name=a", "--drain-timeout", "1s", "--loops", "1")
 	var s lb.Status
 	testwait.For(t, "the backend to be ready", 20*time.Second, func() error {
 		out, _, err := hactlLB(ctx, "status", "--root", dir, "-o", "json")
@@ -95,8 +81,7 @@ func TestLBRunStatusDrain(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, _, err = hactlLB(ctx, "drain", "--root", dir, "a")
-	var refused *exitcode.Error
-	if !errors.As(err, &refused) || refused.Code != exitcode.Refused || !strings.Contains(refused.Hint, "hactl lb status --root "+dir) {
+	if exitcode.Of(err) != exitcode.Refused || !strings.Contains(exitcode.HintOf(err), "hactl lb status --root "+dir) {
 		t.Errorf("drain of the last one: %#v", err)
 	}
 	for args, code := range map[string]int{"drain a": exitcode.Refused, "drain --force a": exitcode.OK, "undrain a": exitcode.OK, "drain nobody": exitcode.Usage} {
@@ -120,8 +105,8 @@ func TestLBRunStatusDrain(t *testing.T) {
 	if exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(talk, "\na: 1 connection left\n") || !strings.Contains(err.Error(), "1 connection after") {
 		t.Errorf("drain --wait: %v %q", err, talk)
 	}
-	if !errors.As(err, &refused) || refused.Hint != "hactl lb undrain --root "+dir+" a" {
-		t.Errorf("drain --wait: try %q", refused.Hint)
+	if hint := exitcode.HintOf(err); hint != "hactl lb undrain --root "+dir+" a" {
+		t.Errorf("drain --wait: try %q", hint)
 	}
 	_ = c.Close()
 	if _, _, err := hactlLB(ctx, "drain", "--wait", "--root", dir, "a"); err != nil {
@@ -133,10 +118,7 @@ func TestLBRunStatusDrain(t *testing.T) {
 	if _, talk, err := hactlLB(ctx, "undrain", "--root", dir, "a"); err != nil || talk != "a: no longer drained, gets new connections\n" {
 		t.Errorf("undrain: %v, %q", err, talk)
 	}
-	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	stop()
 }
 
 // sampleLBStatus returns a status that uses every field.
@@ -159,18 +141,10 @@ func sampleLBStatus(now time.Time) lb.Status {
 // Scripts rely on this format.
 func TestLBStatusJSON(t *testing.T) {
 	var b bytes.Buffer
-	enc := json.NewEncoder(&b)
-	enc.SetIndent("", "  ")
-	if err := enc.Encode(sampleLBStatus(time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC))); err != nil {
+	if err := writeEscapedJSON(&b, sampleLBStatus(time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC))); err != nil {
 		t.Fatal(err)
 	}
-	want, err := os.ReadFile("testdata/lb-status.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !bytes.Equal(b.Bytes(), want) {
-		t.Errorf("it differs from testdata/lb-status.json:\n%s", b.String())
-	}
+	sameAsFile(t, "testdata/lb-status.json", b.String())
 }
 
 func TestPrintLBStatus(t *testing.T) {

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -28,9 +27,7 @@ func TestHintsOfLeaveAndResetKeepRoot(t *testing.T) {
 func TestARefusedLeaveKeepsTheNode(t *testing.T) {
 	m := newOnlyMaster(t)
 	record := `{"version": 1, "cluster": "prod", "node": "m1", "master": true}`
-	if err := os.WriteFile(filepath.Join(m.layout.State(), "worker.json"), []byte(record), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(m.layout.State(), "worker.json"), record)
 	m.run(func(*clientv3.Client) {
 		for _, command := range []string{"leave", "reset"} {
 			_, talk, err := hactl(t, "", command, "--dry-run", "--root", m.layout.Root)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"slices"
 	"strings"
 	"testing"
 
@@ -11,13 +10,6 @@ import (
 )
 
 func TestOnlyOnLinux(t *testing.T) {
-	var paths []string
-	walk("", newApp(&env{getenv: func(string) string { return "" }}).Commands, func(path string, _ *cli.Command) { paths = append(paths, path) })
-	for _, path := range onlyOnLinux {
-		if !slices.Contains(paths, path) {
-			t.Errorf("hactl %s is no command", path)
-		}
-	}
 	for _, tc := range []struct {
 		system, path string
 		refused      bool

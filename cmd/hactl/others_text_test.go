@@ -108,8 +108,7 @@ func TestVerifiedBackupIsText(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out bytes.Buffer
-	e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-	if err := newApp(e).RunContext(t.Context(), []string{"hactl", "backup", "verify", "--root", dir, "--identity", key, file}); err != nil {
+	if err := testEnv(&out).run(t.Context(), "backup", "verify", "--root", dir, "--identity", key, file); err != nil {
 		t.Fatal(err)
 	}
 	if strings.Count(out.String(), "\n") != 1 || strings.ContainsAny(out.String(), "\x1b\u202e") || !strings.Contains(out.String(), "prod [2J at revision 7") {

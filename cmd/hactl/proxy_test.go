@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 )
@@ -41,11 +40,8 @@ func firstToBeCalled(t *testing.T, args string) string {
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "HTTPS_PROXY="+proxy, "HTTP_PROXY="+proxy, "NO_PROXY=", "no_proxy=")
 	const cluster = "{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 127.0.0.1}]}"
 	l := layout.Layout{Root: cmd.Dir}
-	for path, text := range map[string][]byte{l.ConfigFile(): []byte(cluster), filepath.Join(l.PKI(), pki.GossipKeyFile): pki.NewGossipKey()} {
-		if err := atomicfile.MkdirWrite(path, text, 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
+	writeFile(t, l.ConfigFile(), cluster)
+	writeFile(t, filepath.Join(l.PKI(), pki.GossipKeyFile), string(pki.NewGossipKey()))
 	go func() {
 		out, _ := cmd.CombinedOutput()
 		called <- "nobody: " + string(out)

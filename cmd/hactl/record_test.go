@@ -66,7 +66,6 @@ func TestSafeguardsListsWhatDestroys(t *testing.T) {
 
 func TestACommandIsAnEvent(t *testing.T) {
 	l := masterRoot(t, "127.203.4.13")
-	writeConfig(t, l, "127.203.4.13", 0)
 	t.Setenv("SUDO_USER", "ada")
 	for _, args := range [][]string{
 		{"cert", "renew", "--root=" + l.Root, "--reason", "a key may have leaked", "apiserver"},
@@ -103,33 +102,24 @@ func TestACommandIsAnEvent(t *testing.T) {
 	}
 }
 
-func TestRecordedCommandsContainNoToken(t *testing.T) {
+// The words of a command are recorded as they were typed, but contain no token.
+func TestTheWordsOfACommand(t *testing.T) {
 	for _, k := range []struct {
 		name, want string
 		args       []string
 	}{
 		{"join", "--worker", []string{"--worker", "--root=/x", "secret"}},
 		{"singleton move", "kube-scheduler --to=m2", []string{"--to=m2", "--reason=r", "kube-scheduler"}},
+		{"recover", "--lost=m1,m2", []string{"--lost", "m1", "--lost", "m2"}}, // a list, as it is typed
 	} {
 		got := ""
 		app := &cli.App{
-			Flags:  []cli.Flag{rootFlag(), &cli.BoolFlag{Name: "worker"}, &cli.StringFlag{Name: "to"}, &cli.StringFlag{Name: "reason"}},
+			Flags:  []cli.Flag{rootFlag(), &cli.BoolFlag{Name: "worker"}, &cli.StringFlag{Name: "to"}, &cli.StringFlag{Name: "reason"}, &cli.StringSliceFlag{Name: "lost"}},
 			Writer: io.Discard,
 		}
 		app.Commands = []*cli.Command{{Name: "x", Flags: app.Flags, Action: func(c *cli.Context) error { got = wordsOf(c, k.name); return nil }}}
 		if err := app.Run(append([]string{"hactl", "x"}, k.args...)); err != nil || got != k.want {
 			t.Errorf("%s: %q, %v; want %q", k.name, got, err, k.want)
 		}
-	}
-}
-
-func TestAListIsRecordedAsItIsTyped(t *testing.T) {
-	var got string
-	app := &cli.App{Flags: []cli.Flag{&cli.StringSliceFlag{Name: "lost"}}, Action: func(c *cli.Context) error {
-		got = wordsOf(c, "recover")
-		return nil
-	}}
-	if err := app.Run([]string{"recover", "--lost", "m1", "--lost", "m2"}); err != nil || got != "--lost=m1,m2" {
-		t.Errorf("recorded %q, %v", got, err)
 	}
 }

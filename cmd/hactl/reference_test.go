@@ -46,7 +46,7 @@ Generated from 'hactl --help' by 'go test ./cmd/hactl -run TestCommandReference 
 // reference returns the help of all commands as one page. Flags that many commands have are
 // described once.
 func reference() string {
-	e := &env{getenv: func(name string) string { return map[string]string{"HOME": "~"}[name] }}
+	e := &env{getenv: variables{"HOME": "~"}.get}
 	commands := newApp(e).Commands
 	uses := map[string]int{}
 	var common []string

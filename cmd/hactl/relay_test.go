@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -12,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/relay"
@@ -66,14 +66,11 @@ func (d desk) run(ctx context.Context, stdin string, args ...string) (string, er
 }
 
 func (d desk) runWithStderr(ctx context.Context, stdin string, args ...string) (string, string, error) {
-	var stdout, stderr strings.Builder
-	vars := map[string]string{"HOME": d.dir, "HACTL_CONTEXTS": d.dir + "/contexts.yaml"}
-	app := newApp(&env{
-		stdin: strings.NewReader(stdin), stdout: &stdout, stderr: &stderr,
-		getenv: func(name string) string { return vars[name] }, machine: layout.Layout{Root: d.dir + "/self"},
-	})
-	err := app.RunContext(ctx, flagsFirst(app, append([]string{"hactl"}, args...)))
-	return stdout.String(), stderr.String(), err
+	return (&env{getenv: d.getenv, machine: layout.Layout{Root: d.dir + "/self"}}).capture(ctx, stdin, args...)
+}
+
+func (d desk) getenv(name string) string {
+	return variables{"HOME": d.dir, "HACTL_CONTEXTS": d.dir + "/contexts.yaml"}[name]
 }
 
 func (d desk) want(code int, stdout string, args ...string) {
@@ -124,13 +121,11 @@ func TestRelayAdaptsHints(t *testing.T) {
 	for _, data := range [][]string{{"status", "-o", "json"}, {"logs"}, {"backup", "save", "-"}} {
 		d.want(0, "try: hactl upgrade finalize\n", data...)
 	}
-	var stderr strings.Builder
-	getenv := func(name string) string { return map[string]string{"HACTL_CONTEXTS": "contexts.yaml"}[name] }
 	run := func(args ...string) string {
-		stderr.Reset()
-		app := newApp(&env{stdout: io.Discard, stderr: &stderr, getenv: getenv, machine: layout.Layout{Root: d.dir + "/self"}})
-		exitcode.Print(&stderr, "hactl", app.RunContext(t.Context(), append([]string{"hactl"}, args...)))
-		return stderr.String()
+		_, stderr, err := d.runWithStderr(t.Context(), "", args...)
+		said := bytes.NewBufferString(stderr)
+		exitcode.Print(said, "hactl", err)
+		return said.String()
 	}
 	said := run("addon", "ls", "--context=prod")
 	t.Setenv("REMOTE_DOWN", "h1 h2 h3 other1 other2 other3")
@@ -206,9 +201,8 @@ func TestRelayPassesAnswersAndInterrupts(t *testing.T) {
 	}
 	defer keyboard.Close()
 	fmt.Fprintln(keyboard, "yes")
-	var out, messages strings.Builder
-	getenv := func(name string) string { return map[string]string{"HACTL_CONTEXTS": "contexts.yaml"}[name] }
-	err = newApp(&env{stdin: in, stdout: &out, stderr: &messages, getenv: getenv}).RunContext(t.Context(), []string{"hactl", "backup", "prune", "--context=prod"})
+	var out strings.Builder
+	err = (&env{stdin: in, stdout: &out, stderr: io.Discard, getenv: d.getenv}).run(t.Context(), "backup", "prune", "--context=prod")
 	if out.String() != "stdin yes\n" || err != nil {
 		t.Errorf("the master got %q: %v", out.String(), err)
 	}
@@ -236,9 +230,7 @@ echo '{"kind":"Status","verdict":"'$v'","masters":[{"agent":{"reachable":true}}]
 		d.write(name, clusterAt(name+"-"))
 		list, want = list+"  "+name+": "+name+"\n", append(want, name+" "+verdict)
 	}
-	if err := atomicfile.Write("contexts.yaml", []byte(list), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	d.write("contexts.yaml", list)
 	t.Setenv("REMOTE_SILENT", silent)
 	t.Setenv("REMOTE_DOWN", down)
 	return d, want

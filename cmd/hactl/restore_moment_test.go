@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,7 +13,6 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -38,13 +36,12 @@ func TestRestoreToAMoment(t *testing.T) {
 	}
 	old, key := newOnlyMaster(t), filepath.Join(t.TempDir(), "key")
 	from := "dir://" + old.layout.Under("/var/backups/hactl")
-	ok(atomicfile.MkdirWrite(filepath.Join(old.layout.ConfigDropIns(), "backup.yaml"), []byte("etcd: {backup: {continuous: true}}\n"), 0o644, 0o755))
+	old.writeDropIn("etcd: {backup: {continuous: true}}\n")
 	revisions := map[string]int64{}
 	old.run(func(cl *clientv3.Client) {
-		text, _, err := hactl(t, "", "backup", "key", "--root", old.layout.Root)
-		ok(errors.Join(err, os.WriteFile(key, []byte(text), 0o600)))
-		_, _, err = hactl(t, "", "backup", "save", "--root", old.layout.Root, "--name", "m1")
-		ok(err)
+		text, _ := old.succeeds("backup", "key")
+		writeFile(t, key, text)
+		old.succeeds("backup", "save", "--name", "m1")
 		client, err := backups.Open(backups.Config{Layout: old.layout, Master: "m1"})
 		ok(err)
 		defer client.Close()

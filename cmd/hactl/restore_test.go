@@ -22,7 +22,6 @@ import (
 	"golang.org/x/crypto/nacl/secretbox"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -34,6 +33,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -47,12 +47,8 @@ type onlyMaster struct {
 
 func newOnlyMaster(t *testing.T) onlyMaster {
 	t.Helper()
-	m := onlyMaster{t, config.Default(), layout.Layout{Root: t.TempDir()}}
-	m.cluster.Name, m.cluster.Masters = "prod", []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	text, err := config.Marshal(m.cluster)
-	if err := errors.Join(err, m.layout.MkdirAll(), os.WriteFile(m.layout.ConfigFile(), text, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	cluster := clusterOf(etcdtest.Address(t))
+	m := onlyMaster{t, cluster, rootWith(t, cluster)}
 	if _, err := master.EnsureSecrets(m.layout, m.cluster); err != nil {
 		t.Fatal(err)
 	}
@@ -73,6 +69,37 @@ func (m onlyMaster) member() etcdconf.Config {
 	return cfg
 }
 
+// client returns one of the member, with this certificate.
+func (m onlyMaster) client(cert, key string) *clientv3.Client {
+	m.Helper()
+	tlsConfig := must.Get(pki.ClientTLS(pki.Files{Cert: cert, Key: key, CA: etcdconf.ClientFiles(m.layout).CA}))(m)
+	return must.Get(clientv3.New(clientv3.Config{Endpoints: m.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: zap.NewNop()}))(m)
+}
+
+// succeeds runs a command on the master, and ends the test if it fails.
+func (m onlyMaster) succeeds(args ...string) (stdout, stderr string) {
+	m.Helper()
+	stdout, stderr, err := hactl(m.T, "", append(args, "--root", m.layout.Root)...)
+	if err != nil {
+		m.Fatal(stderr)
+	}
+	return stdout, stderr
+}
+
+func (m onlyMaster) writeDropIn(text string) {
+	writeFile(m, filepath.Join(m.layout.ConfigDropIns(), "test.yaml"), text)
+}
+
+// wantKey runs the member, and expects the key in its data.
+func (m onlyMaster) wantKey(key, when string) {
+	m.Helper()
+	m.run(func(cl *clientv3.Client) {
+		if got, err := cl.Get(m.Context(), key); err != nil || len(got.Kvs) != 1 {
+			m.Errorf("%s: %v, %v", when, got, err)
+		}
+	})
+}
+
 // run runs the member while do uses it.
 func (m onlyMaster) run(do func(*clientv3.Client)) {
 	m.Helper()
@@ -91,14 +118,7 @@ func (m onlyMaster) run(do func(*clientv3.Client)) {
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()
 	files := etcdconf.ClientFiles(m.layout)
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	if err != nil {
-		m.Fatal(err)
-	}
-	client, err := clientv3.New(clientv3.Config{Endpoints: m.cluster.EtcdClientURLs(), TLS: tlsConfig, Logger: zap.NewNop()})
-	if err != nil {
-		m.Fatal(err)
-	}
+	client := m.client(files.Cert, files.Key)
 	defer func() {
 		_ = client.Close()
 		stop()
@@ -140,19 +160,10 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 			t.Fatal(err)
 		}
 		old.writeSecret()
-		if _, talk, err := hactl(t, "", "backup", "save", file, "--root", old.layout.Root, "--name", "m1"); err != nil {
-			t.Fatal(talk)
-		}
-		if _, talk, err := hactl(t, "", "etcd", "snapshot", "save", plain, "--root", old.layout.Root); err != nil {
-			t.Fatal(talk)
-		}
-		text, talk, err := hactl(t, "", "backup", "key", "--root", old.layout.Root)
-		if err == nil {
-			err = os.WriteFile(key, []byte(text), 0o600)
-		}
-		if err != nil {
-			t.Fatal(talk, err)
-		}
+		old.succeeds("backup", "save", file, "--name", "m1")
+		old.succeeds("etcd", "snapshot", "save", plain)
+		text, _ := old.succeeds("backup", "key")
+		writeFile(t, key, text)
 	})
 	restore := func(root string, more ...string) (string, error) {
 		_, talk, err := hactl(t, "", append([]string{"restore", file, "--identity", key, "--root", root, "--name", "m1"}, more...)...)
@@ -189,10 +200,8 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		}
 	})
 	for _, name := range []string{"ca.key", "sa.key", "etcd/ca.key"} {
-		was, err := os.ReadFile(filepath.Join(old.layout.PKI(), name))
-		is, err2 := os.ReadFile(filepath.Join(empty.layout.PKI(), name))
-		if err != nil || err2 != nil || string(was) != string(is) {
-			t.Errorf("%s is not the cluster's: %v, %v", name, err, err2)
+		if readFile(t, filepath.Join(old.layout.PKI(), name)) != readFile(t, filepath.Join(empty.layout.PKI(), name)) {
+			t.Errorf("%s is not the cluster's", name)
 		}
 	}
 
@@ -228,11 +237,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	if talk, err := restore(empty.layout.Root, "--yes", "--put-back", aside[0]); err != nil || !strings.Contains(talk, "before the restore") || !strings.Contains(talk, next) {
 		t.Fatalf("put back: %v\n%s", err, talk)
 	}
-	empty.run(func(cl *clientv3.Client) {
-		if got, err := cl.Get(t.Context(), "/x/later"); err != nil || len(got.Kvs) != 1 {
-			t.Errorf("after the data were put back: %v, %v", got, err)
-		}
-	})
+	empty.wantKey("/x/later", "after the data were put back")
 
 	if err := os.RemoveAll(empty.layout.EtcdData()); err != nil {
 		t.Fatal(err)
@@ -267,25 +272,15 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 // opens it, without the cluster's own.
 func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 	old, key := newOnlyMaster(t), filepath.Join(t.TempDir(), "key")
-	recipient, err := age.GenerateX25519Identity()
-	if err == nil {
-		err = os.WriteFile(key, []byte(recipient.String()+"\n"), 0o600)
-	}
-	if err == nil {
-		err = atomicfile.MkdirWrite(filepath.Join(old.layout.ConfigDropIns(), "to.yaml"), fmt.Appendf(nil, "etcd: {backup: {recipients: [%s]}}\n", recipient.Recipient()), 0o644, 0o755)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	recipient := must.Get(age.GenerateX25519Identity())(t)
+	writeFile(t, key, recipient.String()+"\n")
+	old.writeDropIn(fmt.Sprintf("etcd: {backup: {recipients: [%s]}}\n", recipient.Recipient()))
 	var piped string
 	old.run(func(cl *clientv3.Client) {
 		if _, err := cl.Put(t.Context(), "/x/kept", "before"); err != nil {
 			t.Fatal(err)
 		}
-		var talk string
-		if piped, talk, err = hactl(t, "", "backup", "save", "-", "--root", old.layout.Root, "--name", "m1"); err != nil {
-			t.Fatal(talk)
-		}
+		piped, _ = old.succeeds("backup", "save", "-", "--name", "m1")
 	})
 	next := onlyMaster{t, old.cluster, layout.Layout{Root: t.TempDir()}}
 	restore := []string{"restore", "-", "--root", next.layout.Root, "--name", "m1"}
@@ -307,11 +302,7 @@ func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 	if _, talk, err := hactl(t, piped, restore...); err != nil {
 		t.Fatal(talk)
 	}
-	next.run(func(cl *clientv3.Client) {
-		if got, err := cl.Get(t.Context(), "/x/kept"); err != nil || len(got.Kvs) != 1 {
-			t.Errorf("restored: %v, %v", got, err)
-		}
-	})
+	next.wantKey("/x/kept", "restored")
 }
 
 // isToldItsConfiguration expects the backup's configuration, with its drop-in, for a machine that is
@@ -351,14 +342,7 @@ func (m onlyMaster) writeSecret() {
 func (m onlyMaster) putObject(key, value string) {
 	m.Helper()
 	cert := filepath.Join(m.layout.PKI(), "apiserver-etcd-client")
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: cert + ".crt", Key: cert + ".key", CA: etcdconf.ClientFiles(m.layout).CA})
-	if err != nil {
-		m.Fatal(err)
-	}
-	client, err := clientv3.New(clientv3.Config{Endpoints: []string{m.member().ClientURL}, TLS: tlsConfig, Logger: zap.NewNop()})
-	if err != nil {
-		m.Fatal(err)
-	}
+	client := m.client(cert+".crt", cert+".key")
 	defer client.Close()
 	if _, err := client.Put(m.Context(), key, value); err != nil {
 		m.Fatal(err)
@@ -380,22 +364,8 @@ func givenUpAndBack(t *testing.T, restore func(string, ...string) (string, error
 	t.Helper()
 	other := newOnlyMaster(t)
 	root, file, key := other.layout.Root, other.layout.ConfigFile(), filepath.Join(other.layout.PKI(), "ca.key")
-	read := func() string {
-		t.Helper()
-		text, err := os.ReadFile(file)
-		secret, err2 := os.ReadFile(key)
-		if err := errors.Join(err, err2); err != nil {
-			t.Fatal(err)
-		}
-		return string(text) + string(secret)
-	}
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, bytes.Replace(text, []byte("name: prod"), []byte("name: other"), 1), 0o644)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	read := func() string { return readFile(t, file) + readFile(t, key) }
+	writeFile(t, file, strings.Replace(readFile(t, file), "name: prod", "name: other", 1))
 	before := read()
 	if talk, err := restore(root, "--yes"); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "--force-foreign") {
 		t.Errorf("over a cluster of another name: %v\n%s", err, talk)
@@ -455,13 +425,7 @@ func (m onlyMaster) restoreSnapshot(file string) {
 		m.Errorf("a snapshot without keys: %v\n%s", err, talk)
 	}
 	other := filepath.Join(m.TempDir(), "encryption.yaml")
-	text, err := kube.NewEncryption() // its key has the same name
-	if err == nil {
-		err = os.WriteFile(other, text, 0o600)
-	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	writeFile(m, other, string(must.Get(kube.NewEncryption())(m))) // its key has the same name
 	argv = append(argv, "--pki", keys)
 	for _, without := range [][]string{argv, append(slices.Clone(argv), "--encryption-config", other)} {
 		if _, talk, err := hactl(m.T, "", without...); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "secretbox:v1:key1") {
@@ -483,11 +447,7 @@ func (m onlyMaster) restoreSnapshot(file string) {
 	if _, talk, err := hactl(m.T, packed.String(), append(argv, "--encryption-config", kube.EncryptionFile(m.layout))...); err != nil {
 		m.Fatalf("a snapshot: %v\n%s", err, talk)
 	}
-	next.run(func(cl *clientv3.Client) {
-		if got, err := cl.Get(m.Context(), "/x/kept"); err != nil || len(got.Kvs) != 1 {
-			m.Errorf("from a snapshot: %v, %v", got, err)
-		}
-	})
+	next.wantKey("/x/kept", "from a snapshot")
 }
 
 // refusesBadBackups expects an error for each bad backup or key, and no change to this master's
@@ -501,13 +461,7 @@ func (m onlyMaster) refusesBadBackups(file, key string) {
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)-100] ^= 1
 	other := filepath.Join(m.TempDir(), "other")
-	text, err := backup.NewRecoveryKey("other")
-	if err == nil {
-		err = os.WriteFile(other, text, 0o600)
-	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	writeFile(m, other, string(must.Get(backup.NewRecoveryKey("other"))(m)))
 	before := listing(m.T, m.layout.Root)
 	for name, bad := range map[string]struct {
 		content   []byte
@@ -522,9 +476,7 @@ func (m onlyMaster) refusesBadBackups(file, key string) {
 		"no such key":    {whole, "/nowhere", "/nowhere"},
 	} {
 		path := filepath.Join(m.TempDir(), "bad")
-		if err := os.WriteFile(path, bad.content, 0o600); err != nil {
-			m.Fatal(err)
-		}
+		m.write(path, bad.content)
 		if _, talk, err := hactl(m.T, "", "restore", path, "--yes", "--identity", bad.key, "--root", m.layout.Root, "--name", "m1"); err == nil || !strings.Contains(talk, bad.want) {
 			m.Errorf("%s: %v, want %q in\n%s", name, err, bad.want, talk)
 		}

@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -32,9 +33,7 @@ func (m onlyMaster) backedUp() (file, key string) {
 	m.Helper()
 	file, key = filepath.Join(m.TempDir(), "prod.age"), filepath.Join(m.TempDir(), "key")
 	m.run(func(cl *clientv3.Client) {
-		if _, talk, err := hactl(m.T, "", "backup", "save", file, "--root", m.layout.Root, "--name", "m1"); err != nil {
-			m.Fatal(talk)
-		}
+		m.succeeds("backup", "save", file, "--name", "m1")
 		if _, err := cl.Put(m.Context(), "/x/later", "after"); err != nil {
 			m.Fatal(err)
 		}
@@ -137,11 +136,7 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	aside, _, _ = strings.Cut(aside, ". Next")
 	must("--put-back", aside)
 	has("after --put-back", current)
-	m.run(func(cl *clientv3.Client) {
-		if got, err := cl.Get(t.Context(), "/x/later"); err != nil || len(got.Kvs) != 1 {
-			t.Errorf("after the undo: %v, %v", got, err)
-		}
-	})
+	m.wantKey("/x/later", "after the undo")
 }
 
 // withFiles writes a backup like the one in file, with more files.
@@ -265,5 +260,20 @@ func TestRestoreAsksAboutCronJobs(t *testing.T) {
 	})
 	if changed, _ := filepath.Glob(m.layout.EtcdData() + ".*restor*"); result != nil || err != nil || len(changed) > 0 {
 		t.Errorf("a user who declines once the CronJob is named: %v, %v\n%s", err, changed, &talk)
+	}
+}
+
+// Nothing runs after an abandoned restore, and starting the services would be wrong.
+func TestStatusAfterAnAbandonedRestore(t *testing.T) {
+	m := newOnlyMaster(t)
+	m.backedUp()
+	if err := checkpoint.Begin(m.layout, "a", "prod-1"); err != nil {
+		t.Fatal(err)
+	}
+	out, talk, _ := hactl(t, "", "status", "--root", m.layout.Root)
+	_, hint, _ := strings.Cut(out, "try: ")
+	hint, _, _ = strings.Cut(hint, "try: ")
+	if !strings.Contains(out, "the restore of prod-1") || !strings.Contains(hint, "to continue") || !strings.Contains(hint, "--undo") {
+		t.Errorf("%s%s", out, talk)
 	}
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"strings"
@@ -11,7 +10,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
-	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/parallel"
 )
 
@@ -19,32 +17,9 @@ func TestSingletonRm(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	take := func(name string) (*etcdlock.Lock, lease.Held) {
-		t.Helper()
-		l, err := client.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seen, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		claim := lease.Claim{ID: "1", Holder: "m1\x1b[2J", TTL: time.Second}
-		if name == "alive" {
-			claim.TTL = time.Minute // also if its renewals stall
-		}
-		h, err := l.Take(t.Context(), seen, claim)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l, h
-	}
+	s := newSingletons(t)
+	const holder = "m1\x1b[2J"
+	take := func(name string) (*etcdlock.Lock, lease.Held) { return s.take(name, holder, time.Second) }
 	_, h := take("ended")
 	if err := h.Release(t.Context(), lease.Release{}); err != nil {
 		t.Fatal(err)
@@ -59,8 +34,8 @@ func TestSingletonRm(t *testing.T) {
 		t.Fatal(err)
 	}
 	take("dead")
-	take("/registry/secrets") // an earlier podmaster allowed this
-	_, alive := take("alive")
+	take("/registry/secrets")                        // an earlier podmaster allowed this
+	_, alive := s.take("alive", holder, time.Minute) // also if its renewals stall
 	ctx, stop := context.WithCancel(t.Context())
 	renewed := make(chan struct{})
 	go func() {
@@ -90,11 +65,7 @@ func TestSingletonRm(t *testing.T) {
 		{"--yes -o json dead", 0, `"removed": true`},
 		{"--yes /registry/secrets", 0, "removed /registry/secrets\n"},
 	} {
-		var out bytes.Buffer
-		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-		args := append([]string{"hactl", "singleton", "rm", "--etcd-servers", cluster.Endpoints()[0]}, strings.Fields(c.args)...)
-		err := newApp(e).RunContext(t.Context(), args)
-		said := out.String()
+		said, err := s.run(strings.Fields("rm " + c.args)...)
 		if err != nil {
 			said += err.Error()
 		}
@@ -103,11 +74,7 @@ func TestSingletonRm(t *testing.T) {
 		}
 	}
 	for name, there := range map[string]bool{"ended": false, "dead": false, "/registry/secrets": false, "waited": true, "paused": true, "alive": true} {
-		l, err := client.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if rec, err := l.Read(t.Context()); err != nil || (rec.Token != 0) != there {
+		if rec, err := s.lock(name).Read(t.Context()); err != nil || (rec.Token != 0) != there {
 			t.Errorf("%s: %+v, %v; want it there: %v", name, rec, err, there)
 		}
 	}

@@ -1,12 +1,10 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
-	"io"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 )
 
@@ -37,32 +36,44 @@ func enlist(t *testing.T, lock *etcdlock.Lock, name string) {
 	})
 }
 
-// singletonAt returns a function that runs `hactl singleton ARGS…` for cluster.
-func singletonAt(t *testing.T, cluster *etcdtest.Cluster) func(args ...string) (string, error) {
-	return func(args ...string) (string, error) {
-		var out bytes.Buffer
-		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-		args = append([]string{"hactl", "singleton", args[0], "--etcd-servers", cluster.Endpoints()[0]}, args[1:]...)
-		err := newApp(e).RunContext(t.Context(), args)
-		return out.String(), err
-	}
+// singletons is an etcd with the locks of singletons.
+type singletons struct {
+	t      *testing.T
+	etcd   *etcdtest.Cluster
+	client *etcdlock.Client
+}
+
+func newSingletons(t *testing.T) singletons {
+	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: etcd.Endpoints()}))(t)
+	t.Cleanup(func() { client.Close() })
+	return singletons{t, etcd, client}
+}
+
+// run runs `hactl singleton ARGS…`, and returns both of its streams.
+func (s singletons) run(args ...string) (string, error) {
+	var out strings.Builder
+	err := testEnv(&out).run(s.t.Context(), slices.Concat([]string{"singleton", args[0], "--etcd-servers", s.etcd.Endpoints()[0]}, args[1:])...)
+	return out.String(), err
+}
+
+func (s singletons) lock(name string) *etcdlock.Lock { return must.Get(s.client.Lock(name))(s.t) }
+
+// take gives a singleton a holder, which renews nothing.
+func (s singletons) take(name, holder string, ttl time.Duration) (*etcdlock.Lock, lease.Held) {
+	s.t.Helper()
+	lock := s.lock(name)
+	seen := must.Get(lock.Read(s.t.Context()))(s.t)
+	return lock, must.Get(lock.Take(s.t.Context(), seen, lease.Claim{ID: "1", Holder: holder, TTL: ttl}))(s.t)
 }
 
 func TestSingletonCommands(t *testing.T) {
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	s := newSingletons(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 2)
 	defer func() { cancel(); <-ended; <-ended }()
 	for _, name := range []string{"m1", "m2"} {
-		lock, err := client.Lock("work")
-		if err != nil {
-			t.Fatal(err)
-		}
+		lock := s.lock("work")
 		enlist(t, lock, name)
 		e, err := lease.New(lease.Config{Lock: lock, Holder: name})
 		if err != nil {
@@ -72,10 +83,9 @@ func TestSingletonCommands(t *testing.T) {
 			ended <- e.Run(ctx, func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil })
 		}()
 	}
-	run := singletonAt(t, cluster)
 	must := func(want string, args ...string) string {
 		t.Helper()
-		out, err := run(args...)
+		out, err := s.run(args...)
 		if err != nil || !strings.Contains(out, want) {
 			t.Fatalf("%v: %v, want %q:\n%s", args, err, want, out)
 		}
@@ -83,17 +93,13 @@ func TestSingletonCommands(t *testing.T) {
 	}
 	refuse := func(code int, want string, args ...string) (out, hint string) {
 		t.Helper()
-		out, err := run(args...)
+		out, err := s.run(args...)
 		if exitcode.Of(err) != code || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v: %v (code %d), want code %d and %q\n%s", args, err, exitcode.Of(err), code, want, out)
 		}
-		var coded *exitcode.Error
-		if errors.As(err, &coded) {
-			hint = coded.Hint
-		}
-		return out, hint
+		return out, exitcode.HintOf(err)
 	}
-	server := " --etcd-servers " + cluster.Endpoints()[0]
+	server := " --etcd-servers " + s.etcd.Endpoints()[0]
 	get := func() etcdlock.Info {
 		t.Helper()
 		var doc struct{ Singletons []etcdlock.Info }
@@ -136,7 +142,7 @@ func TestSingletonCommands(t *testing.T) {
 	must("is held by", "resume", "work")
 	must("is not paused", "resume", "work")
 
-	if _, err := cluster.Client().Put(t.Context(), etcdlock.Root+"broken/term", "x"); err != nil {
+	if _, err := s.etcd.Client().Put(t.Context(), etcdlock.Root+"broken/term", "x"); err != nil {
 		t.Fatal(err)
 	}
 	if out := must("term at revision", "ls"); !strings.Contains(out, "\nwork ") {
@@ -150,48 +156,27 @@ func TestSingletonWithADeadHolder(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	take := func(name string, ttl time.Duration) *etcdlock.Lock {
-		t.Helper()
-		lock, err := client.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		seen, err := lock.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := lock.Take(t.Context(), seen, lease.Claim{ID: "dead", Holder: "d1", TTL: ttl}); err != nil {
-			t.Fatal(err)
-		}
-		return lock
-	}
-	run := singletonAt(t, cluster)
-	short := take("short", time.Second)
-	if out, err := run("pause", "--yes", "short"); err != nil || !strings.Contains(out, "short is paused; its last holder d1 has shown no sign of life for ") {
+	s := newSingletons(t)
+	short, _ := s.take("short", "d1", time.Second)
+	if out, err := s.run("pause", "--yes", "short"); err != nil || !strings.Contains(out, "short is paused; its last holder d1 has shown no sign of life for ") {
 		t.Errorf("pause: %v\n%s", err, out)
 	}
-	if out, err := run("resume", "short"); err != nil || !strings.Contains(out, "no longer paused, but has no candidate to run it; its last holder d1") {
+	if out, err := s.run("resume", "short"); err != nil || !strings.Contains(out, "no longer paused, but has no candidate to run it; its last holder d1") {
 		t.Errorf("resume: %v\n%s", err, out)
 	}
 	if rec, err := short.Read(t.Context()); err != nil || rec.Paused || rec.Ended {
 		t.Errorf("after the resume: %+v, %v", rec, err)
 	}
 	// A holder that has not been watched yet does not count as dead.
-	long := take("long", time.Hour)
-	out, err := run("pause", "--yes", "--timeout=5s", "long")
+	long, _ := s.take("long", "d1", time.Hour)
+	out, err := s.run("pause", "--yes", "--timeout=5s", "long")
 	if exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "the pause of long is set, but d1 still held it") {
 		t.Errorf("pause: %v\n%s", err, out)
 	}
 	if rec, err := long.Read(t.Context()); err != nil || !rec.Paused {
 		t.Errorf("%+v, %v", rec, err)
 	}
-	if out, err := run("resume", "--timeout=5s", "long"); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "long is no longer paused, but no candidate took it") {
+	if out, err := s.run("resume", "--timeout=5s", "long"); exitcode.Of(err) != exitcode.TimedOut || !strings.Contains(err.Error(), "long is no longer paused, but no candidate took it") {
 		t.Errorf("resume: %v\n%s", err, out)
 	}
 }
@@ -199,11 +184,9 @@ func TestSingletonWithADeadHolder(t *testing.T) {
 // Every hint can be typed as shown, in the same place as the command.
 func TestSingletonWithoutACluster(t *testing.T) {
 	root := t.TempDir()
-	e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: io.Discard, getenv: func(string) string { return "" }}
-	err := newApp(e).RunContext(t.Context(), []string{"hactl", "singleton", "ls", "--root", root, "work"})
-	var coded *exitcode.Error
-	if !errors.As(err, &coded) || coded.Code != exitcode.Usage || coded.Hint != "hactl singleton ls work --root "+root+" --etcd-servers URL" {
-		t.Errorf("%v, hint %q", err, coded.Hint)
+	_, talk, err := hactl(t, "", "singleton", "ls", "--root", root, "work")
+	if exitcode.Of(err) != exitcode.Usage || exitcode.HintOf(err) != "hactl singleton ls work --root "+root+" --etcd-servers URL" {
+		t.Error(talk)
 	}
 	if got := plain.Word("it's"); got != `'it'\''s'` {
 		t.Errorf("quoted: %s", got)

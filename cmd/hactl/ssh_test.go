@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"strings"
 	"testing"
 
@@ -11,9 +10,7 @@ import (
 func TestThePasswordFile(t *testing.T) {
 	for text, want := range map[string]string{"\ufeffa #b\r\nmore": "a #b", "a \n": "a ", "": "", "\r\na\n": ""} {
 		file := t.TempDir() + "/password"
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, file, text)
 		var said strings.Builder
 		got, err := readPassword(&env{stderr: &said}, file, 0)
 		if got != want || (exitcode.Of(err) == exitcode.Usage) != (want == "") || strings.Contains(said.String(), "a space") != (want == "a ") {
@@ -25,9 +22,7 @@ func TestThePasswordFile(t *testing.T) {
 func TestTheWorkersPasswordIsTheSecondLine(t *testing.T) {
 	for text, want := range map[string]string{"\ufeffa\r\nb\r\n": "b", "a\nb": "b", "a\n": "", "a": "", "": ""} {
 		file := t.TempDir() + "/password"
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, file, text)
 		if got, err := readPassword(&env{}, file, 1); got != want || (exitcode.Of(err) == exitcode.Usage) != (want == "") {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}

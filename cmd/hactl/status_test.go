@@ -1,72 +1,42 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
-	"io"
 	"net"
-	"os"
-	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
-// agentOf serves the real API over the network, with a fake agent's data, and returns its port.
-func agentOf(t *testing.T, l layout.Layout, address string) int {
+// serveAPI serves the real API of master m1 over the network, and writes its port into the configuration.
+func serveAPI(t *testing.T, l layout.Layout, address string, cfg api.Config) {
 	t.Helper()
-	conf, err := api.ServerTLS(l)
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	s, err := api.New(api.Config{Listener: ln, TLS: conf, Node: func(context.Context) (*status.Node, error) {
-		return &status.Node{
-			Name: "m1", Version: "v9", Processes: []status.Process{{Name: "hactl-etcd", Active: "failed", LastExit: "signal: killed"}},
-			Balancer: &status.LocalLB{Backends: []status.Backend{}}, Certificates: []status.Certificate{},
-		}, nil
-	}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
+	cfg.TLS, cfg.Listener = must.Get(api.ServerTLS(l))(t), must.Get(net.Listen("tcp", net.JoinHostPort(address, "0")))(t)
+	s := must.Get(api.New(cfg))(t)
 	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
+	go func() { done <- s.Run(t.Context()) }()
 	t.Cleanup(func() {
-		cancel()
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
-	_, port, err := net.SplitHostPort(ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	n, err := strconv.Atoi(port)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return n
+	c := clusterOf(address)
+	c.Agent.Port = cfg.Listener.Addr().(*net.TCPAddr).Port
+	writeConfig(t, l, c)
 }
 
 // masterRoot returns the directory of master m1, where nothing runs.
 func masterRoot(t *testing.T, address string) layout.Layout {
 	t.Helper()
-	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	l := rootWith(t, clusterOf(address))
 	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
 	if err != nil {
 		t.Fatal(err)
@@ -80,46 +50,16 @@ func masterRoot(t *testing.T, address string) layout.Layout {
 	return l
 }
 
-func writeConfig(t *testing.T, l layout.Layout, address string, agentPort int) {
-	t.Helper()
-	c := config.Default()
-	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: address}}
-	if agentPort > 0 {
-		c.Agent.Port = agentPort
-	}
-	data, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(l.ConfigFile(), data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// run runs hactl with the given arguments.
-func run(ctx context.Context, args ...string) (stdout string, err error) {
-	var out, talk bytes.Buffer
-	e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &talk, getenv: os.Getenv}
-	err = newApp(e).RunContext(ctx, append([]string{"hactl"}, args...))
-	return out.String(), err
-}
-
-// stderrOf runs a command that succeeds, and returns its messages.
-func stderrOf(t *testing.T, args ...string) string {
-	t.Helper()
-	var talk bytes.Buffer
-	e := &env{stdin: strings.NewReader(""), stdout: io.Discard, stderr: &talk, getenv: os.Getenv}
-	if err := newApp(e).RunContext(t.Context(), append([]string{"hactl"}, args...)); err != nil {
-		t.Fatal(err)
-	}
-	return talk.String()
-}
-
 // If an agent answers but everything else is down, the cluster is down but reachable.
 func TestStatusAsksTheAgent(t *testing.T) {
 	const address = "127.203.4.1" // nothing else listens there
 	l := masterRoot(t, address)
-	writeConfig(t, l, address, agentOf(t, l, address))
+	serveAPI(t, l, address, api.Config{Node: func(context.Context) (*status.Node, error) {
+		return &status.Node{
+			Name: "m1", Version: "v9", Processes: []status.Process{{Name: "hactl-etcd", Active: "failed", LastExit: "signal: killed"}},
+			Balancer: &status.LocalLB{Backends: []status.Backend{}}, Certificates: []status.Certificate{},
+		}, nil
+	}})
 	out, err := run(t.Context(), "status", "--root", l.Root, "-o", "json")
 	if code := exitcode.Of(err); code != exitcode.Unhealthy {
 		t.Errorf("exit code %d: %v", code, err)
@@ -143,7 +83,6 @@ func TestStatusAsksTheAgent(t *testing.T) {
 func TestStatusWithoutTheAgent(t *testing.T) {
 	const address = "127.203.4.2"
 	l := masterRoot(t, address)
-	writeConfig(t, l, address, 0)
 	out, err := run(t.Context(), "status", "--root", l.Root, "-o", "json", "--front-door", address+":7443")
 	var e *exitcode.Error
 	if !errors.As(err, &e) || e.Code != exitcode.Unreachable || !strings.Contains(e.Error(), "no part of cluster prod") || e.Hint == "" {
@@ -166,7 +105,6 @@ func TestStatusWithoutTheAgent(t *testing.T) {
 
 func TestStatusInterrupted(t *testing.T) {
 	l := masterRoot(t, "127.203.4.3")
-	writeConfig(t, l, "127.203.4.3", 0)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	out, err := run(ctx, "status", "--root", l.Root)

@@ -3,14 +3,12 @@ package main
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"os"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/jointoken"
 	"github.com/hactl/hactl/internal/pki"
@@ -29,13 +27,7 @@ type tokenMaster struct {
 
 func newTokenMaster(t *testing.T) *tokenMaster {
 	t.Helper()
-	m := &tokenMaster{T: t, layout: layout.Layout{Root: t.TempDir()}, etcd: etcdtest.Start(t, 1, etcdtest.Options{})}
-	c := config.Default()
-	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}, {Name: "m2", Address: "10.0.0.2"}, {Name: "m3", Address: "10.0.0.3"}}
-	text, err := config.Marshal(c)
-	m.ok(err)
-	m.ok(m.layout.MkdirAll())
-	m.ok(os.WriteFile(m.layout.ConfigFile(), text, 0o644))
+	m := &tokenMaster{T: t, layout: rootWith(t, clusterOf("10.0.0.1", "10.0.0.2", "10.0.0.3")), etcd: etcdtest.Start(t, 1, etcdtest.Options{})}
 	store, err := pki.New(pki.Config{Dir: m.layout.PKI()})
 	m.ok(err)
 	_, err = store.EnsureGossipKey()
@@ -55,15 +47,11 @@ func (m *tokenMaster) ok(err error) {
 }
 
 func (m *tokenMaster) run(args ...string) (stdout, stderr string, err error) {
-	var out, talk bytes.Buffer
-	e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &talk, getenv: func(string) string { return "" }}
-	place := []string{"hactl", "token", args[0], "--root", m.layout.Root}
+	place := []string{"token", args[0], "--root", m.layout.Root}
 	if m.etcd != nil {
 		place = append(place, "--etcd-servers", m.etcd.Endpoints()[0])
 	}
-	args = append(place, args[1:]...)
-	err = newApp(e).RunContext(m.Context(), args)
-	return out.String(), talk.String(), err
+	return testEnv(nil).capture(m.Context(), "", append(place, args[1:]...)...)
 }
 
 func (m *tokenMaster) must(want string, args ...string) {
@@ -175,13 +163,9 @@ func TestTokenWithoutEtcd(t *testing.T) {
 	m := newTokenMaster(t)
 	m.must("the token is now", "rotate")
 	before := m.file()
-	endpoint := m.etcd.Endpoints()[0]
 	m.etcd.Members[0].Stop()
 	for _, args := range [][]string{{"rotate"}, {"rotate", "--dry-run"}, {"revoke", "--yes"}} {
-		var out bytes.Buffer
-		e := &env{stdin: strings.NewReader(""), stdout: &out, stderr: &out, getenv: func(string) string { return "" }}
-		args = append([]string{"hactl", "token", args[0], "--root", m.layout.Root, "--etcd-servers", endpoint, "--timeout", "1s"}, args[1:]...)
-		if err := newApp(e).RunContext(t.Context(), args); exitcode.Of(err) != exitcode.Unreachable {
+		if _, _, err := m.run(append(args, "--timeout", "1s")...); exitcode.Of(err) != exitcode.Unreachable {
 			t.Errorf("%v: %v (code %d)", args, err, exitcode.Of(err))
 		}
 	}
@@ -201,13 +185,10 @@ func TestTokenJSON(t *testing.T) {
 		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: jointoken.Valid, Confirmed: true},
 		{File: "/etc/hactl/token", Status: jointoken.Missing, Problem: "revoked on m1 at 2026-11-22T12:00:00Z"},
 	}})
-	m := &tokenMaster{T: t}
-	m.ok(err)
-	want, err := os.ReadFile("testdata/token-ls.json")
-	m.ok(err)
-	if out.String() != string(want) {
-		t.Errorf("got\n%s\nwant\n%s", out.String(), want)
+	if err != nil {
+		t.Fatal(err)
 	}
+	sameAsFile(t, "testdata/token-ls.json", out.String())
 }
 
 func TestTokenTable(t *testing.T) {
@@ -236,16 +217,7 @@ FILE              TOKEN     UNTIL   LEFT  STATUS  NOTE
 
 // Between `token create` and `bootstrap` there is a token, but no cluster yet.
 func TestTokenBeforeTheCluster(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	c := config.Default()
-	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	l := rootWith(t, clusterOf("10.0.0.1"))
 	m := &tokenMaster{T: t, layout: l}
 	if r := m.ls(); r.Status != jointoken.Missing || r.Confirmed {
 		t.Errorf("without a token: %+v", r)

@@ -3,9 +3,8 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"net"
+	"io"
 	"os"
 	"strings"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -31,8 +31,8 @@ func (nobody) Processes(context.Context) (map[string]watchdog.Process, error) { 
 func (nobody) Restart(context.Context, string, bool) error                    { return units.ErrNoUnit }
 
 // watchedMaster serves the API of a real watchdog, at the socket and over the network, and returns
-// its port and the file with its state.
-func watchedMaster(t *testing.T, l layout.Layout, address string) (port int, state string) {
+// the file with its state.
+func watchedMaster(t *testing.T, l layout.Layout, address string) (state string) {
 	t.Helper()
 	state = l.Under("/var/lib/hactl/watchdog.json")
 	dog, err := watchdog.New(watchdog.Config{
@@ -46,47 +46,27 @@ func watchedMaster(t *testing.T, l layout.Layout, address string) (port int, sta
 	if err != nil {
 		t.Fatal(err)
 	}
-	conf, err := api.ServerTLS(l)
-	if err != nil {
-		t.Fatal(err)
-	}
-	tcp, err := net.Listen("tcp", net.JoinHostPort(address, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
 	local, err := api.ListenUnix(l.AgentSocket())
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, err := api.New(api.Config{
-		Listener: tcp, TLS: conf, Local: local, Master: "m1", Watchdog: dog,
+	serveAPI(t, l, address, api.Config{
+		Local: local, Master: "m1", Watchdog: dog,
 		Node:   func(context.Context) (*status.Node, error) { return &status.Node{Name: "m1"}, nil },
 		Events: func(_ context.Context, q event.Query) ([]event.Event, error) { return event.Read(l.EventsFile(), q) },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var wg sync.WaitGroup
-	wg.Go(func() { _ = s.Run(ctx) })
-	t.Cleanup(func() { cancel(); wg.Wait() })
-	return tcp.Addr().(*net.TCPAddr).Port, state
+	return state
 }
 
 func TestWatchdogCommands(t *testing.T) {
 	const address = "127.203.4.9"
 	l := masterRoot(t, address)
-	port, state := watchedMaster(t, l, address)
-	writeConfig(t, l, address, port)
+	state := watchedMaster(t, l, address)
 	root := "--root=" + l.Root
 	t.Setenv("SUDO_USER", "ada")
 	hactl := func(args ...string) string {
 		t.Helper()
-		out, err := run(t.Context(), args...)
-		if err != nil {
-			t.Fatalf("hactl %s: %v", strings.Join(args, " "), err)
-		}
-		return out
+		return must.Get(run(t.Context(), args...))(t)
 	}
 	if out := hactl("watchdog", "status", root); !strings.Contains(out, "m1") || !strings.Contains(out, "kube-apiserver") || strings.Contains(out, "paused") {
 		t.Errorf("status:\n%s", out)
@@ -114,8 +94,7 @@ func TestWatchdogCommands(t *testing.T) {
 		t.Errorf("resume:\n%s", out)
 	}
 	_, err := run(t.Context(), "watchdog", "pause", root, "--unit", "kube-apiservr")
-	var coded *exitcode.Error
-	if !errors.As(err, &coded) || coded.Code != exitcode.Usage || !strings.Contains(err.Error(), "kube-apiservr") {
+	if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "kube-apiservr") {
 		t.Errorf("a unit that is not watched: %v", err)
 	}
 
@@ -134,26 +113,23 @@ func TestWatchdogCommands(t *testing.T) {
 	if out := hactl("events", root, "--unit", "other"); strings.Count(out, "\n") != 1 {
 		t.Errorf("events of another unit:\n%s", out)
 	}
-	if talk := stderrOf(t, "events", root, "--unit", "other"); talk != "no events of other; there are events of hactl, watchdog\n" {
-		t.Errorf("said %q about another unit", talk)
+	if _, talk, err := testEnv(nil).capture(t.Context(), "", "events", root, "--unit", "other"); err != nil || talk != "no events of other; there are events of hactl, watchdog\n" {
+		t.Errorf("said %q about another unit: %v", talk, err)
 	}
 	if out := hactl("events", root, "--since", time.Now().Add(time.Hour).Format(time.RFC3339)); strings.Count(out, "\n") != 1 {
 		t.Errorf("events of the future:\n%s", out)
 	}
-	if _, err := run(t.Context(), "events", root, "--since", "yesterday"); !errors.As(err, &coded) || coded.Code != exitcode.Usage {
+	if _, err := run(t.Context(), "events", root, "--since", "yesterday"); exitcode.Of(err) != exitcode.Usage {
 		t.Errorf("--since yesterday: %v", err)
 	}
 }
 
 // If the agent is dead, commands fail, and events are read from the file.
 func TestWithoutAnAgent(t *testing.T) {
-	const address = "127.203.4.10"
-	l := masterRoot(t, address)
-	writeConfig(t, l, address, 0)
+	l := masterRoot(t, "127.203.4.10")
 	root := "--root=" + l.Root
-	var coded *exitcode.Error
 	for _, args := range [][]string{{"watchdog", "pause", root}, {"watchdog", "resume", root, "--all"}, {"watchdog", "status", root}} {
-		if _, err := run(t.Context(), args...); !errors.As(err, &coded) || coded.Code != exitcode.Unreachable || !strings.Contains(fmt.Sprint(coded.Hint), "hactl-agent") {
+		if _, err := run(t.Context(), args...); exitcode.Of(err) != exitcode.Unreachable || !strings.Contains(exitcode.HintOf(err), "hactl-agent") {
 			t.Errorf("%v: %v, want unreachable with a hint", args, err)
 		}
 	}
@@ -167,9 +143,7 @@ func TestWithoutAnAgent(t *testing.T) {
 
 // -f prints each new event once.
 func TestEventsAreFollowed(t *testing.T) {
-	const address = "127.203.4.11"
-	l := masterRoot(t, address)
-	writeConfig(t, l, address, 0)
+	l := masterRoot(t, "127.203.4.11")
 	out := &syncBuffer{}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -181,8 +155,7 @@ func TestEventsAreFollowed(t *testing.T) {
 	add("first")
 	done := make(chan error, 1)
 	go func() {
-		e := &env{stdin: strings.NewReader(""), stdout: out, stderr: &syncBuffer{}, getenv: os.Getenv}
-		done <- newApp(e).RunContext(ctx, []string{"hactl", "events", "--root=" + l.Root, "-f", "-o", "json"})
+		done <- (&env{stdout: out, stderr: io.Discard, getenv: os.Getenv}).run(ctx, "events", "--root="+l.Root, "-f", "-o", "json")
 	}()
 	shows := func(want string) {
 		t.Helper()
@@ -263,9 +236,7 @@ func TestWatchdogJSON(t *testing.T) {
 }
 
 func TestEventsJSON(t *testing.T) {
-	const address = "127.203.4.12"
-	l := masterRoot(t, address)
-	writeConfig(t, l, address, 0)
+	l := masterRoot(t, "127.203.4.12")
 	at := time.Date(2026, 11, 22, 12, 0, 9, 123456789, time.UTC)
 	if err := event.Append(l.EventsFile(),
 		event.Event{Time: at, Master: "m1", Source: "watchdog", Unit: "kube-apiserver", Action: "restart", Reason: "no answer", Detail: "3 of 3: context deadline exceeded", Result: "begun"},
@@ -279,12 +250,4 @@ func TestEventsJSON(t *testing.T) {
 		t.Fatal(err)
 	}
 	sameAsFile(t, "testdata/events.json", out)
-}
-
-func sameAsFile(t *testing.T, file, got string) {
-	t.Helper()
-	want, err := os.ReadFile(file)
-	if err != nil || got != string(want) {
-		t.Errorf("%s: %v: got\n%s\nwant\n%s", file, err, got, want)
-	}
 }
