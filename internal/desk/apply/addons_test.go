@@ -15,8 +15,6 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
-
 func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 	for entry, want := range map[string]string{
 		"{files: [shop, shop/prices.yaml]}":    "<nil>",
@@ -79,21 +77,18 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 
 func TestAChartThatFailsStopsTheRunBeforeAnyChange(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
-	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard}
-	cfg.Host = func(config.Machine) remote.Runner {
-		return answers(func(c remote.Command) string {
-			switch {
-			case slices.Contains(c.Args, "survey"):
-				return "systemd\nhactl\nkubelet\nfree 9999999\nend\n"
-			case slices.Contains(c.Args, "lock"):
-				io.WriteString(c.Stdout, "locked\n")
-				io.Copy(io.Discard, c.Stdin)
-			case slices.Contains(c.Args, "put"), slices.Contains(c.Args, "bootstrap"):
-				t.Errorf("it has run %.80q", c.Args)
-			}
-			return ""
-		})
-	}
+	cfg := configOn(clusterOf(t, oneMaster+"addons: {db: {chart: db}}"), answers(func(c remote.Command) string {
+		switch {
+		case slices.Contains(c.Args, "survey"):
+			return "systemd\nhactl\nkubelet\nfree 9999999\nend\n"
+		case slices.Contains(c.Args, "lock"):
+			io.WriteString(c.Stdout, "locked\n")
+			io.Copy(io.Discard, c.Stdin)
+		case slices.Contains(c.Args, "put"), slices.Contains(c.Args, "bootstrap"):
+			t.Errorf("it has run %.80q", c.Args)
+		}
+		return ""
+	}))
 	var err error
 	if cfg.Addons, err = ReadAddons(cfg.Cluster, "testdata/addons"); err == nil {
 		_, err = Run(t.Context(), cfg)
@@ -107,23 +102,13 @@ func TestAChartThatFailsHoldsUpNoRepair(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	for verdict, stops := range map[status.Verdict]bool{status.Healthy: true, status.Degraded: false, status.Down: false} {
 		master := answers(func(remote.Command) string { return "v1\n" })
-		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {db: {chart: db}}")}, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return master }}
+		cfg := configOn(clusterOf(t, oneMaster+"addons: {db: {chart: db}}"), master)
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		r := running(cfg, verdict)
 		if err := r.checkAddons(t.Context()); (err != nil) != stops || r.applyAddons(t.Context()) == nil {
 			t.Errorf("%s: %v", verdict, err)
 		}
 	}
-}
-
-// running returns a run on a cluster that exists, and whose machines need nothing.
-func running(cfg Config, verdict status.Verdict) *run {
-	r := &run{
-		Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{Kubernetes: "v1.36.9"}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-		input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{"m1": {Role: plan.Master}}, Status: &status.Report{Verdict: verdict}},
-	}
-	r.add(cfg.Cluster.Machines())
-	return r
 }
 
 func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
@@ -148,10 +133,8 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 			steps = append(steps, strings.Split(string(request), `"`)[3]+" "+c.Args[len(c.Args)-1])
 			return `{"differs": true, "question": "Delete?"}`
 		})
-		cfg := Config{
-			Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"addons: {shop: {files: [shop]}}")}, Progress: io.Discard,
-			Host: func(config.Machine) remote.Runner { return master }, Confirm: func(string) (bool, error) { return true, nil },
-		}
+		cfg := configOn(clusterOf(t, oneMaster+"addons: {shop: {files: [shop]}}"), master)
+		cfg.Confirm = func(string) (bool, error) { return true, nil }
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		c.edit(&cfg)
 		r := running(cfg, status.Healthy)
@@ -207,4 +190,17 @@ func TestAReleaseWaitsForTheCRDsOfBuiltInAddons(t *testing.T) {
 			t.Errorf("it has asked %d times", asked)
 		}
 	})
+}
+
+func TestSourcesAreNamedAfterTheirTemplates(t *testing.T) {
+	const manifests = "---\n# Source: db/crds/a.yaml\na: 1\n---\nb: 2\n---\n# Source: db/templates/c.yaml\nc: 3\n"
+	for _, before := range []string{"", "Pulled: example.com/db:1_a\nexample.com/db:1_a contains an underscore.\n\n"} {
+		var got string
+		for _, s := range helmSources([]byte(before+manifests), "db") {
+			got += fmt.Sprintf("%s=%s;", strings.TrimSuffix(s.Name, " as rendered"), s.Text)
+		}
+		if got != "db=;db/crds/a.yaml=a: 1\n---\nb: 2\n;db/templates/c.yaml=c: 3\n;" {
+			t.Errorf("after %q: %q", before, got)
+		}
+	}
 }

@@ -3,7 +3,6 @@ package apply
 import (
 	"context"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"sync"
@@ -41,14 +40,13 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 	for together, want := range map[bool]int{false: 2, true: 3} {
 		synctest.Test(t, func(t *testing.T) {
 			all, stage := &crowd{}, plan.Stage{Together: together}
-			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 2, Host: func(config.Machine) remote.Runner { return all }}
+			cfg := configOn(&config.Cluster{}, all)
+			cfg.Parallel = 2
 			for _, name := range []string{"m1", "m2", "m3"} {
 				cfg.Cluster.Masters = append(cfg.Cluster.Masters, config.Master{Name: name})
 				stage.Tasks = append(stage.Tasks, plan.Task{Machine: name, Action: plan.Finalize})
 			}
-			r := &run{Config: cfg, machines: map[string]machine{}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg)}
-			r.add(cfg.Cluster.Machines())
-			r.result.planned(&plan.Plan{Stages: []plan.Stage{stage}})
+			r := planned(cfg, stage)
 			if err := r.runStage(t.Context(), stage); err != nil || all.most != want {
 				t.Errorf("together %v: %d at once, want %d: %v", together, all.most, want, err)
 			}
@@ -88,12 +86,7 @@ func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m1 := &verdicts{next: c.says}
-			cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) remote.Runner { return m1 }}
-			r := &run{
-				Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, plan: &plan.Plan{},
-				board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-			}
-			r.add(cfg.Cluster.Machines())
+			r := planned(configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m1))
 			if err := r.change(t.Context()); err != nil || r.result.Health != c.want || m1.asked != c.asked {
 				t.Errorf("%s: %q after %d questions, %v; want %q after %d", name, r.result.Health, m1.asked, err, c.want, c.asked)
 			}
@@ -108,14 +101,9 @@ func TestAFailedOptionalStageCostsNoVolumes(t *testing.T) {
 			restored = restored || strings.Contains(strings.Join(c.Args, " "), "volume restore")
 			return ""
 		})
-		cfg := Config{Desired: plan.Desired{Cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}}}, Parallel: 1, Host: func(config.Machine) remote.Runner { return m1 }}
-		cfg.Backup, cfg.Progress, cfg.Cluster.Addons.Storage.Backup.To = &plan.Backup{}, io.Discard, "dir:///share"
-		r := &run{
-			Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-			plan: &plan.Plan{Stages: []plan.Stage{{Optional: optional, Tasks: []plan.Task{{Machine: "m1", Action: "fails"}}}}},
-		}
-		r.add(cfg.Cluster.Machines())
-		r.result.planned(r.plan)
+		cfg := configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m1)
+		cfg.Backup, cfg.Cluster.Addons.Storage.Backup.To = &plan.Backup{}, "dir:///share"
+		r := planned(cfg, plan.Stage{Optional: optional, Tasks: []plan.Task{{Machine: "m1", Action: "fails"}}})
 		if err := r.change(t.Context()); err == nil || restored != optional {
 			t.Errorf("optional %v: restored %v, %v", optional, restored, err)
 		}

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,18 +15,13 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 )
 
-// talker is a machine on which every command prints the same.
-type talker func(stderr io.Writer) error
-
-func (f talker) Run(_ context.Context, c remote.Command) error { return f(c.Stderr) }
-
 // logOf returns the log of stages in which so many workers each run one command.
 func logOf(t *testing.T, verbose bool, command func(name string, stderr io.Writer) error, stages ...int) (text string) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
 		p, cfg := &plan.Plan{}, Config{Desired: plan.Desired{Cluster: &config.Cluster{}}, Parallel: 32}
 		cfg.Host = func(m config.Machine) remote.Runner {
-			return talker(func(w io.Writer) error { return command(m.Name, w) })
+			return hostFunc(func(c remote.Command) error { return command(m.Name, c.Stderr) })
 		}
 		for i, n := range stages {
 			p.Stages = append(p.Stages, plan.Stage{})

@@ -19,7 +19,6 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/ops/preflight/probe"
-	"github.com/hactl/hactl/test/remotetest"
 )
 
 // network is three masters and some workers, with a firewall between them.
@@ -200,22 +199,6 @@ func TestADryRunOnlyWritesToTheWorkspace(t *testing.T) {
 	if said := n.check(t); said != "" || len(n.written) != 8 || slices.ContainsFunc(n.written, func(path string) bool { return !strings.HasPrefix(path, "/workspace/") }) {
 		t.Errorf("%v: %s", n.written, said)
 	}
-}
-
-// fakePrograms returns a machine that is this one, with scripts in place of some programs.
-func fakePrograms(t *testing.T, scripts map[string]string) machine {
-	dir := remotetest.FakeSSH(t)
-	for name, text := range scripts {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o700); err != nil {
-			t.Fatal(err)
-		}
-	}
-	s, err := remote.Open(remote.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(s.Close)
-	return machine{s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}), io.Discard}
 }
 
 func TestAWorkspaceEndsWithItsDialog(t *testing.T) {

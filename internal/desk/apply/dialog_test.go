@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"context"
 	"errors"
 	"io"
 	"os"
@@ -25,18 +24,11 @@ func TestSilenceEndsAWorkspace(t *testing.T) {
 	}
 }
 
-// echo is a machine whose commands print their input.
-type echo struct{}
-
-func (echo) Run(_ context.Context, c remote.Command) error {
-	_, err := io.Copy(c.Stdout, c.Stdin)
-	return err
-}
-
 // A heartbeat must be a line that is not empty for a workspace, and white space for JSON.
 func TestADialogIsNeverSilentForAMinute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := machine{host: echo{}}.begin(t.Context())
+		echo := hostFunc(func(c remote.Command) error { _, err := io.Copy(c.Stdout, c.Stdin); return err })
+		d := machine{host: echo}.begin(t.Context())
 		defer d.Close()
 		for range 3 {
 			began := time.Now()

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"context"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -14,24 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
-
-// answers is a remote.Runner that prints what a function returns for a command.
-type answers func(remote.Command) string
-
-func (a answers) Run(_ context.Context, c remote.Command) error {
-	if text := a(c); c.Stdout != nil {
-		io.WriteString(c.Stdout, text)
-	}
-	return nil
-}
-
-func clusterOf(t *testing.T, machines string) *config.Cluster {
-	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return c
-}
 
 func TestARestoreAsksTheWorkersWhetherTheClusterLives(t *testing.T) {
 	const bare = "systemd\nhactl\nkubelet\nfree 9999999\n"
@@ -91,32 +72,24 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 	}}
 	both := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}]")
 	stage := plan.Stage{Share: []string{"m1"}, Tasks: []plan.Task{{Machine: "m2", Action: plan.JoinMaster, Config: both}}}
-	r := &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired}, board: newBoard(io.Discard, both, true), result: newResult(cfg)}
+	r := planned(cfg, stage)
 	r.add(both.Machines())
-	r.result.planned(&plan.Plan{Stages: []plan.Stage{stage}})
 	if err := r.runStage(t.Context(), stage); err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || join.Lease == 0 {
 		t.Errorf("%v got the file before %+v: %v", have, join, err)
 	}
 }
 
-type unreachable struct{}
-
-func (unreachable) Run(context.Context, remote.Command) error { return remote.ErrUnreachable }
-
 func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
 	cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]")
 	var forgotten []string
-	cfg := Config{
-		Desired: plan.Desired{Cluster: cluster}, Parallel: 1, Forget: func(name string) { forgotten = append(forgotten, name) },
-		Host: func(config.Machine) remote.Runner { return unreachable{} },
-	}
+	cfg := configOn(cluster, hostFunc(func(remote.Command) error { return remote.ErrUnreachable }))
+	cfg.Forget = func(name string) { forgotten = append(forgotten, name) }
 	p := &plan.Plan{Reassigned: []string{"shop"}}
 	for _, action := range []plan.Action{plan.Install, plan.Bootstrap} {
 		p.Stages = append(p.Stages, plan.Stage{Tasks: []plan.Task{{Machine: "m1", Action: action, Config: cluster}}})
 	}
-	r := &run{Config: cfg, plan: p, input: plan.Input{Desired: cfg.Desired}, machines: map[string]machine{}, board: newBoard(io.Discard, cluster, true), result: newResult(cfg)}
-	r.add(cluster.Machines())
-	r.result.planned(p)
+	r := planned(cfg, p.Stages...)
+	r.plan = p
 	if err := r.runStage(t.Context(), p.Stages[0]); err != nil || forgotten != nil {
 		t.Errorf("after the packages: %v, %v", forgotten, err)
 	}

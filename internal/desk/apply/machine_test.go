@@ -8,20 +8,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
-	"github.com/hactl/hactl/test/remotetest"
 )
 
 func TestAFileThatArrivesInPartReplacesNothing(t *testing.T) {
-	remotetest.FakeSSH(t)
-	s, err := remote.Open(remote.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
-	m, path := machine{s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}), io.Discard}, filepath.Join(t.TempDir(), "a dir", "it's $x")
+	m, path := fakePrograms(t, nil), filepath.Join(t.TempDir(), "a dir", "it's $x")
 	if err := m.put(t.Context(), path, "600", []byte("whole")); err != nil {
 		t.Fatal(err)
 	}
@@ -47,5 +39,19 @@ func TestASurveyIsWholeOrAnError(t *testing.T) {
 		if _, err := parseSurvey([]byte(said)); err == nil {
 			t.Errorf("%q is accepted", said)
 		}
+	}
+}
+
+func TestTheWarningsOfAnImportReachTheDesk(t *testing.T) {
+	const line = "warning: images.tar: no pod can use the image"
+	var progress strings.Builder
+	m := machine{answers(func(c remote.Command) string {
+		if c.Stderr != nil {
+			io.WriteString(c.Stderr, line)
+		}
+		return ""
+	}), &progress}
+	if err := m.importImages(t.Context(), []plan.File{{Path: "images.tar"}}); err != nil || kindOf(progress.String(), routine) != warning {
+		t.Errorf("%v; the progress is %q", err, &progress)
 	}
 }

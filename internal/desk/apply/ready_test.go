@@ -9,8 +9,6 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -38,8 +36,8 @@ func TestARunWithoutChangesWaitsForTheAddons(t *testing.T) {
 		{`{"unready": 1, "notes": ["w1 is off"]}`, false, "0 1 [w1 is off]"},
 		{`{}`, false, "0 0 [the hactl on m1 is too old"},
 	} {
-		cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}]")
-		r := running(Config{Desired: plan.Desired{Cluster: cluster}, DryRun: c.dryRun, Host: func(config.Machine) remote.Runner { return c.reply }}, status.Healthy)
+		r := running(configOn(clusterOf(t, oneMaster), c.reply), status.Healthy)
+		r.DryRun = c.dryRun
 		err := r.finish(t.Context())
 		if got := fmt.Sprint(exitcode.Of(err), r.result.Unready, r.result.Notes); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%+v: %s", c, got)

@@ -2,14 +2,10 @@ package remote
 
 import (
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 	"time"
-
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/test/remotetest"
 )
 
 // The input stays open, as it does when a connection is lost without a word.
@@ -30,19 +26,12 @@ func TestSilenceEndsALeasedCommand(t *testing.T) {
 
 // This timeout never expires, and records the heartbeats. The command ends after the third.
 func TestALeaseIsRenewed(t *testing.T) {
-	bin := remotetest.FakeSSH(t)
-	beats := filepath.Join(bin, "beats")
-	if err := os.WriteFile(filepath.Join(bin, "timeout"), []byte("#!/bin/sh\nshift; \"$@\" | tee -a \"${0%/*}/beats\"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	s, err := Open(Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer s.Close()
+	host := session(t, Config{})("m1")
+	beats := filepath.Join(t.TempDir(), "beats")
+	replace(t, "timeout", `shift; "$@" | tee -a '`+beats+`'`)
 	const script = `read -r secret; until [ "$(cat "$1" | wc -l)" -ge 3 ]; do sleep 0.05; done; [ "$secret" = word ]`
 	c := Command{Args: []string{"sh", "-c", script, "sh", beats}, Secret: "word", Lease: time.Second / 2}
-	if err := s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}).Run(t.Context(), c); err != nil {
+	if err := host.Run(t.Context(), c); err != nil {
 		t.Error(err)
 	}
 }

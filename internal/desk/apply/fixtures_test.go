@@ -1,0 +1,79 @@
+package apply
+
+import (
+	"context"
+	"io"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/remotetest"
+)
+
+const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
+
+func clusterOf(t *testing.T, machines string) *config.Cluster {
+	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// hostFunc is a remote.Runner.
+type hostFunc func(remote.Command) error
+
+func (f hostFunc) Run(_ context.Context, c remote.Command) error { return f(c) }
+
+// answers is a remote.Runner that prints what a function returns for a command.
+type answers func(remote.Command) string
+
+func (a answers) Run(_ context.Context, c remote.Command) error {
+	if text := a(c); c.Stdout != nil {
+		io.WriteString(c.Stdout, text)
+	}
+	return nil
+}
+
+// configOn returns a Config in which all machines of the cluster are the one host.
+func configOn(cluster *config.Cluster, host remote.Runner) Config {
+	return Config{Desired: plan.Desired{Cluster: cluster}, Parallel: 1, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return host }}
+}
+
+// planned returns a run that is about to carry out the stages, and prints nothing.
+func planned(cfg Config, stages ...plan.Stage) *run {
+	r := &run{
+		Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{Stages: stages}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
+		input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
+	}
+	r.add(cfg.Cluster.Machines())
+	r.result.planned(r.plan)
+	return r
+}
+
+// running returns a run on a cluster that exists, and whose machines need nothing.
+func running(cfg Config, verdict status.Verdict) *run {
+	r := planned(cfg)
+	r.plan.Kubernetes, r.input.Machines["m1"], r.input.Status = "v1.36.9", plan.Facts{Role: plan.Master}, &status.Report{Verdict: verdict}
+	return r
+}
+
+// fakePrograms returns a machine that is this one, with scripts in place of some programs.
+func fakePrograms(t *testing.T, scripts map[string]string) machine {
+	dir := remotetest.FakeSSH(t)
+	for name, text := range scripts {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s, err := remote.Open(remote.Config{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(s.Close)
+	return machine{s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}), io.Discard}
+}
