@@ -20,6 +20,13 @@ func testDirectory(t *testing.T) *Directory {
 	return f
 }
 
+func writeFile(t *testing.T, path, text string) {
+	t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestOpen(t *testing.T) {
 	f := testDirectory(t)
 	got, err := Open(f.Dir)
@@ -50,13 +57,10 @@ func TestOpenRefuses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			if c.content != "" {
-				if err := os.WriteFile(filepath.Join(dir, "dev.json"), []byte(c.content), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				writeFile(t, filepath.Join(dir, "dev.json"), c.content)
 			}
 			_, err := Open(dir)
-			var e *exitcode.Error
-			if !errors.As(err, &e) || !strings.Contains(err.Error(), c.wantErr) || e.Code != c.code || e.Hint == "" {
+			if exitcode.Of(err) != c.code || !strings.Contains(err.Error(), c.wantErr) || exitcode.HintOf(err) == "" {
 				t.Errorf("err = %v, want %q, code %d and a hint", err, c.wantErr, c.code)
 			}
 		})
@@ -113,9 +117,8 @@ func (l lines) Write(p []byte) (int, error) {
 func TestAWrongNameGetsTheRightOnes(t *testing.T) {
 	f := testDirectory(t)
 	err := f.host("m4")
-	var e *exitcode.Error
-	if !errors.As(err, &e) || err.Error() != `no master "m4" here, only m1, m2, m3; front-door runs one more balancer` || e.Hint != "hactl dev status --dir "+f.Dir {
-		t.Errorf("%v, try %q", err, e.Hint)
+	if hint := exitcode.HintOf(err); hint != "hactl dev status --dir "+f.Dir || err.Error() != `no master "m4" here, only m1, m2, m3; front-door runs one more balancer` {
+		t.Errorf("%v, try %q", err, hint)
 	}
 	t.Setenv("XDG_STATE_HOME", "/state")
 	if got := Command("/state/hactl/dev", "status"); got != "hactl dev status" {
@@ -125,9 +128,7 @@ func TestAWrongNameGetsTheRightOnes(t *testing.T) {
 
 func TestALockFileLeftBehindIsNotALock(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "lock"), []byte("999999"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, filepath.Join(dir, "lock"), "999999")
 	unlock, err := lock(dir)
 	if err != nil {
 		t.Fatal(err)

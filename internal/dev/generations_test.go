@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/ops/journal"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Data are only given up if they are certainly of a cluster that a restored one replaced.
@@ -99,9 +100,7 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 func TestWhichMastersRunBootstrap(t *testing.T) {
 	cutOff := func(t *testing.T, f *Directory, name string) {
 		const text = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
-		if err := os.WriteFile(journal.File(f.Layout(name)), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, journal.File(f.Layout(name)), text)
 	}
 	noIntent := func(t *testing.T, f *Directory, name string) {
 		if err := os.Remove(etcddata.IntentFile(f.Layout(name).State())); err != nil {
@@ -137,20 +136,11 @@ func TestWhichMastersRunBootstrap(t *testing.T) {
 // A running master is not touched, and neither is one whose restore was undone.
 func TestWhoMustNotJoin(t *testing.T) {
 	f, cfg := prepared(t)
-	member := func(name string, g etcddata.Generation) {
-		t.Helper()
-		l := f.Layout(name)
-		in := etcddata.NewIntent("dev", name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
-		in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", g.ClusterID
-		if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
-			t.Fatal(err)
-		}
-	}
 	old := etcddata.Generation{Number: 1, ClusterID: "a", Cause: etcddata.Founding}
 	restored := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring, Ancestors: []string{"a"}}
-	member("m1", restored)
-	member("m2", old)
-	member("m3", old)
+	makeMember(t, f, "m1", restored)
+	makeMember(t, f, "m2", old)
+	makeMember(t, f, "m3", old)
 	refused := func(stopped []string, want string) {
 		t.Helper()
 		_, err := f.prepare(t.Context(), stopped, cfg)
@@ -163,8 +153,8 @@ func TestWhoMustNotJoin(t *testing.T) {
 		t.Errorf("%+v, %v", who, err)
 	}
 
-	member("m2", restored)
-	member("m2", old)
+	makeMember(t, f, "m2", restored)
+	makeMember(t, f, "m2", old)
 	if err := restored.Save(f.Layout("m2").State()); err != nil {
 		t.Fatal(err)
 	}
@@ -180,13 +170,8 @@ func TestKeysOfBeforeTheRestore(t *testing.T) {
 	}
 	const rotated = "etc/kubernetes/encryption.yaml"
 	file := f.Layout("m2").Under(rotated)
-	text, err := os.ReadFile(file)
-	if err == nil {
-		err = os.WriteFile(file, []byte(strings.Replace(string(text), "key1", "key2", 1)), 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(file))(t)
+	writeFile(t, file, strings.Replace(string(text), "key1", "key2", 1))
 	var said strings.Builder
 	cfg.Progress = &said
 	if err := f.prepareMaster(t.Context(), f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg); err != nil {
@@ -207,13 +192,7 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 	f, cfg := prepared(t)
 	f.Info.Restored = &Restored{Backup: "backup-1", Cluster: "prod", ServiceCIDR: "10.96.0.0/16", ClusterCIDR: "10.244.0.0/16"}
 	for _, name := range []string{"m2", "m3"} {
-		l := f.Layout(name)
-		in := etcddata.NewIntent("prod", name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
-		in.State, in.ClusterID, in.MemberID = etcddata.Used, "b", "1"
-		g := etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring}
-		if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
-			t.Fatal(err)
-		}
+		makeMember(t, f, name, etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring})
 	}
 	if err := os.RemoveAll(f.Layout("m1").State()); err != nil {
 		t.Fatal(err)
@@ -233,6 +212,17 @@ func wasMember(t *testing.T, f *Directory, name string) {
 	}
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "a"
 	if err := errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// makeMember records that a master is a member of g.
+func makeMember(t *testing.T, f *Directory, name string, g etcddata.Generation) {
+	t.Helper()
+	l := f.Layout(name)
+	in := etcddata.NewIntent(f.clusterConfig("").Name, name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
+	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", g.ClusterID
+	if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
 		t.Fatal(err)
 	}
 }

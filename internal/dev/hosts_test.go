@@ -2,7 +2,6 @@ package dev
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"os"
@@ -84,8 +83,7 @@ func TestAProcessThatRunsElsewhere(t *testing.T) {
 	supervise(t, f, "m2", units.Unit{Name: "podmaster@x", Exec: []string{"/bin/sh", "-c", "tail -f /dev/null & wait"}})
 	testwait.For(t, "the way to it", 30*time.Second, func() error {
 		_, err := f.Signal(t.Context(), "m1", "tail", syscall.SIGSTOP)
-		var coded *exitcode.Error
-		if !errors.As(err, &coded) || !strings.Contains(err.Error(), "not run on m1 now, but on m2") || !strings.HasPrefix(coded.Hint, "hactl dev pause m2 tail") {
+		if !strings.HasPrefix(exitcode.HintOf(err), "hactl dev pause m2 tail") || !strings.Contains(err.Error(), "not run on m1 now, but on m2") {
 			return fmt.Errorf("%w; want it to name m2", err)
 		}
 		return nil
@@ -124,9 +122,8 @@ func TestPaused(t *testing.T) {
 
 func TestStartAMasterWithoutFiles(t *testing.T) {
 	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 3}}
-	var coded *exitcode.Error
-	if err := f.Start(t.Context(), "m2", "hactl"); !errors.As(err, &coded) || coded.Hint != Command(f.Dir, "up") {
-		t.Errorf("%v, %+v; want a hint to hactl dev up", err, coded)
+	if err := f.Start(t.Context(), "m2", "hactl"); exitcode.HintOf(err) != Command(f.Dir, "up") {
+		t.Errorf("%#v; want a hint to hactl dev up", err)
 	}
 	var said strings.Builder // a recovery from another master's data goes on without it
 	if err := f.Wake(t.Context(), "hactl", &said); err != nil || !strings.Contains(said.String(), "m2: has lost its files") {

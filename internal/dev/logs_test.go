@@ -1,9 +1,7 @@
 package dev
 
 import (
-	"errors"
 	"io"
-	"os"
 	"strings"
 	"testing"
 
@@ -21,9 +19,7 @@ func TestLogs(t *testing.T) {
 		"hactl-etcd":               "one\ntwo\nthree\nhalf a li",
 		"podmaster@kube-scheduler": "scheduled\n",
 	} {
-		if err := os.WriteFile(l.LogFile(unit), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, l.LogFile(unit), text)
 	}
 	cases := []struct {
 		proc  string
@@ -48,7 +44,7 @@ func TestLogs(t *testing.T) {
 	if exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), "hactl-etcd") {
 		t.Errorf("no such log: %v", err)
 	}
-	if coded := new(exitcode.Error); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "dev logs m1") {
-		t.Errorf("no such log: the hint is %q", coded.Hint)
+	if hint := exitcode.HintOf(err); !strings.Contains(hint, "dev logs m1") {
+		t.Errorf("no such log: the hint is %q", hint)
 	}
 }

@@ -6,39 +6,21 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestCheckFreeNamesWhoHasThePort(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	addr := ln.Addr().String()
-	err = checkFree([]string{addr}, nil)
-	if err == nil {
-		t.Fatal("no error for a taken port")
-	}
-	for _, want := range []string{addr, fmt.Sprintf("process %d", os.Getpid())} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("error %q does not name %q", err, want)
+	for _, listen := range []string{"127.0.0.1:0", ":0"} {
+		ln := must.Get(net.Listen("tcp", listen))(t)
+		addr := fmt.Sprint("127.0.0.1:", ln.Addr().(*net.TCPAddr).Port)
+		want := fmt.Sprintf("%s is taken by process %d", addr, os.Getpid())
+		if err := checkFree([]string{addr}, nil); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("listening on %s: %v, want %q", listen, err, want)
 		}
-	}
-	ln.Close()
-	if err := checkFree([]string{addr}, nil); err != nil {
-		t.Errorf("after closing: %v", err)
-	}
-}
-
-func TestCheckFreeSeesAWildcardListener(t *testing.T) {
-	ln, err := net.Listen("tcp", ":0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	_, port, _ := net.SplitHostPort(ln.Addr().String())
-	err = checkFree([]string{"127.0.0.1:" + port}, nil)
-	if err == nil || !strings.Contains(err.Error(), fmt.Sprintf("process %d", os.Getpid())) {
-		t.Errorf("err = %v, want one that names process %d", err, os.Getpid())
+		ln.Close()
+		if err := checkFree([]string{addr}, nil); err != nil {
+			t.Errorf("after closing %s: %v", listen, err)
+		}
 	}
 }

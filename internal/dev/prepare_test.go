@@ -101,9 +101,7 @@ func TestChangedDropInsAreKept(t *testing.T) {
 		}
 	}
 	cfg.DropIn = filepath.Join(t.TempDir(), "drop-in.yaml")
-	if err := os.WriteFile(cfg.DropIn, []byte(given), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	writeFile(t, cfg.DropIn, given)
 	up()
 	cfg.DropIn = ""
 	if err := errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(EndpointHost))); err != nil {
@@ -121,9 +119,7 @@ func TestARefusedDropInReplacesNothing(t *testing.T) {
 	f, cfg := prepared(t)
 	cfg.DropIn = filepath.Join(t.TempDir(), "mine.yaml")
 	up := func(text string) error {
-		if err := os.WriteFile(cfg.DropIn, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, cfg.DropIn, text)
 		_, err := f.prepare(t.Context(), f.Hosts(), cfg)
 		return err
 	}

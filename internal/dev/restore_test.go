@@ -81,8 +81,7 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	if err := up(found, "b1", nothing); !errors.Is(err, cut) || !ondisk.Exists(found) {
 		t.Errorf("into an empty folder: %v; the folder exists: %v", err, ondisk.Exists(found))
 	}
-	var coded *exitcode.Error
-	if err := up(found, "b2", nothing); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "down --purge") {
+	if err := up(found, "b2", nothing); !strings.Contains(exitcode.HintOf(err), "down --purge") {
 		t.Errorf("another backup after that: %v, want a hint to purge", err)
 	}
 
@@ -91,7 +90,7 @@ func TestAFailedRestoreLeavesNothing(t *testing.T) {
 	}); !errors.Is(err, cut) || !ondisk.Exists(dir) {
 		t.Errorf("with a master that is a member: %v; the folder exists: %v", err, ondisk.Exists(dir))
 	}
-	if err := up(dir, "b2", nothing); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "hactl restore --root") {
+	if err := up(dir, "b2", nothing); !strings.Contains(exitcode.HintOf(err), "hactl restore --root") {
 		t.Errorf("another backup after that: %v, want a hint to restore that cluster", err)
 	}
 }

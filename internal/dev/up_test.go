@@ -45,9 +45,7 @@ func TestARefusedUpDoesNotBlockOtherCommands(t *testing.T) {
 func TestUsable(t *testing.T) {
 	for name, want := range map[string]bool{".dev.json.tmp-123": true, "lock": true, "thesis.tex": false} {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		writeFile(t, filepath.Join(dir, name), "")
 		err := usable(dir)
 		if (err == nil) != want {
 			t.Errorf("%s: %v, want usable=%v", name, err, want)

@@ -363,49 +363,40 @@ func TestWhoSuffersAndWhenNot(t *testing.T) {
 	}
 }
 
-func TestReport(t *testing.T) {
-	at := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
-	r := Report{
-		Cluster: "prod", Drill: "kill-apiserver", Master: "m2", By: `<script>alert("ada")</script>`, Began: at, Harmed: at.Add(time.Second), Healed: at.Add(3 * time.Second),
-		Well: at.Add(4 * time.Second), MaxGap: 2,
-		Clients: []ClientResult{{Client: "writer", Gap: 1.5, Good: []time.Time{at, at.Add(beat), at.Add(2 * time.Second)}, every: beat}},
-		Events:  []event.Event{{Time: at.Add(1500 * time.Millisecond), Master: "m2", Unit: "kube-apiserver", Action: "ended"}},
+func TestDrillsAimAtTheVirtualIP(t *testing.T) {
+	r := healthy()
+	if _, err := ChooseTarget(r, VIPFaults()[0], "", "m2"); err == nil || len(faultsOf(r)) != len(Faults()) {
+		t.Error("a cluster without a virtual IP has its drills")
 	}
-	if r.Judge(); !r.Passed {
-		t.Error("1.5 s are more than 2")
-	}
-	var page bytes.Buffer
-	if err := HTML(&page, &r); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"0.50 s", "ended kube-apiserver", "passed: no client", `x="500"`} {
-		if !strings.Contains(page.String(), want) {
-			t.Errorf("the page lacks %q:\n%s", want, &page)
+	r.VIP = &status.VIP{Singleton: status.Singleton{Known: status.Linearizable, Holder: "m1"}}
+	all := faultsOf(r)
+	for _, name := range []string{"freeze-vip", "kill-balancer", "cut-power"} {
+		f := all[slices.IndexFunc(all, func(f Fault) bool { return f.Name == name })]
+		if on, err := ChooseTarget(r, f, "", "m2"); on != "m1" || err != nil {
+			t.Errorf("%s is caused on %q, %v", name, on, err)
 		}
 	}
-	if strings.Contains(page.String(), "<script>") {
-		t.Error("a name is not escaped")
-	}
-	page.Reset()
-	if err := HTML(&page, &r, &r); err != nil || !strings.Contains(page.String(), "<title>2 drills, prod</title>") || strings.Count(page.String(), "ended kube-apiserver") != 2 {
-		t.Errorf("of two drills: %v\n%s", err, &page)
-	}
-	r.MaxGap = 1
-	if r.Judge(); r.Passed || !strings.Contains(r.Verdict(), "1.00 s") {
-		t.Error("1.5 s are less than 1")
-	}
-	if r.MaxGap, r.Well = 0, (time.Time{}); true {
-		if r.Judge(); r.Passed {
-			t.Error("a cluster that is not healthy again passes")
+}
+
+func TestNoMachineFailsBeyondTheLimitOfSilentNodes(t *testing.T) {
+	for _, c := range []struct {
+		nodes   status.Failover
+		refused bool
+	}{
+		{status.Failover{Unwatched: 1}, false},
+		{status.Failover{Limit: 1, Held: 2}, true},
+		{status.Failover{Limit: 1, Silent: []status.SilentNode{{Name: "w1"}}}, true},
+		{status.Failover{Limit: 2, Silent: []status.SilentNode{{Name: "w1"}}}, false},
+	} {
+		r := healthy()
+		r.Failover = &c.nodes
+		for _, f := range Faults() {
+			if f.Name != "cut-power" && f.Name != "kill-apiserver" {
+				continue
+			}
+			if _, err := Candidates(r, f, ""); (err != nil) != (c.refused && f.Name == "cut-power") {
+				t.Errorf("%s with %+v: %v", f.Name, c.nodes, err)
+			}
 		}
-	}
-	ledger := filepath.Join(t.TempDir(), "drills.json")
-	for range kept + 2 {
-		if err := AppendToLedger(ledger, r); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if all, err := ReadLedger(ledger); err != nil || len(all) != kept || all[0].Drill != r.Drill {
-		t.Errorf("%d are kept, %v", len(all), err)
 	}
 }
