@@ -73,10 +73,7 @@ func TestDevStatusWithoutTheFirstMastersFiles(t *testing.T) {
 
 func TestPurgeSaysThatBackupsGoToo(t *testing.T) {
 	dir := t.TempDir()
-	_, talk, err := hactl(t, "", "dev", "down", "--purge", "--dir", dir)
-	if exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "backups") || !strings.Contains(talk, "recovery key") {
-		t.Errorf("%v\n%s", err, talk)
-	}
+	try(t, "", "dev", "down", "--purge", "--dir", dir).want("without --yes", exitcode.Refused, "backups", "recovery key")
 	if _, err := os.Stat(dir); err != nil {
 		t.Error(err)
 	}
@@ -151,10 +148,7 @@ func TestDryRunsOfDevChangeNothing(t *testing.T) {
 	l := layout.Layout{Root: filepath.Join(dir, "m1")}
 	superviseNothing(t, l)
 	for command, want := range map[string]string{"stop m1": "would stop m1", "down": "would stop m1", "down --purge": "would delete " + dir} {
-		_, talk, err := hactl(t, "", append(strings.Fields("dev "+command), "--dry-run", "--dir", dir)...)
-		if err != nil || !strings.Contains(talk, want) {
-			t.Errorf("%s: %v, %s", command, err, talk)
-		}
+		try(t, "", append(strings.Fields("dev "+command), "--dry-run", "--dir", dir)...).want(command, exitcode.OK, want)
 		if _, err := child.NewClient(l.SupervisorSocket()).Units(t.Context()); err != nil {
 			t.Fatalf("after %s: %v", command, err)
 		}

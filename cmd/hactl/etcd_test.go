@@ -53,6 +53,11 @@ func TestEtcdCommands(t *testing.T) {
 			}
 		}
 	}
+	says := func(code int, command string, want ...string) {
+		t.Helper()
+		_, errOut := run(code, strings.Fields("etcd "+command)...)
+		contains(command, errOut, want...)
+	}
 
 	leader := c.Leader()
 	out, errOut := run(0, "etcd", "member", "list")
@@ -67,44 +72,31 @@ func TestEtcdCommands(t *testing.T) {
 	}
 
 	etcdtest.Raise(t, c.Client(), etcdserverpb.AlarmType_CORRUPT, 0)
-	_, errOut = run(0, "etcd", "alarm", "disarm", "--dry-run")
-	contains("disarm --dry-run", errOut, "would compare the members", "dry run")
+	says(0, "alarm disarm --dry-run", "would compare the members", "dry run")
 	out, _ = run(0, "etcd", "alarm", "list")
 	contains("an alarm that names no member", out, "CORRUPT", "hactl etcd alarm disarm")
 	run(0, "etcd", "alarm", "disarm")
 
 	// Refusals suggest a safe change.
-	_, errOut = run(exitcode.Refused, "etcd", "member", "add", "m2")
-	contains("add of a member", errOut, "a member with this peer URL exists", "try: ")
-	_, errOut = run(0, "etcd", "member", "promote", "m2", "--timeout=1m")
-	contains("promote of a voter, as again after an interruption", errOut, "m2 votes")
-	_, errOut = run(exitcode.Refused, "etcd", "member", "remove", "m2")
-	contains("remove without a terminal", errOut, "remove m2", "--yes")
-	_, errOut = run(exitcode.Usage, "etcd", "member", "remove", "m9", "--yes")
-	contains("remove of nobody", errOut, `no such member: "m9"`, "hactl etcd member list")
-	_, errOut = run(exitcode.Usage, "etcd", "member", "add", "m9")
-	contains("add of nobody", errOut, "one of m1, m2, m3")
-	_, errOut = run(exitcode.Usage, "etcd", "member", "remove")
-	contains("remove without a name", errOut, "got 0 arguments, want 1")
-	_, errOut = run(exitcode.Usage, "etcd", "member", "list", "-o", "yaml")
-	contains("a wrong output", errOut, "want table or json")
-	_, errOut = run(exitcode.Refused, "etcd", "member", "replace", "m2", "--yes")
-	contains("replace of one that runs", errOut, "it is running and reachable")
+	says(exitcode.Refused, "member add m2", "a member with this peer URL exists", "try: ")
+	says(0, "member promote m2 --timeout=1m", "m2 votes")            // a voter, as again after an interruption
+	says(exitcode.Refused, "member remove m2", "remove m2", "--yes") // without a terminal
+	says(exitcode.Usage, "member remove m9 --yes", `no such member: "m9"`, "hactl etcd member list")
+	says(exitcode.Usage, "member add m9", "one of m1, m2, m3")
+	says(exitcode.Usage, "member remove", "got 0 arguments, want 1")
+	says(exitcode.Usage, "member list -o yaml", "want table or json")
+	says(exitcode.Refused, "member replace m2 --yes", "it is running and reachable")
 
-	_, errOut = run(0, "etcd", "member", "remove", "m2", "--dry-run")
-	contains("remove --dry-run", errOut, "remove m2", "dry run: nothing was changed")
+	says(0, "member remove m2 --dry-run", "remove m2", "dry run: nothing was changed")
 	_, errOut = run(0, "etcd", "defrag", "--dry-run")
 	contains("defrag --dry-run", errOut, "m1", "dry run")
 	if lines := strings.Split(strings.TrimSpace(errOut), "\n"); !strings.HasPrefix(lines[2], leader.Name) {
 		t.Errorf("the leader %s is not last:\n%s", leader.Name, errOut)
 	}
-	_, errOut = run(0, "etcd", "defrag")
-	contains("defrag", errOut, "m1: ", "m2: ", "m3: ", " from ")
+	says(0, "defrag", "m1: ", "m2: ", "m3: ", " from ")
 
-	_, errOut = run(0, "etcd", "move-leader", leader.Name)
-	contains("move-leader", errOut, leader.Name+" is the leader")
-	_, errOut = run(0, "etcd", "move-leader", "--dry-run")
-	contains("move-leader --dry-run", errOut, "would be the leader", "dry run")
+	says(0, "move-leader "+leader.Name, leader.Name+" is the leader")
+	says(0, "move-leader --dry-run", "would be the leader", "dry run")
 	if c.Leader() != leader {
 		t.Error("a dry run moved the leader")
 	}
@@ -114,27 +106,23 @@ func TestEtcdCommands(t *testing.T) {
 	}
 	run(exitcode.Usage, "etcd", "move-leader", "m1", "m2")
 
-	_, errOut = run(0, "etcd", "alarm", "list")
-	contains("alarm list", errOut, "no alarms")
+	says(0, "alarm list", "no alarms")
 	if out, _ := run(0, "etcd", "alarm", "list", "-o", "json"); strings.TrimSpace(out) != "[]" {
 		t.Errorf("alarm list -o json: %q", out)
 	}
 	run(0, "etcd", "alarm", "disarm")
 	run(exitcode.Refused, "etcd", "alarm", "repair")
-	_, errOut = run(0, "etcd", "alarm", "repair", "--dry-run")
-	contains("repair --dry-run", errOut, "would compact", "m1 (", "dry run")
+	says(0, "alarm repair --dry-run", "would compact", "m1 (", "dry run")
 	run(0, "etcd", "alarm", "repair", "--yes")
 
 	file := filepath.Join(t.TempDir(), "snapshot")
-	_, errOut = run(0, "etcd", "snapshot", "save", file, "--dry-run") // the real run would refuse if this made the file
-	contains("snapshot save --dry-run", errOut, "would save a snapshot", "dry run")
+	says(0, "snapshot save "+file+" --dry-run", "would save a snapshot", "dry run") // the real run would refuse if this made the file
 	out, _ = run(0, "etcd", "snapshot", "save", file, "-o", "json")
 	var s etcdadmin.Snapshot
 	if err := json.Unmarshal([]byte(out), &s); err != nil || s.File != file || s.Revision == 0 {
 		t.Errorf("snapshot save: %v\n%s", err, out)
 	}
-	_, errOut = run(exitcode.Refused, "etcd", "snapshot", "save", file)
-	contains("snapshot over a file", errOut, fs.ErrExist.Error(), "another file name")
+	says(exitcode.Refused, "snapshot save "+file, fs.ErrExist.Error(), "another file name")
 
 	// One member is down: it can be removed, the others cannot. Without a quorum none can.
 	down := c.Follower()
@@ -142,12 +130,9 @@ func TestEtcdCommands(t *testing.T) {
 	out, _ = run(0, "etcd", "member", "list")
 	contains("member list with one down", out, "connection refused")
 	other := c.Follower()
-	_, errOut = run(exitcode.Refused, "etcd", "member", "remove", other.Name, "--yes")
-	contains("remove of a well one", errOut, "would be healthy; a quorum is 2", "remove the members that are down first")
-	_, errOut = run(exitcode.Refused, "etcd", "defrag")
-	contains("defrag with one down", errOut, "does not respond")
-	_, errOut = run(0, "etcd", "member", "remove", down.Name, "--yes")
-	contains("remove of the dead", errOut, "is no longer a member")
+	says(exitcode.Refused, "member remove "+other.Name+" --yes", "would be healthy; a quorum is 2", "remove the members that are down first")
+	says(exitcode.Refused, "defrag", "does not respond")
+	says(0, "member remove "+down.Name+" --yes", "is no longer a member")
 
 	other.Kill()
 	left := c.Running()[0]
@@ -159,8 +144,7 @@ func TestEtcdCommands(t *testing.T) {
 		return nil
 	})
 	left.Kill()
-	_, errOut = run(exitcode.Unreachable, "etcd", "member", "list")
-	contains("with all down", errOut, "no etcd member responds", "hactl status")
+	says(exitcode.Unreachable, "member list", "no etcd member responds", "hactl status")
 }
 
 func TestEtcdRunRefuses(t *testing.T) {
@@ -178,10 +162,7 @@ func TestEtcdRunRefuses(t *testing.T) {
 		"never told":    {[]string{"--root", l.Root, "--name", "m1"}, exitcode.Refused, "hactl bootstrap creates a cluster"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, errOut, err := hactl(t, "", append([]string{"etcd", "run"}, tt.args...)...)
-			if exitcode.Of(err) != tt.code || !strings.Contains(errOut, tt.want) {
-				t.Errorf("exit code %d, want %d; said %q, want %q", exitcode.Of(err), tt.code, errOut, tt.want)
-			}
+			try(t, "", append([]string{"etcd", "run"}, tt.args...)...).want(name, tt.code, tt.want)
 		})
 	}
 }

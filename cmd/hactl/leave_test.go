@@ -15,10 +15,7 @@ func TestHintsOfLeaveAndResetKeepRoot(t *testing.T) {
 	m := newOnlyMaster(t)
 	m.run(func(*clientv3.Client) {
 		for _, command := range []string{"leave", "reset"} {
-			_, talk, err := hactl(t, "", command, "--dry-run", "--root", m.layout.Root)
-			if exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "hactl reset --root "+m.layout.Root+" --wipe-voter") {
-				t.Errorf("%s: %v\n%s", command, err, talk)
-			}
+			try(t, "", command, "--dry-run", "--root", m.layout.Root).want(command, exitcode.Refused, "hactl reset --root "+m.layout.Root+" --wipe-voter")
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,27 @@ func hactl(t *testing.T, stdin string, args ...string) (stdout, stderr string, e
 	var printed strings.Builder
 	exitcode.Print(&printed, "hactl", err)
 	return stdout, stderr + printed.String(), err
+}
+
+// outcome is how a command has ended.
+type outcome struct {
+	t    *testing.T
+	talk string // stderr, with the error
+	err  error
+}
+
+// try is hactl for a command whose stdout does not matter.
+func try(t *testing.T, stdin string, args ...string) outcome {
+	_, talk, err := hactl(t, stdin, args...)
+	return outcome{t, talk, err}
+}
+
+// want ends the test unless the command had this exit code, and has said all of the words.
+func (o outcome) want(when string, code int, words ...string) {
+	o.t.Helper()
+	if exitcode.Of(o.err) != code || slices.ContainsFunc(words, func(w string) bool { return !strings.Contains(o.talk, w) }) {
+		o.t.Fatalf("%s: exit code %d, want %d and %q\n%s", when, exitcode.Of(o.err), code, words, o.talk)
+	}
 }
 
 // run runs a command line with the variables of this process.

@@ -165,9 +165,8 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		text, _ := old.succeeds("backup", "key")
 		writeFile(t, key, text)
 	})
-	restore := func(root string, more ...string) (string, error) {
-		_, talk, err := hactl(t, "", append([]string{"restore", file, "--identity", key, "--root", root, "--name", "m1"}, more...)...)
-		return talk, err
+	restore := func(root string, more ...string) outcome {
+		return try(t, "", append([]string{"restore", file, "--identity", key, "--root", root, "--name", "m1"}, more...)...)
 	}
 	dir := t.TempDir() // like hactl dev
 	empty := onlyMaster{t, old.cluster, layout.Layout{Root: filepath.Join(dir, "m1")}}
@@ -175,18 +174,12 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		t.Fatal(err)
 	}
 	next := "Next: hactl dev up --dir " + dir + "\n"
-	if talk, err := restore(empty.layout.Root, "--dry-run"); err != nil || !strings.Contains(talk, "nothing was changed") {
-		t.Fatalf("dry run: %v\n%s", err, talk)
-	}
+	restore(empty.layout.Root, "--dry-run").want("dry run", exitcode.OK, "nothing was changed")
 	if _, err := os.Stat(empty.layout.PKI()); err == nil {
 		t.Error("the dry run wrote keys")
 	}
-	if talk, err := restore(empty.layout.Root); exitcode.Of(err) != exitcode.Refused {
-		t.Errorf("without a word from anybody: %v\n%s", err, talk)
-	}
-	if talk, err := restore(empty.layout.Root, "--yes"); err != nil || !strings.Contains(talk, "m1 is restored. "+next) {
-		t.Fatalf("%v\n%s", err, talk)
-	}
+	restore(empty.layout.Root).want("without a word from anybody", exitcode.Refused)
+	restore(empty.layout.Root, "--yes").want("the restore", exitcode.OK, "m1 is restored. "+next)
 	empty.run(func(cl *clientv3.Client) {
 		got, err := cl.Get(t.Context(), "/x/kept")
 		if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" || got.Header.Revision < etcdrestore.RevisionBump {
@@ -195,9 +188,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		if _, err := cl.Put(t.Context(), "/x/later", "after"); err != nil {
 			t.Error(err)
 		}
-		if talk, err := restore(empty.layout.Root, "--yes"); exitcode.Of(err) != exitcode.Refused {
-			t.Errorf("beside the running member: %v\n%s", err, talk)
-		}
+		restore(empty.layout.Root, "--yes").want("beside the running member", exitcode.Refused)
 	})
 	for _, name := range []string{"ca.key", "sa.key", "etcd/ca.key"} {
 		if readFile(t, filepath.Join(old.layout.PKI(), name)) != readFile(t, filepath.Join(empty.layout.PKI(), name)) {
@@ -205,61 +196,49 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		}
 	}
 
-	if _, talk, err := hactl(t, "", "backup", "config", plain, "--root", old.layout.Root); exitcode.Of(err) != exitcode.Usage || !strings.Contains(talk, "contains no configuration") {
-		t.Errorf("the configuration in a snapshot: %v\n%s", err, talk)
-	}
+	try(t, "", "backup", "config", plain, "--root", old.layout.Root).want("the configuration in a snapshot", exitcode.Usage, "contains no configuration")
 	old.restoreSnapshot(plain)
 	devTakesASnapshotWithoutAKey(t, plain)
 	empty.refusesBadBackups(file, key)
 
 	// For the second time, it says so before it asks.
 	before := listing(t, empty.layout.EtcdData())
-	if talk, err := restore(empty.layout.Root); !strings.Contains(talk, "already been restored from this backup") {
-		t.Errorf("a second time: %v\n%s", err, talk)
+	if o := restore(empty.layout.Root); !strings.Contains(o.talk, "already been restored from this backup") {
+		t.Errorf("a second time: %v\n%s", o.err, o.talk)
 	}
 	if after := listing(t, empty.layout.EtcdData()); after != before {
 		t.Errorf("a second time changed\n%s to\n%s", before, after)
 	}
 
 	// Restore again, and undo it.
-	talk, err := restore(empty.layout.Root, "--yes")
-	if err != nil {
-		t.Fatalf("again: %v\n%s", err, talk)
-	}
+	again := restore(empty.layout.Root, "--yes")
+	again.want("again", exitcode.OK)
 	aside, err := filepath.Glob(empty.layout.EtcdData() + ".before-restore-*")
-	if err != nil || len(aside) != 1 || !strings.Contains(talk, "its old data is in "+aside[0]+". "+next) {
-		t.Fatalf("put aside: %q, %v\n%s", aside, err, talk)
+	if err != nil || len(aside) != 1 || !strings.Contains(again.talk, "its old data is in "+aside[0]+". "+next) {
+		t.Fatalf("put aside: %q, %v\n%s", aside, err, again.talk)
 	}
 	closed(t, aside[0])
-	if talk, err := restore(empty.layout.Root); !strings.Contains(talk, aside[0]+": generation 2, restored from ") {
-		t.Errorf("where the old data are: %v\n%s", err, talk)
+	if o := restore(empty.layout.Root); !strings.Contains(o.talk, aside[0]+": generation 2, restored from ") {
+		t.Errorf("where the old data are: %v\n%s", o.err, o.talk)
 	}
-	if talk, err := restore(empty.layout.Root, "--yes", "--put-back", aside[0]); err != nil || !strings.Contains(talk, "before the restore") || !strings.Contains(talk, next) {
-		t.Fatalf("put back: %v\n%s", err, talk)
-	}
+	restore(empty.layout.Root, "--yes", "--put-back", aside[0]).want("put back", exitcode.OK, "before the restore", next)
 	empty.wantKey("/x/later", "after the data were put back")
 
 	if err := os.RemoveAll(empty.layout.EtcdData()); err != nil {
 		t.Fatal(err)
 	}
-	if talk, err := restore(empty.layout.Root, "--yes"); err != nil {
-		t.Errorf("restored, and then the data were lost: %v\n%s", err, talk)
-	}
+	restore(empty.layout.Root, "--yes").want("restored, and then the data were lost", exitcode.OK)
 
 	foreign := newOnlyMaster(t)
 	hadKey, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if talk, err := restore(foreign.layout.Root, "--yes"); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "another cluster's") {
-		t.Errorf("over another cluster: %v\n%s", err, talk)
-	}
+	restore(foreign.layout.Root, "--yes").want("over another cluster", exitcode.Refused, "another cluster's")
 	if after, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key")); err != nil || string(after) != string(hadKey) {
 		t.Errorf("its key has changed: %v", err)
 	}
-	if talk, err := restore(foreign.layout.Root, "--yes", "--force-foreign"); err != nil {
-		t.Fatalf("by force: %v\n%s", err, talk)
-	}
+	restore(foreign.layout.Root, "--yes", "--force-foreign").want("by force", exitcode.OK)
 	if aside, err := filepath.Glob(foreign.layout.PKI() + ".before-restore-*/ca.key"); err != nil || len(aside) != 1 {
 		t.Errorf("its keys were put aside as %v, %v", aside, err)
 	} else {
@@ -288,9 +267,7 @@ func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 		t.Errorf("without a key: %v\n%s", err, talk)
 	}
 	restore = append(restore, "--identity", key)
-	if _, talk, err := hactl(t, piped, restore...); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "--yes") {
-		t.Errorf("nobody can answer a question through the pipe: %v\n%s", err, talk)
-	}
+	try(t, piped, restore...).want("nobody can answer a question through the pipe", exitcode.Refused, "--yes")
 	if left := listing(t, next.layout.Root); left != "" {
 		t.Errorf("what was refused left\n%s", left)
 	}
@@ -299,9 +276,7 @@ func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 	if _, talk, err := hactl(t, piped[:len(piped)/2], restore...); !errors.Is(err, backup.ErrCut) {
 		t.Errorf("half of it: %v\n%s", err, talk)
 	}
-	if _, talk, err := hactl(t, piped, restore...); err != nil {
-		t.Fatal(talk)
-	}
+	try(t, piped, restore...).want("the restore", exitcode.OK)
 	next.wantKey("/x/kept", "restored")
 }
 
@@ -309,9 +284,7 @@ func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 // not named in it.
 func (m onlyMaster) isToldItsConfiguration(piped, key, recipient string) {
 	m.Helper()
-	if _, talk, err := hactl(m.T, piped, "restore", "-", "--root", m.layout.Root, "--name", "m9", "--identity", key); exitcode.Of(err) != exitcode.Usage || !strings.Contains(talk, "hactl backup config") {
-		m.Errorf("on another machine: %v\n%s", err, talk)
-	}
+	try(m.T, piped, "restore", "-", "--root", m.layout.Root, "--name", "m9", "--identity", key).want("on another machine", exitcode.Usage, "hactl backup config")
 	text, talk, err := hactl(m.T, piped, "backup", "config", "-", "--root", m.layout.Root, "--identity", key)
 	if err != nil {
 		m.Fatal(talk)
@@ -360,19 +333,15 @@ func closed(t *testing.T, dir string) {
 
 // givenUpAndBack restores over a cluster with another name, then puts back its keys,
 // configuration and data.
-func givenUpAndBack(t *testing.T, restore func(string, ...string) (string, error)) {
+func givenUpAndBack(t *testing.T, restore func(string, ...string) outcome) {
 	t.Helper()
 	other := newOnlyMaster(t)
 	root, file, key := other.layout.Root, other.layout.ConfigFile(), filepath.Join(other.layout.PKI(), "ca.key")
 	read := func() string { return readFile(t, file) + readFile(t, key) }
 	writeFile(t, file, strings.Replace(readFile(t, file), "name: prod", "name: other", 1))
 	before := read()
-	if talk, err := restore(root, "--yes"); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "--force-foreign") {
-		t.Errorf("over a cluster of another name: %v\n%s", err, talk)
-	}
-	if talk, err := restore(root, "--yes", "--force-foreign"); err != nil {
-		t.Fatalf("by force: %v\n%s", err, talk)
-	}
+	restore(root, "--yes").want("over a cluster of another name", exitcode.Refused, "--force-foreign")
+	restore(root, "--yes", "--force-foreign").want("by force", exitcode.OK)
 	if now, err := config.Load(other.layout); err != nil || now.Name != "prod" {
 		t.Errorf("it is %+v, %v", now, err)
 	}
@@ -381,9 +350,7 @@ func givenUpAndBack(t *testing.T, restore func(string, ...string) (string, error
 		if err != nil || len(aside) != 1 {
 			t.Fatalf("put aside: %q, %v", aside, err)
 		}
-		if talk, err := restore(root, "--yes", "--put-back", aside[0]); err != nil {
-			t.Errorf("put back %s: %v\n%s", aside[0], err, talk)
-		}
+		restore(root, "--yes", "--put-back", aside[0]).want("put back "+aside[0], exitcode.OK)
 	}
 	if after := read(); after != before {
 		t.Errorf("put back:\n%s\nwant\n%s", after, before)
@@ -421,16 +388,12 @@ func (m onlyMaster) restoreSnapshot(file string) {
 	}
 	next := onlyMaster{m.T, m.cluster, layout.Layout{Root: m.TempDir()}}
 	argv := []string{"restore", file, "--root", next.layout.Root, "--name", "m1", "--yes", "--config", m.layout.ConfigFile()}
-	if _, talk, err := hactl(m.T, "", argv...); exitcode.Of(err) != exitcode.Usage || !strings.Contains(talk, "--pki DIR") {
-		m.Errorf("a snapshot without keys: %v\n%s", err, talk)
-	}
+	try(m.T, "", argv...).want("a snapshot without keys", exitcode.Usage, "--pki DIR")
 	other := filepath.Join(m.TempDir(), "encryption.yaml")
 	writeFile(m, other, string(must.Get(kube.NewEncryption())(m))) // its key has the same name
 	argv = append(argv, "--pki", keys)
 	for _, without := range [][]string{argv, append(slices.Clone(argv), "--encryption-config", other)} {
-		if _, talk, err := hactl(m.T, "", without...); exitcode.Of(err) != exitcode.Refused || !strings.Contains(talk, "secretbox:v1:key1") {
-			m.Errorf("a snapshot whose Secrets nobody could read: %v\n%s", err, talk)
-		}
+		try(m.T, "", without...).want("a snapshot whose Secrets nobody could read", exitcode.Refused, "secretbox:v1:key1")
 	}
 	for left := range strings.Lines(listing(m.T, next.layout.Root)) {
 		if !strings.Contains(left, ".lock ") {
@@ -444,9 +407,7 @@ func (m onlyMaster) restoreSnapshot(file string) {
 		m.Fatal(err, werr)
 	}
 	argv[1] = "-"
-	if _, talk, err := hactl(m.T, packed.String(), append(argv, "--encryption-config", kube.EncryptionFile(m.layout))...); err != nil {
-		m.Fatalf("a snapshot: %v\n%s", err, talk)
-	}
+	try(m.T, packed.String(), append(argv, "--encryption-config", kube.EncryptionFile(m.layout))...).want("a snapshot", exitcode.OK)
 	next.wantKey("/x/kept", "from a snapshot")
 }
 

@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -74,17 +75,14 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	m := newOnlyMaster(t)
 	file, key := m.backedUp()
 	retired := m.read(kube.EncryptionFile(m.layout))
-	restore := func(args ...string) (string, error) {
-		_, talk, err := hactl(t, "", append([]string{"restore", "--root", m.layout.Root, "--name", "m1", "--identity", key}, args...)...)
-		return talk, err
+	restore := func(args ...string) outcome {
+		return try(t, "", append([]string{"restore", "--root", m.layout.Root, "--name", "m1", "--identity", key}, args...)...)
 	}
 	must := func(args ...string) string {
 		t.Helper()
-		talk, err := restore(append([]string{"--yes"}, args...)...)
-		if err != nil {
-			t.Fatalf("%q: %v\n%s", args, err, talk)
-		}
-		return talk
+		o := restore(append([]string{"--yes"}, args...)...)
+		o.want(fmt.Sprint(args), exitcode.OK)
+		return o.talk
 	}
 	has := func(when string, want []byte) {
 		t.Helper()
@@ -92,9 +90,7 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 			t.Errorf("%s, the key for Secrets does not belong to the data", when)
 		}
 	}
-	if talk, err := restore("--undo", "--yes"); exitcode.Of(err) != exitcode.Refused {
-		t.Errorf("an undo before any restore: %v\n%s", err, talk)
-	}
+	restore("--undo", "--yes").want("an undo before any restore", exitcode.Refused)
 
 	// The keys are rotated after the restore.
 	must(file)
@@ -107,23 +103,19 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 
 	current := m.rotateSecrets()
 	for _, args := range [][]string{{file}, {file, "--dry-run"}} { // the first ends at its question
-		if talk, _ := restore(args...); !strings.Contains(talk, "Retired keys become valid") || !strings.Contains(talk, "hactl secrets rotate") || strings.Contains(talk, "rotate-sa") {
+		if talk := restore(args...).talk; !strings.Contains(talk, "Retired keys become valid") || !strings.Contains(talk, "hactl secrets rotate") || strings.Contains(talk, "rotate-sa") {
 			t.Errorf("%q does not say which keys come back:\n%s", args, talk)
 		}
 	}
 	m.run(func(*clientv3.Client) {
-		if talk, err := restore(file, "--yes"); exitcode.Of(err) != exitcode.Refused {
-			t.Errorf("beside the running member: %v\n%s", err, talk)
-		}
+		restore(file, "--yes").want("beside the running member", exitcode.Refused)
 	})
 	has("after a refusal", current)
 
 	must(file)
 	has("after the restore", retired)
 	m.run(func(*clientv3.Client) {
-		if talk, err := restore("--undo", "--yes"); exitcode.Of(err) != exitcode.Refused {
-			t.Errorf("an undo beside the running member: %v\n%s", err, talk)
-		}
+		restore("--undo", "--yes").want("an undo beside the running member", exitcode.Refused)
 	})
 	has("after a refused undo", retired)
 	must("--undo")
@@ -193,9 +185,7 @@ func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
 			t.Errorf("before it asks, it does not say %q:\n%s", want, talk)
 		}
 	}
-	if _, talk, err := hactl(t, "", append(args, "--yes")...); err != nil {
-		t.Fatal(talk)
-	}
+	try(t, "", append(args, "--yes")...).want("the restore", exitcode.OK)
 	for _, name := range unnamed {
 		if _, err := os.Lstat(next.Under(name)); err == nil {
 			t.Errorf("%s was written", name)
@@ -232,9 +222,7 @@ func TestRestoreKeepsLaterRecoveryKeys(t *testing.T) {
 	rotated := backup.WithFormerKeys(next, old)
 	restored := func(how string, l layout.Layout) {
 		t.Helper()
-		if _, talk, err := hactl(t, "", "restore", file, "--yes", "--identity", key, "--root", l.Root, "--name", "m1"); err != nil {
-			t.Fatal(talk)
-		}
+		try(t, "", "restore", file, "--yes", "--identity", key, "--root", l.Root, "--name", "m1").want("the restore", exitcode.OK)
 		if got, err := job.ReadRecoveryKey(l); !bytes.Equal(got, backup.WithFormerKeys(old, next)) {
 			t.Errorf("%s, the key file is %q, %v", how, got, err)
 		}
