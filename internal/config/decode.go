@@ -2,7 +2,6 @@ package config
 
 import (
 	"cmp"
-	"encoding"
 	"errors"
 	"fmt"
 	"io"
@@ -146,10 +145,6 @@ func (d *decoder) value(n *yaml.Node, v, def reflect.Value, path string) {
 		return
 	case n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null":
 		v.Set(def) // "field:" without a value means the default
-		return
-	}
-	if v.Type() == reflect.TypeFor[time.Duration]() || reflect.PointerTo(v.Type()).Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) {
-		d.scalar(n, v, path)
 		return
 	}
 	switch v.Kind() {
@@ -323,36 +318,31 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 		d.mismatch(n, path, want)
 		return
 	}
+	// set stores a number that has its own notation, or reports the fault with the value shown.
+	set := func(number int64, shown string, err error) {
+		if err != nil {
+			d.fault(n, path, shown, err)
+			return
+		}
+		v.SetInt(number)
+	}
 	switch {
 	case v.Type() == reflect.TypeFor[time.Duration]():
 		dur, err := lenient.Duration(n.Value)
 		if err != nil {
 			err = errors.New("not a duration: write a number with its unit, as in 100ms, 3s, 1h, 7d")
-			d.fault(n, path, n.Value, err)
-			return
 		}
-		v.SetInt(int64(dur))
+		set(int64(dur), n.Value, err)
 	case v.Type() == reflect.TypeFor[Size]():
 		size, err := ParseSize(n.Value)
-		if err != nil {
-			d.fault(n, path, "", err)
-			return
-		}
-		v.SetInt(int64(size))
+		set(int64(size), "", err)
 	case v.Type() == reflect.TypeFor[MasterNodes]():
 		var m MasterNodes
-		if err := m.UnmarshalText([]byte(n.Value)); err != nil {
-			d.fault(n, path, n.Value, err)
-			return
-		}
-		v.SetInt(int64(m))
+		err := m.UnmarshalText([]byte(n.Value))
+		set(int64(m), n.Value, err)
 	case v.Kind() == reflect.Int && strings.HasSuffix(path, ".asn") && strings.ContainsAny(n.Value, ".Ss"):
 		asn, err := parseASN(n.Value)
-		if err != nil {
-			d.fault(n, path, n.Value, err)
-			return
-		}
-		v.SetInt(asn)
+		set(asn, n.Value, err)
 	case v.Kind() == reflect.Int:
 		i, err := strconv.Atoi(n.Value) // also accepts quotes
 		if (n.ShortTag() != "!!str" || err != nil) && (n.ShortTag() != "!!int" || n.Decode(&i) != nil) {

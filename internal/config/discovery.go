@@ -37,21 +37,14 @@ func DiscoveredFile(l layout.Layout) string { return filepath.Join(l.ConfigDropI
 func (c *Cluster) CheckDiscovered(masters []Master) error {
 	listed := *c
 	listed.Masters, listed.Discovery = masters, nil
-	if faults := listed.validate(); len(faults) > 0 {
-		return joinFields(faults)
-	}
-	return nil
+	return listed.Validate()
 }
 
 // RecordDiscovered writes DiscoveredFile.
 func RecordDiscovered(l layout.Layout, masters []Master) error {
-	n, err := encode(reflect.ValueOf(struct {
+	list, err := text(encode(reflect.ValueOf(struct {
 		Masters []Master `yaml:"masters"`
-	}{masters}))
-	if err != nil {
-		return err
-	}
-	list, err := text(n)
+	}{masters})))
 	if err != nil {
 		return err
 	}

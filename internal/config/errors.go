@@ -2,7 +2,7 @@ package config
 
 import (
 	"errors"
-	"fmt"
+	"strconv"
 	"strings"
 )
 
@@ -16,18 +16,16 @@ type FieldError struct {
 
 // Error is "file:line: path: value: what is wrong", without the unknown parts.
 func (e *FieldError) Error() string {
-	var b strings.Builder
+	var parts []string
 	for _, s := range []string{e.At, e.Path} {
 		if s != "" {
-			b.WriteString(s)
-			b.WriteString(": ")
+			parts = append(parts, s)
 		}
 	}
 	if e.Value != "" {
-		fmt.Fprintf(&b, "%q: ", e.Value)
+		parts = append(parts, strconv.Quote(e.Value))
 	}
-	b.WriteString(e.Err.Error())
-	return b.String()
+	return strings.Join(append(parts, e.Err.Error()), ": ")
 }
 
 // Unwrap returns what is wrong.
@@ -36,28 +34,19 @@ func (e *FieldError) Unwrap() error { return e.Err }
 // FieldErrors lists the faults that were joined into err, in their order. It omits parts of err
 // that are not a *FieldError.
 func FieldErrors(err error) []*FieldError {
-	var all []*FieldError
-	var walk func(error)
-	walk = func(err error) {
-		var fe *FieldError
-		switch e := err.(type) { //nolint:errorlint // the tree is walked by hand, to keep every leaf
-		case nil:
-		case *FieldError:
-			all = append(all, e)
-		case interface{ Unwrap() []error }:
-			for _, sub := range e.Unwrap() {
-				walk(sub)
-			}
-		default:
-			if next := errors.Unwrap(err); next != nil {
-				walk(next)
-			} else if errors.As(err, &fe) {
-				all = append(all, fe)
-			}
+	switch e := err.(type) { //nolint:errorlint // the tree is walked by hand, to keep every leaf
+	case *FieldError:
+		return []*FieldError{e}
+	case interface{ Unwrap() error }:
+		return FieldErrors(e.Unwrap())
+	case interface{ Unwrap() []error }:
+		var all []*FieldError
+		for _, sub := range e.Unwrap() {
+			all = append(all, FieldErrors(sub)...)
 		}
+		return all
 	}
-	walk(err)
-	return all
+	return nil
 }
 
 // joinFields joins the faults into one error; nil if there are none.

@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sort"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -41,7 +41,7 @@ func filesOf(l layout.Layout) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("list %s: %w", l.ConfigDropIns(), err)
 	}
-	sort.Strings(dropIns)
+	slices.Sort(dropIns)
 	return append([]string{l.ConfigFile()}, dropIns...), nil
 }
 
@@ -81,16 +81,7 @@ func LoadFrom(read func(name string) ([]byte, error), files []string) (*Cluster,
 
 // loadFiles reads the files. args make hactl config validate read the same ones, for the hint.
 func loadFiles(read func(name string) ([]byte, error), files []string, args string) (*Cluster, error) {
-	var sources []source
-	var unread []error
-	for _, name := range files {
-		data, err := read(name)
-		if err != nil {
-			unread = append(unread, fmt.Errorf("read the configuration: %w", err))
-			continue
-		}
-		sources = append(sources, source{name, data})
-	}
+	sources, unread := readSources(read, files)
 	if len(unread) > 0 {
 		err := &exitcode.Error{Code: exitcode.Usage, Err: errors.Join(unread...)}
 		if errors.Is(err, fs.ErrNotExist) {
@@ -125,12 +116,7 @@ func decodeAgain(l layout.Layout, files []string) *decoder {
 	if len(files) == 0 {
 		files, _ = filesOf(l) // without them, faults still have their paths
 	}
-	var sources []source
-	for _, name := range files {
-		if data, err := os.ReadFile(name); err == nil {
-			sources = append(sources, source{name, data})
-		}
-	}
+	sources, _ := readSources(os.ReadFile, files)
 	d, _ := decodeAll(sources)
 	return d
 }
@@ -145,6 +131,19 @@ func Parse(name string, data []byte) (*Cluster, error) {
 type source struct {
 	name string
 	data []byte
+}
+
+// readSources returns the files that can be read, and an error for each of the others.
+func readSources(read func(name string) ([]byte, error), files []string) (sources []source, unread []error) {
+	for _, name := range files {
+		data, err := read(name)
+		if err != nil {
+			unread = append(unread, fmt.Errorf("read the configuration: %w", err))
+			continue
+		}
+		sources = append(sources, source{name, data})
+	}
+	return sources, unread
 }
 
 // decodeAll merges the files over their defaults. With V1 those depend on what all files together
@@ -173,10 +172,8 @@ func decodeOver(defaults func() *Cluster, files []source) (*decoder, *Cluster) {
 // requireHeader requires apiVersion and kind in the first file, so that later formats can be
 // distinguished.
 func (d *decoder) requireHeader(file string) {
-	for _, f := range d.faults {
-		if f.Path == "" { // it could not be read at all, so this fault would only distract
-			return
-		}
+	if slices.ContainsFunc(d.faults, func(f *FieldError) bool { return f.Path == "" }) { // it could not be read at all, so this fault would only distract
+		return
 	}
 	for _, h := range []struct{ field, want string }{{"apiVersion", V1}, {"kind", Kind}} {
 		if _, ok := d.at[h.field]; !ok {
@@ -188,13 +185,11 @@ func (d *decoder) requireHeader(file string) {
 
 // finish validates what was read, and joins all faults.
 func (d *decoder) finish(c *Cluster, args string) (*Cluster, error) {
-	unreadable := false
-	broken := map[string]bool{}
+	broken := map[string]bool{} // by path; "": a whole file
 	for _, f := range d.faults {
-		unreadable = unreadable || f.Path == ""
 		broken[f.Path] = true
 	}
-	if !unreadable {
+	if !broken[""] {
 		for _, f := range c.validate() {
 			if broken[f.Path] {
 				continue // the reason why it was not read is reported already

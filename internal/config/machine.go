@@ -86,12 +86,7 @@ func RecordEmulation(l layout.Layout, e Emulation) error {
 func NamesVersion(files ...string) bool { return namesVersion(os.ReadFile, files) }
 
 func namesVersion(read func(name string) ([]byte, error), files []string) bool {
-	var sources []source
-	for _, name := range files {
-		if data, err := read(name); err == nil {
-			sources = append(sources, source{name, data})
-		}
-	}
+	sources, _ := readSources(read, files)
 	_, c := decodeOver(func() *Cluster {
 		c := Default()
 		c.Kubernetes.Version = ""

@@ -3,7 +3,6 @@ package config
 import (
 	"bytes"
 	_ "embed"
-	"encoding"
 	"fmt"
 	"reflect"
 	"slices"
@@ -28,11 +27,7 @@ func DefaultsYAML() []byte { return bytes.Clone(defaultsYAML) }
 // is tagged omitempty, or omitdefault if its default is not the zero value in every format: then it
 // is omitted if it has the default of both c's format and V1Alpha1.
 func Marshal(c *Cluster) ([]byte, error) {
-	n, err := encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*c.defaults()))
-	if err != nil {
-		return nil, err
-	}
-	return text(n)
+	return text(encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*c.defaults())))
 }
 
 func text(n *yaml.Node) ([]byte, error) {
@@ -47,14 +42,7 @@ func text(n *yaml.Node) ([]byte, error) {
 
 // Brief is like Marshal, but omits defaults: a file for people.
 func Brief(c *Cluster) ([]byte, error) {
-	n, err := encode(reflect.ValueOf(c).Elem())
-	if err != nil {
-		return nil, err
-	}
-	def, err := encode(reflect.ValueOf(*c.defaults()))
-	if err != nil {
-		return nil, err
-	}
+	n, def := encode(reflect.ValueOf(*c)), encode(reflect.ValueOf(*c.defaults()))
 	header := n.Content[:4] // always keep apiVersion and kind
 	n.Content = append(slices.Clone(header), without(n.Content[4:], def)...)
 	return text(n)
@@ -80,16 +68,12 @@ func without(pairs []*yaml.Node, def *yaml.Node) []*yaml.Node {
 
 // encode is the inverse of decoder.value. It leaves out the fields tagged omitdefault that are
 // the same in all of defaults, if any are given.
-func encode(v reflect.Value, defaults ...reflect.Value) (*yaml.Node, error) {
-	if d, ok := v.Interface().(time.Duration); ok {
-		return scalarNode("!!str", formatDuration(d)), nil
-	}
-	if m, ok := v.Interface().(encoding.TextMarshaler); ok {
-		text, err := m.MarshalText()
-		if err != nil {
-			return nil, err
-		}
-		return scalarNode("!!str", string(text)), nil
+func encode(v reflect.Value, defaults ...reflect.Value) *yaml.Node {
+	switch value := v.Interface().(type) {
+	case time.Duration:
+		return scalarNode("!!str", formatDuration(value))
+	case Size, MasterNodes:
+		return scalarNode("!!str", fmt.Sprint(value))
 	}
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -102,37 +86,27 @@ func encode(v reflect.Value, defaults ...reflect.Value) (*yaml.Node, error) {
 			n.Style = yaml.FlowStyle
 		}
 		for i := range v.Len() {
-			item, err := encode(v.Index(i))
-			if err != nil {
-				return nil, err
-			}
-			n.Content = append(n.Content, item)
+			n.Content = append(n.Content, encode(v.Index(i)))
 		}
-		return n, nil
+		return n
 	case reflect.Map:
 		n := &yaml.Node{Kind: yaml.MappingNode}
 		keys := v.MapKeys()
 		slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
 		for _, key := range keys {
-			item, err := encode(v.MapIndex(key))
-			if err != nil {
-				return nil, err
-			}
-			n.Content = append(n.Content, scalarNode("!!str", key.String()), item)
+			n.Content = append(n.Content, scalarNode("!!str", key.String()), encode(v.MapIndex(key)))
 		}
-		return n, nil
+		return n
 	case reflect.Int:
-		return scalarNode("!!int", strconv.FormatInt(v.Int(), 10)), nil
+		return scalarNode("!!int", strconv.FormatInt(v.Int(), 10))
 	case reflect.Bool:
-		return scalarNode("!!bool", strconv.FormatBool(v.Bool())), nil
-	case reflect.String:
-		return scalarNode("!!str", v.String()), nil
+		return scalarNode("!!bool", strconv.FormatBool(v.Bool()))
 	default:
-		return nil, fmt.Errorf("marshal the configuration: no notation for %s", v.Type())
+		return scalarNode("!!str", v.String())
 	}
 }
 
-func encodeStruct(v reflect.Value, defaults []reflect.Value) (*yaml.Node, error) {
+func encodeStruct(v reflect.Value, defaults []reflect.Value) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.MappingNode}
 	for _, field := range yamlFields(v.Type()) {
 		f := v.FieldByIndex(field.Index)
@@ -144,13 +118,9 @@ func encodeStruct(v reflect.Value, defaults []reflect.Value) (*yaml.Node, error)
 		if field.option == "omitempty" && empty(f) || field.option == "omitdefault" && isDefault {
 			continue
 		}
-		item, err := encode(f, below...)
-		if err != nil {
-			return nil, err
-		}
-		n.Content = append(n.Content, scalarNode("!!str", field.key), item)
+		n.Content = append(n.Content, scalarNode("!!str", field.key), encode(f, below...))
 	}
-	return n, nil
+	return n
 }
 
 func empty(v reflect.Value) bool {

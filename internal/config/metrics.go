@@ -1,10 +1,5 @@
 package config
 
-import (
-	"net"
-	"strconv"
-)
-
 // Names of a master's units. A singleton's is PodmasterUnit and its name.
 const (
 	EtcdUnit      = "hactl-etcd"
@@ -30,7 +25,7 @@ type MetricsSource struct {
 
 // MetricsSources lists the endpoints of m in a fixed order, starting with the agent's.
 func (c *Cluster) MetricsSources(m Master) []MetricsSource {
-	at := func(port int) string { return net.JoinHostPort(m.MetricsAddress(), strconv.Itoa(port)) }
+	at := func(port int) string { return hostPort(m.MetricsAddress(), port) }
 	sources := []MetricsSource{
 		{Program: AgentUnit, Address: at(AgentMetricsPort)},
 		{Program: EtcdUnit, Address: at(EtcdMetricsPort)},

@@ -35,11 +35,8 @@ func (c *Cluster) ProxyConfig() proxy.Config {
 	for _, r := range slices.Concat(c.Kubernetes.PodRanges(), c.Kubernetes.ServiceRanges()) {
 		direct = append(direct, r.String())
 	}
-	for _, m := range c.Masters {
-		direct = append(direct, m.Address, m.SecondAddress)
-	}
-	for _, w := range c.Workers {
-		direct = append(direct, w.Address, w.SecondAddress)
+	for _, m := range c.machines() {
+		direct = append(direct, m.address, m.second)
 	}
 	for _, name := range c.Proxy.NoProxy {
 		direct = append(direct, strings.TrimPrefix(name, "*")) // apt and dnf know no wildcard

@@ -3,7 +3,6 @@ package config
 import (
 	"reflect"
 	"slices"
-	"sort"
 	"strings"
 )
 
@@ -18,9 +17,7 @@ func nearest(word string, candidates []string) string {
 		return ""
 	}
 	best, bestDist := "", 3 // at most two mistakes
-	sorted := append([]string(nil), candidates...)
-	sort.Strings(sorted)
-	for _, c := range sorted {
+	for _, c := range slices.Sorted(slices.Values(candidates)) {
 		p := plain(c)
 		d := editDistance(w, p)
 		if strings.TrimSuffix(w, "s") == strings.TrimSuffix(p, "s") {

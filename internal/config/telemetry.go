@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/url"
 	"regexp"
-	"strconv"
 	"time"
 )
 
@@ -67,7 +66,7 @@ func (k *checker) telemetry(a Addons) {
 	k.elasticsearch(a.Logging)
 	for i, address := range a.Monitoring.Alertmanagers {
 		host, port, _ := net.SplitHostPort(address)
-		if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || !hostOrIP.MatchString(host) {
+		if !isPort(port) || !hostOrIP.MatchString(host) {
 			k.bad(fmt.Sprintf("addons.monitoring.alertmanagers[%d]", i), address, "must be HOST:PORT")
 		}
 	}

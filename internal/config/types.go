@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -148,10 +149,7 @@ type APIServer struct {
 // OwnAuthorization is the AuthorizationConfiguration that replaces the modes; empty: there is
 // none.
 func (a APIServer) OwnAuthorization() string {
-	if file := a.ExtraArgs["authorization-config"]; file != "" {
-		return file
-	}
-	return a.AuthorizationFile
+	return cmp.Or(a.ExtraArgs["authorization-config"], a.AuthorizationFile)
 }
 
 // Authorizers are the effective modes in order; nil if OwnAuthorization defines them.

@@ -66,7 +66,7 @@ func (c *Cluster) FlagFault(component, name, value string) string {
 	case component == KubeAPIServer:
 		return c.apiServerFlagFault(name, value)
 	}
-	i := slices.IndexFunc(c.Singletons, func(s Singleton) bool { return s.Name == component })
+	i := c.singletonIndex(component)
 	ownProbe := i >= 0 && c.Singletons[i].HealthURL != ""
 	port := map[string]int{KubeScheduler: SchedulerPort, KubeControllerManager: ControllerManagerPort}[component]
 	switch a, _ := netip.ParseAddr(value); {

@@ -5,6 +5,7 @@ import (
 	"math"
 	"path"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/majority"
@@ -147,14 +148,12 @@ func (k *checker) etcd(e Etcd) {
 		k.bad("etcd.backup.keep", b.Keep, "must be at least 1")
 	}
 	k.backupMore(b)
-	seen := map[string]int{}
 	for i, to := range b.To {
 		field := fmt.Sprintf("etcd.backup.to[%d]", i)
-		if first, twice := seen[to]; twice {
+		if first := slices.Index(b.To, to); first < i {
 			k.bad(field, to, "same as etcd.backup.to[%d]", first)
 			continue
 		}
-		seen[to] = i
 		k.backupURL(field, to)
 	}
 }

@@ -16,7 +16,6 @@ func (k *checker) apiServer(a APIServer) {
 	if len(a.AuthorizationModes) == 0 {
 		k.bad("apiServer.authorizationModes", "", "missing: at least one of %s", strings.Join(authorizers, ", "))
 	}
-	seen := map[string]bool{}
 	for i, mode := range a.AuthorizationModes {
 		at := fmt.Sprintf("apiServer.authorizationModes[%d]", i)
 		switch {
@@ -28,10 +27,9 @@ func (k *checker) apiServer(a APIServer) {
 				hint = "; did you mean " + near + "?"
 			}
 			k.bad(at, mode, "must be one of %s%s", strings.Join(authorizers, ", "), hint)
-		case seen[mode]:
+		case slices.Contains(a.AuthorizationModes[:i], mode):
 			k.bad(at, mode, "given twice")
 		}
-		seen[mode] = true
 	}
 	k.authorizers(a)
 	k.egress(a)

@@ -24,15 +24,13 @@ func (k *checker) masters(c *Cluster) {
 	case len(c.Masters) > 0 && c.Seats() == 0:
 		k.bad("masters", "", "all are spares: there must be masters that they could replace")
 	}
-	names, addresses := map[string]int{}, map[netip.Addr]int{}
+	addresses := map[netip.Addr]int{}
 	loopback := 0
 	for i, m := range c.Masters {
 		at := fmt.Sprintf("masters[%d]", i)
 		k.masterName(at+".name", m.Name)
-		if first, twice := names[m.Name]; twice && m.Name != "" {
+		if first := slices.Index(c.MasterNames(), m.Name); first < i && m.Name != "" {
 			k.bad(at+".name", m.Name, "same as masters[%d].name", first)
-		} else {
-			names[m.Name] = i
 		}
 		a, ok := k.address(at+".address", m.Address)
 		if !ok {

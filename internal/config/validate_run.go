@@ -15,14 +15,11 @@ func (k *checker) singletons(c *Cluster) {
 	if c.Etcd.Election <= maxElection { // otherwise only the election timeout is reported
 		least = max(least, MinTTL(c.Etcd.Heartbeat, c.Etcd.Election))
 	}
-	names := map[string]int{}
 	for i, s := range c.Singletons {
 		at := fmt.Sprintf("singletons[%d]", i)
 		k.label(at+".name", s.Name, "the singleton's name")
-		if first, twice := names[s.Name]; twice && s.Name != "" {
+		if first := c.singletonIndex(s.Name); first < i && s.Name != "" {
 			k.bad(at+".name", s.Name, "same as singletons[%d].name", first)
-		} else {
-			names[s.Name] = i
 		}
 		switch {
 		case s.TTL < least:
@@ -38,6 +35,11 @@ func (k *checker) singletons(c *Cluster) {
 		}
 		k.extraArgs(at+".extraArgs", s.ExtraArgs)
 	}
+}
+
+// singletonIndex returns the index of the first singleton with the name; -1 if there is none.
+func (c *Cluster) singletonIndex(name string) int {
+	return slices.IndexFunc(c.Singletons, func(s Singleton) bool { return s.Name == name })
 }
 
 // singletonCommand checks that it is clear what a singleton runs.

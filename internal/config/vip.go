@@ -104,17 +104,16 @@ func (k *checker) vip(c *Cluster) {
 		k.bad(field, f.VIP, "hactl moves this address, and frontDoor.virtual says that something else moves one: remove either")
 	}
 	for _, a := range vips {
-		is := func(address string) bool { b, _ := netip.ParseAddr(address); return a == b }
+		has := func(m machine) bool { b, _ := netip.ParseAddr(m.address); return a == b }
 		switch {
 		case !a.IsGlobalUnicast() || a.Is4In6() || a.Zone() != "":
 			k.bad(field, a, "must be a free unicast address that other machines can reach")
-		case slices.ContainsFunc(c.Masters, func(m Master) bool { return is(m.Address) }),
-			slices.ContainsFunc(c.Workers, func(w Worker) bool { return is(w.Address) }):
+		case slices.ContainsFunc(c.machines(), has):
 			k.bad(field, a, "is a machine's own address: choose a free one")
 		}
 		k.apart(c.Kubernetes, field, a.String())
 	}
-	if i := slices.IndexFunc(c.Singletons, func(s Singleton) bool { return s.Name == VIPSingleton }); i >= 0 {
+	if i := c.singletonIndex(VIPSingleton); i >= 0 {
 		k.bad(fmt.Sprintf("singletons[%d].name", i), VIPSingleton, "is the name of frontDoor.vip's lease: choose another")
 	}
 }

@@ -14,19 +14,15 @@ func (c *Cluster) Warnings() []*FieldError {
 	if c.Etcd.Quota > 8<<30 {
 		k.bad("etcd.quota", c.Etcd.Quota, "etcd suggests at most 8Gi: starting, defragmenting and restoring take minutes beyond")
 	}
-	if err := c.CheckMasterCount(); err != nil {
-		k.faults = append(k.faults, FieldErrors(err)...)
-	}
+	k.faults = append(k.faults, FieldErrors(c.CheckMasterCount())...)
 	k.idleProtection(c.Addons.Storage, c.Etcd.Backup)
-	has := map[string]bool{}
 	for i, s := range c.Singletons {
-		has[s.Name] = true
 		if s.TTL > time.Minute {
 			k.bad(fmt.Sprintf("singletons[%d].ttl", i), formatDuration(s.TTL), "after its master is lost, it does not run for that long")
 		}
 	}
 	for _, name := range []string{KubeScheduler, KubeControllerManager} {
-		if !has[name] {
+		if c.singletonIndex(name) < 0 {
 			k.bad("singletons", "", "%s is missing; a list replaces the default one, so include everything that should run", name)
 		}
 	}

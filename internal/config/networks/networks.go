@@ -20,6 +20,7 @@ import (
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 )
@@ -65,9 +66,8 @@ func Record(l layout.Layout, c *config.Cluster) error {
 
 // recorded returns the settings that the master runs with; false if they are not known.
 func recorded(l layout.Layout) (config.Kubernetes, bool) {
-	var r record
-	text, err := os.ReadFile(File(l))
-	if err != nil || json.Unmarshal(text, &r) != nil {
+	r, err := jsonfile.Read[record](File(l))
+	if err != nil {
 		return config.Kubernetes{}, false
 	}
 	ca, err := caHash(l)
