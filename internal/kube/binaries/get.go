@@ -228,13 +228,21 @@ var archivePlaces = []string{"", "kubernetes/server/bin", "server/bin"}
 // Unpacked returns the directory with the binaries: from, or the one where an archive was unpacked
 // in it. If there are none, it returns from.
 func Unpacked(from string) string {
-	for _, place := range archivePlaces {
-		directory := filepath.Join(from, place)
-		if _, err := os.Stat(filepath.Join(directory, masterPrograms[0])); err == nil {
-			return directory
-		}
+	if directory, ok := findIn(from, archivePlaces, masterPrograms[0]); ok {
+		return directory
 	}
 	return from
+}
+
+// findIn returns the first of the places below from that has the named file.
+func findIn(from string, places []string, name string) (directory string, ok bool) {
+	for _, place := range places {
+		directory := filepath.Join(from, place)
+		if _, err := os.Stat(filepath.Join(directory, name)); err == nil {
+			return directory, true
+		}
+	}
+	return "", false
 }
 
 // copyFrom fills dir with binaries from a directory: they can be directly in it, in an unpacked
@@ -244,17 +252,11 @@ func (s *Store) copyFrom(ctx context.Context, from, version, dir string) error {
 	if version != "" {
 		places = append(places, filepath.Join(version, "bin", runtime.GOOS, s.cfg.Arch))
 	}
-	for _, place := range places {
-		directory := filepath.Join(from, place)
-		if _, err := os.Stat(filepath.Join(directory, masterPrograms[0])); err == nil {
-			return s.copyAll(ctx, directory, dir)
-		}
+	directory, ok := findIn(from, places, masterPrograms[0])
+	if !ok {
+		return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", masterPrograms[0], from, strings.Join(places[1:], ", ")).
+			WithHint("use --from with the directory that contains Kubernetes' binaries")
 	}
-	return exitcode.Errorf(exitcode.Usage, "no %s in %s, nor in its %s", masterPrograms[0], from, strings.Join(places[1:], ", ")).
-		WithHint("use --from with the directory that contains Kubernetes' binaries")
-}
-
-func (s *Store) copyAll(ctx context.Context, directory, dir string) error {
 	for _, name := range masterPrograms {
 		if err := ctx.Err(); err != nil {
 			return err

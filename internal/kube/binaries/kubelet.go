@@ -136,16 +136,14 @@ func (s *Store) GetKubelet(ctx context.Context, k Kubelets, req Request) (path s
 
 // copyKubelet takes it from a directory, an unpacked archive, or the copy of a mirror.
 func (s *Store) copyKubelet(req Request) error {
-	for _, below := range []string{"", "kubernetes/node/bin", "kubernetes/server/bin", filepath.Join(req.Version, "bin", runtime.GOOS, s.cfg.Arch)} {
-		from := filepath.Join(req.From, below, kubelet)
-		if _, err := os.Stat(from); err != nil {
-			continue
-		}
-		how, err := copyChecked(from, filepath.Join(req.To, kubelet))
-		if err == nil {
-			s.out.Say("kubelet: copied from %s, %s", filepath.Dir(from), how)
-		}
-		return err
+	places := []string{"", "kubernetes/node/bin", "kubernetes/server/bin", filepath.Join(req.Version, "bin", runtime.GOOS, s.cfg.Arch)}
+	directory, ok := findIn(req.From, places, kubelet)
+	if !ok {
+		return fmt.Errorf("%s is not a directory with a kubelet; an archive must be unpacked first", Redacted(req.From))
 	}
-	return fmt.Errorf("%s is not a directory with a kubelet; an archive must be unpacked first", Redacted(req.From))
+	how, err := copyChecked(filepath.Join(directory, kubelet), filepath.Join(req.To, kubelet))
+	if err == nil {
+		s.out.Say("kubelet: copied from %s, %s", directory, how)
+	}
+	return err
 }

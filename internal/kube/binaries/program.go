@@ -1,6 +1,7 @@
 package binaries
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -71,17 +72,10 @@ func (p Program) ask(ctx context.Context, path string) (string, error) {
 	// kubectl would look for a kubeconfig.
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+os.DevNull)
 	out, err := cmd.CombinedOutput()
-	said := firstLine(string(out))
+	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	said := strings.TrimSpace(line)
 	if err != nil {
-		if ctx.Err() != nil {
-			err = ctx.Err()
-		}
-		return "", fmt.Errorf("%s: %w (it said %q)", strings.Join(p.VersionArgs, " "), err, said)
+		return "", fmt.Errorf("%s: %w (it said %q)", strings.Join(p.VersionArgs, " "), cmp.Or(ctx.Err(), err), said)
 	}
 	return said, nil
-}
-
-func firstLine(s string) string {
-	line, _, _ := strings.Cut(strings.TrimSpace(s), "\n")
-	return strings.TrimSpace(line)
 }

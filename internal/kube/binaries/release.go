@@ -1,6 +1,7 @@
 package binaries
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/sha512"
@@ -13,6 +14,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"time"
@@ -77,7 +79,7 @@ func (s *Store) fetchVerified(ctx context.Context, address, path string, tick fu
 	}
 	defer f.Close()
 	h := newHash()
-	if err := s.fetch(ctx, address, maxProgram, io.MultiWriter(atomicfile.NewPacedWriter(f), h, counter(tick))); err != nil {
+	if err := s.fetch(ctx, address, maxProgram, io.MultiWriter(atomicfile.NewPacedWriter(f), h, &counter{tick: tick})); err != nil {
 		return err
 	}
 	if got := hexSum(h); got != want {
@@ -122,7 +124,7 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	}
 	resp, err := s.cfg.HTTP.Do(req)
 	if err != nil {
-		return fmt.Errorf("get %s: %w", address, orCause(ctx, withoutAddress(err)))
+		return fmt.Errorf("get %s: %w", address, cmp.Or(context.Cause(ctx), withoutAddress(err)))
 	}
 	defer resp.Body.Close()
 	switch {
@@ -133,10 +135,11 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	case resp.Request.URL.Scheme != "https":
 		return fmt.Errorf("get %s: it leads to %s, which is not https", address, Redacted(resp.Request.URL.String()))
 	}
-	n, err := io.Copy(w, &idleReader{r: io.LimitReader(resp.Body, limit+1), reset: func() { idle.Reset(time.Minute) }})
+	arrived := &counter{tick: func(int64) { idle.Reset(time.Minute) }}
+	n, err := io.Copy(w, io.TeeReader(io.LimitReader(resp.Body, limit+1), arrived))
 	switch {
 	case err != nil:
-		return fmt.Errorf("get %s: after %d bytes: %w", address, n, orCause(ctx, err))
+		return fmt.Errorf("get %s: after %d bytes: %w", address, n, cmp.Or(context.Cause(ctx), err))
 	case n > limit:
 		return fmt.Errorf("get %s: it has more than %d bytes", address, limit)
 	case ctx.Err() != nil: // the server may have ended the answer because of that
@@ -145,39 +148,32 @@ func (s *Store) fetch(ctx context.Context, address string, limit int64, w io.Wri
 	return nil
 }
 
-func orCause(ctx context.Context, err error) error {
-	if cause := context.Cause(ctx); cause != nil {
-		return cause
+// counter is a writer that reports the number of bytes so far to tick.
+type counter struct {
+	n    int64
+	tick func(int64)
+}
+
+func (c *counter) Write(p []byte) (int, error) {
+	c.n += int64(len(p))
+	c.tick(c.n)
+	return len(p), nil
+}
+
+func hexSum(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }
+
+// credentials matches up to the last @ of an address with a scheme, or of one that lacks it and
+// begins with USER:PASSWORD. Unlike a URL parser, it also finds a password that is not escaped.
+var credentials = regexp.MustCompile(`(?s)^(?:(.*?://)|[^/]*:).*@`)
+
+// Redacted returns a mirror's address for messages: without its password, and without its user
+// name, which is often a token.
+func Redacted(address string) string { return credentials.ReplaceAllString(address, "${1}xxxxx@") }
+
+// withoutAddress removes the URL, which has the user name, from an error of net/http.
+func withoutAddress(err error) error {
+	if about, ok := errors.AsType[*url.Error](err); ok {
+		return about.Err
 	}
 	return err
 }
-
-// idleReader calls reset after each read that returned data.
-type idleReader struct {
-	r     io.Reader
-	reset func()
-}
-
-func (r *idleReader) Read(p []byte) (int, error) {
-	n, err := r.r.Read(p)
-	if n > 0 {
-		r.reset()
-	}
-	return n, err
-}
-
-// counter returns a writer that reports the number of bytes so far to tick.
-func counter(tick func(int64)) io.Writer {
-	var n int64
-	return writerFunc(func(p []byte) (int, error) {
-		n += int64(len(p))
-		tick(n)
-		return len(p), nil
-	})
-}
-
-type writerFunc func([]byte) (int, error)
-
-func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
-
-func hexSum(h hash.Hash) string { return hex.EncodeToString(h.Sum(nil)) }

@@ -54,7 +54,7 @@ func Open(ctx context.Context, from, scratch string) (dir string, done func(), e
 // isFile tells an archive from a directory, and returns an error if from is neither.
 func isFile(from string) (bool, error) {
 	fi, err := os.Stat(from)
-	if about := (*fs.PathError)(nil); errors.As(err, &about) { // from may be a mistyped address
+	if about, ok := errors.AsType[*fs.PathError](err); ok { // from may be a mistyped address
 		return false, exitcode.Errorf(exitcode.Usage, "%s: %w", Redacted(from), about.Err).WithHint(wantArchive)
 	}
 	return err == nil && !fi.IsDir(), err

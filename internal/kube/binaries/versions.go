@@ -51,7 +51,7 @@ func Use(dir, version string, names ...string) error {
 			return fmt.Errorf("use %s %s: %w", name, version, err)
 		}
 		link := filepath.Join(dir, name)
-		if now, err := os.Readlink(link); err == nil && now == to {
+		if Uses(dir, version, name) {
 			continue
 		}
 		inheritLabel(link, filepath.Join(dir, to))

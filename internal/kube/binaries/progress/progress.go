@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"time"
 )
 
@@ -68,16 +67,15 @@ func (t *Task) Abort() {
 }
 
 func (t *Task) print(text string, end bool) {
-	var b strings.Builder
+	line := fmt.Sprintf("%s: %s, %s", t.out.Name, text, time.Since(t.start).Round(time.Second))
 	if t.out.Terminal {
-		b.WriteString("\r\x1b[K") // go to the start of the line, and clear it
+		line = "\r\x1b[K" + line // go to the start of the line, and clear it
 	}
-	fmt.Fprintf(&b, "%s: %s, %s", t.out.Name, text, time.Since(t.start).Round(time.Second))
 	if end {
-		b.WriteByte('\n')
+		line += "\n"
 	}
 	t.open = !end
-	fmt.Fprint(t.out.W, b.String())
+	fmt.Fprint(t.out.W, line)
 }
 
 // IsTerminal reports whether w is a terminal on which a line can be rewritten.
