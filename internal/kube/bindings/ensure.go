@@ -27,9 +27,6 @@ const (
 	checkEvery         = 100 * time.Millisecond
 )
 
-// client creates and repairs bindings.
-type client struct{ *apiclient.Client }
-
 const resource = apiclient.ClusterRoleBindings
 
 // Ensure creates or repairs the bindings, and describes the changes. If it returns no error, all
@@ -44,8 +41,7 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 		return nil, fmt.Errorf("bindings: %w", err)
 	}
 	defer api.Close()
-	c := client{api}
-	if changes, err = c.ensureAll(ctx); err != nil {
+	if changes, err = ensureAll(ctx, api); err != nil {
 		if o := apiclient.ObstacleOf(err); o != nil {
 			o.Kubeconfig = kubeconfig // admin.conf may have no rights yet
 		}
@@ -54,7 +50,7 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 	asked, cancel := context.WithTimeout(ctx, propagationTimeout)
 	defer cancel()
 	for {
-		err := c.confirm(ctx)
+		err := confirm(ctx, api)
 		if !errors.Is(err, ErrNoRight) || len(changes) == 0 {
 			return changes, err
 		}
@@ -65,9 +61,9 @@ func Ensure(ctx context.Context, kubeconfig string) (changes []string, err error
 }
 
 // ensureAll goes on after a binding that a policy denies, and returns the first error.
-func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
+func ensureAll(ctx context.Context, api *apiclient.Client) (changes []string, first error) {
 	for _, want := range wanted {
-		change, err := c.ensure(ctx, want)
+		change, err := ensure(ctx, api, want)
 		if err != nil {
 			first = cmp.Or(first, fmt.Errorf("binding %s: %w", want.Name, err))
 			if o := apiclient.ObstacleOf(err); o == nil || o.Broken {
@@ -81,9 +77,9 @@ func (c client) ensureAll(ctx context.Context) (changes []string, first error) {
 }
 
 // ensure returns what it changed; "": nothing.
-func (c client) ensure(ctx context.Context, want binding) (string, error) {
+func ensure(ctx context.Context, api *apiclient.Client, want binding) (string, error) {
 	have := &binding{}
-	switch err := c.Get(ctx, resource, want.Name, have); {
+	switch err := api.Get(ctx, resource, want.Name, have); {
 	case apiclient.Is(err, http.StatusNotFound):
 		have = nil
 	case err != nil:
@@ -97,14 +93,14 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 	case add:
 		// Change only the subjects, and only if nobody else has changed the binding.
 		patch := map[string]any{"metadata": metav1.ObjectMeta{Name: want.Name, ResourceVersion: have.ResourceVersion}, "subjects": subjects}
-		return "subjects added", c.Patch(ctx, resource, want.Name, patch)
+		return "subjects added", api.Patch(ctx, resource, want.Name, patch)
 	case replace:
-		if err := c.DeleteIf(ctx, resource, want.Name, metav1.Preconditions{ResourceVersion: &have.ResourceVersion}); err != nil {
+		if err := api.DeleteIf(ctx, resource, want.Name, metav1.Preconditions{ResourceVersion: &have.ResourceVersion}); err != nil {
 			return "", err
 		}
-		return "bound to " + want.RoleRef.Name + " again", c.Create(ctx, resource, want, nil)
+		return "bound to " + want.RoleRef.Name + " again", api.Create(ctx, resource, want, nil)
 	default:
-		err := c.Create(ctx, resource, want, nil)
+		err := api.Create(ctx, resource, want, nil)
 		if apiclient.Is(err, http.StatusConflict) {
 			return "", nil // another master was faster
 		}
@@ -113,10 +109,10 @@ func (c client) ensure(ctx context.Context, want binding) (string, error) {
 }
 
 // confirm asks the API server whether the subjects have their rights.
-func (c client) confirm(ctx context.Context) error {
+func confirm(ctx context.Context, api *apiclient.Client) error {
 	for _, who := range required {
 		r := authorizationv1.SubjectAccessReview{Spec: *who.DeepCopy()}
-		if err := c.Create(ctx, apiclient.SubjectAccessReviews, r, &r); err != nil {
+		if err := api.Create(ctx, apiclient.SubjectAccessReviews, r, &r); err != nil {
 			return fmt.Errorf("ask for the rights of %s: %w", who.User, err)
 		}
 		if !r.Status.Allowed {

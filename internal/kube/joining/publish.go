@@ -206,28 +206,25 @@ type right struct {
 // to check whether there is a node with their name. Tokens for one node may also request a certificate.
 func rights() []right {
 	readers, getNodes := metav1.ObjectMeta{Name: "hactl:node-configuration"}, metav1.ObjectMeta{Name: "kubeadm:get-nodes"}
-	tokens := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: group}
-	nodes := rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: "system:nodes"}
 	read := func(resource string, names ...string) []rbacv1.PolicyRule {
 		return []rbacv1.PolicyRule{{APIGroups: []string{""}, Resources: []string{resource}, Verbs: []string{"get"}, ResourceNames: names}}
 	}
-	forOneNode := func(resource apiclient.Resource, name, kind, role string) right {
-		return right{resource, name, rbacv1.RoleBinding{ // a ClusterRoleBinding has the same fields
+	bind := func(resource apiclient.Resource, name, kind, role string, groups ...string) right {
+		b := rbacv1.RoleBinding{ // a ClusterRoleBinding has the same fields
 			ObjectMeta: metav1.ObjectMeta{Name: name}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
-			Subjects: []rbacv1.Subject{{APIGroup: rbacv1.GroupName, Kind: "Group", Name: oneNodeGroup}},
-		}}
+		}
+		for _, g := range groups {
+			b.Subjects = append(b.Subjects, rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: g})
+		}
+		return right{resource, name, b}
 	}
 	return []right{
 		{apiclient.Roles.System(), readers.Name, rbacv1.Role{ObjectMeta: readers, Rules: read("configmaps", ConfigMap, KubeletConfig, "kubeadm-config")}},
-		{apiclient.RoleBindings.System(), readers.Name, rbacv1.RoleBinding{
-			ObjectMeta: readers, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "Role", Name: readers.Name}, Subjects: []rbacv1.Subject{tokens, nodes},
-		}},
+		bind(apiclient.RoleBindings.System(), readers.Name, "Role", readers.Name, group, "system:nodes"),
 		{apiclient.ClusterRoles, getNodes.Name, rbacv1.ClusterRole{ObjectMeta: getNodes, Rules: read("nodes")}},
-		{apiclient.ClusterRoleBindings, getNodes.Name, rbacv1.ClusterRoleBinding{
-			ObjectMeta: getNodes, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: getNodes.Name}, Subjects: []rbacv1.Subject{tokens},
-		}},
-		forOneNode(apiclient.RoleBindings.System(), "hactl:one-node:configuration", "Role", readers.Name),
-		forOneNode(apiclient.ClusterRoleBindings, "hactl:one-node:get-nodes", "ClusterRole", getNodes.Name),
-		forOneNode(apiclient.ClusterRoleBindings, "hactl:one-node:bootstrap", "ClusterRole", "system:node-bootstrapper"),
+		bind(apiclient.ClusterRoleBindings, getNodes.Name, "ClusterRole", getNodes.Name, group),
+		bind(apiclient.RoleBindings.System(), "hactl:one-node:configuration", "Role", readers.Name, oneNodeGroup),
+		bind(apiclient.ClusterRoleBindings, "hactl:one-node:get-nodes", "ClusterRole", getNodes.Name, oneNodeGroup),
+		bind(apiclient.ClusterRoleBindings, "hactl:one-node:bootstrap", "ClusterRole", "system:node-bootstrapper", oneNodeGroup),
 	}
 }
