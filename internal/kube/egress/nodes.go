@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -32,10 +33,8 @@ func checkMember(file, node string) error {
 	if err != nil {
 		return err
 	}
-	for name := range bytes.FieldsSeq(text) {
-		if string(name) == node {
-			return nil
-		}
+	if !slices.Contains(strings.Fields(string(text)), node) {
+		return errNotMember
 	}
-	return errNotMember
+	return nil
 }

@@ -42,7 +42,7 @@ func (t *Tunnels) Run(ctx context.Context) {
 	var all sync.WaitGroup
 	defer all.Wait()
 	offers, last := map[netip.AddrPort]context.CancelFunc{}, ""
-	for ok := true; ok; ok = sleep.For(ctx, t.timing.recheck) {
+	for range sleep.Rounds(ctx, t.timing.recheck) {
 		s, err := ReadSettings(t.Settings)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			if err.Error() != last {

@@ -122,7 +122,7 @@ func notify(ctx context.Context, log *slog.Logger, status func() string) {
 		limit = time.Minute
 	}
 	ready := "READY=1\n" // only once, since systemd announces each on the bus
-	for ok := true; ok; ok = sleep.For(ctx, limit/4) {
+	for range sleep.Rounds(ctx, limit/4) {
 		if _, err := sd.SdNotify(false, ready+"WATCHDOG=1\nSTATUS="+status()); err != nil {
 			log.Warn("the supervisor could not be notified", "err", err)
 		} else {
