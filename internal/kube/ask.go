@@ -49,7 +49,7 @@ func Ask(ctx context.Context, c *config.Cluster, master string) ([]Refusal, erro
 		return nil, err
 	}
 	if _, err := WriteFiles(l, c); err != nil {
-		return []Refusal{{kubeAPIServer, err.Error()}}, nil
+		return []Refusal{{config.KubeAPIServer, err.Error()}}, nil
 	}
 	questions, refusals := questionsOf(l, c, master)
 	if err := writePlaceholders(l, questions); err != nil { // only once, since they share some files
@@ -75,8 +75,6 @@ func Ask(ctx context.Context, c *config.Cluster, master string) ([]Refusal, erro
 	return refusals, nil
 }
 
-const kubeAPIServer = "kube-apiserver"
-
 // fatalExit is the exit code after klog.Fatal.
 const fatalExit = 255
 
@@ -96,11 +94,11 @@ func questionsOf(l layout.Layout, c *config.Cluster, master string) (questions [
 		argv    func(layout.Layout, *config.Cluster, string) ([]string, error)
 		connect []string
 	}{
-		{kubeAPIServer, APIServer, []string{"etcd-certfile", "etcd-keyfile"}},
+		{config.KubeAPIServer, APIServer, []string{"etcd-certfile", "etcd-keyfile"}},
 		{config.KubeScheduler, Scheduler, client},
 		{config.KubeControllerManager, ControllerManager, client},
 	} {
-		if p.program != kubeAPIServer && !slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return s.Name == p.program }) {
+		if p.program != config.KubeAPIServer && !slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return s.Name == p.program }) {
 			continue
 		}
 		argv, err := p.argv(l, c, master)
@@ -125,7 +123,7 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 		return "", err
 	}
 	argv = append(argv, "--bind-address=127.0.0.1", "--secure-port="+strconv.Itoa(port))
-	if q.program == kubeAPIServer {
+	if q.program == config.KubeAPIServer {
 		argv = append(argv, "--audit-log-path=-")
 	}
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)

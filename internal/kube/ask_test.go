@@ -102,7 +102,7 @@ func TestALateLineIsNoRefusal(t *testing.T) {
 		program(t, cluster, fmt.Sprintf("for a; do case $a in --etcd-certfile=*) cert=${a#*=}; esac; done\ncat <<END\n%s\nEND\nexit %d", c.log, c.exit))
 		var want []Refusal
 		if c.refusal != "" {
-			want = []Refusal{{kubeAPIServer, c.refusal}}
+			want = []Refusal{{config.KubeAPIServer, c.refusal}}
 		}
 		if got, err := Ask(t.Context(), cluster, "m1"); err != nil || !slices.Equal(got, want) {
 			t.Errorf("%s: %+v, %v; want %+v", name, got, err, want)

@@ -49,14 +49,8 @@ func loggedError(value string) string {
 		text, _, _ := strings.Cut(lines, "\n >")
 		return strings.Join(strings.Fields(text), " ")
 	}
-	quoted, err := strconv.QuotedPrefix(value)
-	if err != nil {
-		return ""
-	}
-	text, err := strconv.Unquote(quoted)
-	if err != nil {
-		return ""
-	}
+	quoted, _ := strconv.QuotedPrefix(value) // both are empty if it is not quoted
+	text, _ := strconv.Unquote(quoted)
 	return strings.TrimSpace(text)
 }
 

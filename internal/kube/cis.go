@@ -13,27 +13,17 @@ import (
 // cisBenchmark is the newest version of the CIS Kubernetes benchmark that kube-bench supports.
 const cisBenchmark = "cis-1.12"
 
-// The parts of kube-bench's config.yaml that its rules for masters use. For nodes its own
-// configuration works.
-type (
-	benchFile struct {
-		Master       map[string]any      `json:"master"`
-		Etcd         map[string]any      `json:"etcd"`
-		ControlPlane map[string]any      `json:"controlplane"`
-		Versions     map[string]string   `json:"version_mapping"`
-		Targets      map[string][]string `json:"target_mapping"`
-	}
-	benchPart struct {
-		Optional          bool     `json:"optional,omitempty"`
-		Bins              []string `json:"bins"`
-		Confs             []string `json:"confs,omitempty"`
-		DefaultConf       string   `json:"defaultconf,omitempty"`
-		Kubeconfig        []string `json:"kubeconfig,omitempty"`
-		DefaultKubeconfig string   `json:"defaultkubeconfig,omitempty"`
-		Data              []string `json:"datadirs,omitempty"`
-		DefaultData       string   `json:"defaultdatadir,omitempty"`
-	}
-)
+// benchPart is a component in kube-bench's config.yaml.
+type benchPart struct {
+	Optional          bool     `json:"optional,omitempty"`
+	Bins              []string `json:"bins"`
+	Confs             []string `json:"confs,omitempty"`
+	DefaultConf       string   `json:"defaultconf,omitempty"`
+	Kubeconfig        []string `json:"kubeconfig,omitempty"`
+	DefaultKubeconfig string   `json:"defaultkubeconfig,omitempty"`
+	Data              []string `json:"datadirs,omitempty"`
+	DefaultData       string   `json:"defaultdatadir,omitempty"`
+}
 
 // Bench returns a config.yaml that tells kube-bench where a master's processes and files are: it
 // has units instead of pod manifests, and etcd runs inside hactl.
@@ -58,8 +48,10 @@ func Bench(l layout.Layout, c *config.Cluster) ([]byte, error) {
 	etcd := part(unit("hactl-etcd"), "hactl etcd run")
 	etcd.Data, etcd.DefaultData = []string{l.EtcdData()}, l.EtcdData()
 
-	data, err := yaml.Marshal(benchFile{
-		Master: map[string]any{
+	// The parts of kube-bench's config.yaml that its rules for masters use. For nodes its own
+	// configuration works.
+	data, err := yaml.Marshal(map[string]any{
+		"master": map[string]any{
 			"components":        []string{"apiserver", "scheduler", "controllermanager", "etcd", "kubelet"},
 			"apiserver":         apiserver,
 			"scheduler":         singleton(config.KubeScheduler, "scheduler"),
@@ -67,10 +59,10 @@ func Bench(l layout.Layout, c *config.Cluster) ([]byte, error) {
 			"etcd":              etcd,
 			"kubelet":           benchPart{Optional: true, Bins: []string{"kubelet"}},
 		},
-		Etcd:         map[string]any{"components": []string{"etcd"}, "etcd": etcd},
-		ControlPlane: map[string]any{"components": []string{"apiserver"}, "apiserver": apiserver},
-		Versions:     map[string]string{fmt.Sprintf("1.%d", c.Kubernetes.Minor()): cisBenchmark},
-		Targets:      map[string][]string{cisBenchmark: {"master", "etcd", "controlplane"}},
+		"etcd":            map[string]any{"components": []string{"etcd"}, "etcd": etcd},
+		"controlplane":    map[string]any{"components": []string{"apiserver"}, "apiserver": apiserver},
+		"version_mapping": map[string]string{fmt.Sprintf("1.%d", c.Kubernetes.Minor()): cisBenchmark},
+		"target_mapping":  map[string][]string{cisBenchmark: {"master", "etcd", "controlplane"}},
 	})
 	if err != nil {
 		return nil, fmt.Errorf("write kube-bench's configuration: %w", err)

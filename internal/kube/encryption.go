@@ -26,11 +26,13 @@ func EncryptionFile(l layout.Layout) string { return host{Layout: l}.file(layout
 // There is no identity provider: hactl's clusters encrypt from their first write on, so a Secret
 // in plain text can only have been planted, and is rejected.
 func NewEncryption() ([]byte, error) {
+	return EncryptionOf("key1", newKey(), false), nil
+}
+
+func newKey() []byte {
 	key := make([]byte, 32)
-	if _, err := rand.Read(key); err != nil {
-		return nil, fmt.Errorf("make the encryption key: %w", err)
-	}
-	return EncryptionOf("key1", key, false), nil
+	_, _ = rand.Read(key) // it returns no error
+	return key
 }
 
 const encryptionHead = `# The encryption key for Secrets in etcd; made by hactl, the same on every master.

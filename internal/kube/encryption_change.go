@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"errors"
@@ -77,20 +76,14 @@ func ChangeEncryption(now []byte, kms string) (known, used, alone []byte, err er
 	}
 	added := provider{"kms": map[string]any{"apiVersion": "v2", "name": nextKey(now), "endpoint": kms}}
 	if kms == "" {
-		key := make([]byte, 32)
-		_, _ = rand.Read(key) // it returns no error
 		added = provider{"secretbox": map[string]any{"keys": []any{
-			map[string]any{"name": nextKey(now), "secret": base64.StdEncoding.EncodeToString(key)},
+			map[string]any{"name": nextKey(now), "secret": base64.StdEncoding.EncodeToString(newKey())},
 		}}}
 	}
-	if known, err = encryptionText(append(slices.Clone(old), added)); err != nil {
-		return nil, nil, nil, err
-	}
-	if used, err = encryptionText(append([]provider{added}, old...)); err != nil {
-		return nil, nil, nil, err
-	}
-	alone, err = encryptionText([]provider{added})
-	return known, used, alone, err
+	known, knownErr := encryptionText(append(slices.Clone(old), added))
+	used, usedErr := encryptionText(append([]provider{added}, old...))
+	alone, aloneErr := encryptionText([]provider{added})
+	return known, used, alone, cmp.Or(knownErr, usedErr, aloneErr)
 }
 
 // nextKey returns key4 if key3 is the highest number in text.

@@ -2,14 +2,13 @@ package kube
 
 import (
 	"bytes"
-	"cmp"
+	_ "embed"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"sigs.k8s.io/yaml"
 
@@ -39,22 +38,14 @@ func (h host) file(name string) string { return filepath.Join(h.Kubernetes(), na
 // returns an error that lists all faults.
 func WriteFiles(l layout.Layout, c *config.Cluster) (changed []string, err error) {
 	h := host{Layout: l, cluster: c}
-	var faults []error
-	fault := func(err error) {
-		if err != nil {
-			faults = append(faults, err)
-		}
+	authentication, authenticationErr := authenticationConfig(c)
+	abac, abacErr := abacPolicy(c.APIServer)
+	_, keyErr := os.Stat(EncryptionFile(l))
+	if keyErr != nil {
+		keyErr = fmt.Errorf("the encryption key of Secrets, which all masters share: %w", keyErr)
 	}
-	authentication, err := authenticationConfig(c)
-	fault(err)
-	abac, err := abacPolicy(c.APIServer)
-	fault(err)
-	fault(checkTokens(c.APIServer.TokenAuthFile))
-	if _, err := os.Stat(EncryptionFile(l)); err != nil {
-		fault(fmt.Errorf("the encryption key of Secrets, which all masters share: %w", err))
-	}
-	if len(faults) > 0 {
-		return nil, fmt.Errorf("files of kube-apiserver: %w", errors.Join(faults...))
+	if err := errors.Join(authenticationErr, abacErr, checkTokens(c.APIServer.TokenAuthFile), keyErr); err != nil {
+		return nil, fmt.Errorf("files of kube-apiserver: %w", err)
 	}
 	record := readWritten(l)
 	for _, f := range []struct {
@@ -76,155 +67,12 @@ func WriteFiles(l layout.Layout, c *config.Cluster) (changed []string, err error
 	return changed, nil
 }
 
-func writeChanged(path string, data []byte, perm os.FileMode) (bool, error) {
-	old, err := os.ReadFile(path)
-	if err == nil && bytes.Equal(old, data) {
-		fi, err := os.Stat(path)
-		if err == nil && fi.Mode().Perm() == perm {
-			return false, nil
-		}
+func writeChanged(path string, data []byte) (bool, error) {
+	old, readErr := os.ReadFile(path)
+	if fi, err := os.Stat(path); err == nil && readErr == nil && bytes.Equal(old, data) && fi.Mode().Perm() == 0o600 {
+		return false, nil
 	}
-	return true, atomicfile.MkdirWrite(path, data, perm, 0o755)
-}
-
-// The parts of an AuthenticationConfiguration (apiserver.config.k8s.io) that we set.
-type authenticationFile struct {
-	APIVersion string    `json:"apiVersion"`
-	Kind       string    `json:"kind"`
-	Anonymous  anonymous `json:"anonymous"`
-	JWT        []jwt     `json:"jwt,omitempty"`
-}
-
-type anonymous struct {
-	Enabled    bool        `json:"enabled"`
-	Conditions []condition `json:"conditions"`
-}
-
-type condition struct {
-	Path string `json:"path"`
-}
-
-type jwt struct {
-	Issuer struct {
-		URL                  string   `json:"url"`
-		Audiences            []string `json:"audiences"`
-		CertificateAuthority string   `json:"certificateAuthority,omitempty"` // PEM
-	} `json:"issuer"`
-	ClaimMappings struct {
-		Username claim  `json:"username"`
-		Groups   *claim `json:"groups,omitempty"`
-	} `json:"claimMappings"`
-}
-
-type claim struct {
-	Claim  string `json:"claim"`
-	Prefix string `json:"prefix"`
-}
-
-// healthPaths are open to requests without credentials.
-var healthPaths = []string{"/livez", "/readyz", "/healthz"}
-
-// onlyHealth allows anonymous requests for the health paths only.
-func onlyHealth() anonymous {
-	a := anonymous{Enabled: true}
-	for _, p := range healthPaths {
-		a.Conditions = append(a.Conditions, condition{Path: p})
-	}
-	return a
-}
-
-// health reports whether anonymous requests for the health paths are allowed.
-func (a anonymous) health() bool {
-	return a.Enabled && (len(a.Conditions) == 0 || !slices.ContainsFunc(healthPaths, func(p string) bool {
-		return !slices.Contains(a.Conditions, condition{Path: p})
-	}))
-}
-
-func authenticationConfig(c *config.Cluster) ([]byte, error) {
-	if file := c.APIServer.AuthenticationFile; file != "" {
-		return ownAuthentication(file)
-	}
-	f := authenticationFile{APIVersion: "apiserver.config.k8s.io/v1", Kind: "AuthenticationConfiguration"}
-	if c.Kubernetes.Served().Minor() < 34 {
-		f.APIVersion = "apiserver.config.k8s.io/v1beta1" // v1 exists since 1.34
-	}
-	f.Anonymous = onlyHealth()
-	if o := c.APIServer.OIDC; o != nil {
-		j, err := issuer(*o)
-		if err != nil {
-			return nil, err
-		}
-		f.JWT = append(f.JWT, j)
-	}
-	data, err := yaml.Marshal(f)
-	if err != nil {
-		return nil, fmt.Errorf("write %s: %w", authenticationName, err)
-	}
-	return append([]byte("# Authentication other than by client certificates; made by hactl.\n"), data...), nil
-}
-
-// ownAuthentication returns the user's AuthenticationConfiguration, with our rule for anonymous
-// requests if it has none. It returns an error if the balancers could not check the API servers'
-// health.
-func ownAuthentication(file string) ([]byte, error) {
-	text, err := readText(file)
-	if err != nil {
-		return nil, fmt.Errorf("apiServer.authenticationFile: %w", err)
-	}
-	var whole map[string]any
-	var own struct {
-		Anonymous *anonymous `json:"anonymous"`
-	}
-	if err := errors.Join(yaml.UnmarshalStrict(text, &whole), yaml.Unmarshal(text, &own)); err != nil {
-		return nil, fmt.Errorf("apiServer.authenticationFile: %s: %w", file, err)
-	}
-	switch {
-	case own.Anonymous != nil && !own.Anonymous.health():
-		return nil, fmt.Errorf("apiServer.authenticationFile: %s: anonymous must be enabled for %s, which the balancers need; or leave anonymous out",
-			file, strings.Join(healthPaths, ", "))
-	case own.Anonymous != nil:
-		return text, nil
-	case whole == nil:
-		return nil, fmt.Errorf("apiServer.authenticationFile: %s is empty", file)
-	}
-	whole["anonymous"] = onlyHealth()
-	data, err := yaml.Marshal(whole)
-	if err != nil {
-		return nil, fmt.Errorf("write %s: %w", authenticationName, err)
-	}
-	return append(fmt.Appendf(nil, "# %q, with a rule for anonymous requests; made by hactl.\n", file), data...), nil
-}
-
-func issuer(o config.OIDC) (jwt, error) {
-	var j jwt
-	j.Issuer.URL = o.IssuerURL
-	j.Issuer.Audiences = []string{o.ClientID}
-	if o.CAFile != "" {
-		ca, err := readText(o.CAFile)
-		if err != nil {
-			return j, fmt.Errorf("apiServer.oidc.caFile: %w", err)
-		}
-		j.Issuer.CertificateAuthority = string(ca)
-	}
-	j.ClaimMappings.Username = claim{Claim: o.UsernameClaim, Prefix: prefix(o.UsernamePrefix)}
-	j.ClaimMappings.Username.Claim = cmp.Or(j.ClaimMappings.Username.Claim, "sub")
-	if o.GroupsClaim != "" {
-		j.ClaimMappings.Groups = &claim{Claim: o.GroupsClaim, Prefix: prefix(o.GroupsPrefix)}
-	}
-	return j, nil
-}
-
-// prefix returns the prefix for an issuer's names: "oidc:" by default, none for "-", like
-// kube-apiserver's flags.
-func prefix(p string) string {
-	switch p {
-	case "":
-		return "oidc:"
-	case "-":
-		return ""
-	default:
-		return p
-	}
+	return true, atomicfile.MkdirWrite(path, data, 0o600, 0o755)
 }
 
 // authorizers returns the effective authorizers in order, from the configuration or from the
@@ -311,4 +159,30 @@ func checkTokens(path string) error {
 func readText(path string) ([]byte, error) {
 	data, err := os.ReadFile(path)
 	return []byte(lenient.Text(data)), err
+}
+
+// AuditLog is the API server's audit log. kube-apiserver rotates it itself.
+func AuditLog(l layout.Layout) string { return filepath.Join(l.Logs(), "audit.log") }
+
+//go:embed audit-policy.yaml
+var auditPolicy []byte
+
+// egressConfig returns the EgressSelectorConfiguration that sends the API server's connections to
+// kubelets, Services and pods to the master's proxy; nil if there is none. Those to etcd, to issuers and
+// to webhooks that are named by a URL stay direct.
+func (h host) egressConfig() []byte {
+	if !h.cluster.Tunnels() {
+		return nil
+	}
+	return fmt.Appendf(nil, `# The way to Services and pods; made by hactl.
+apiVersion: apiserver.k8s.io/v1beta1
+kind: EgressSelectorConfiguration
+egressSelections:
+- name: cluster
+  connection:
+    proxyProtocol: HTTPConnect
+    transport:
+      uds:
+        udsName: %q
+`, h.EgressSocket())
 }

@@ -3,7 +3,6 @@ package kube
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -59,8 +58,8 @@ type written map[string]string
 func writtenFile(l layout.Layout) string { return filepath.Join(l.State(), layout.KubeFilesName) }
 
 func readWritten(l layout.Layout) written {
-	var w written
-	if text, err := os.ReadFile(writtenFile(l)); err != nil || json.Unmarshal(text, &w) != nil || w == nil {
+	w, _ := jsonfile.Read[written](writtenFile(l))
+	if w == nil {
 		return written{} // at worst, a file of ours is kept as somebody else's
 	}
 	return w
@@ -92,7 +91,7 @@ func (w written) write(l layout.Layout, path string, data []byte) (changed bool,
 			return false, err
 		}
 	}
-	if changed, err = writeChanged(path, data, 0o600); err != nil || w[filepath.Base(path)] == digest(data) {
+	if changed, err = writeChanged(path, data); err != nil || w[filepath.Base(path)] == digest(data) {
 		return changed, err
 	}
 	w[filepath.Base(path)] = digest(data)

@@ -2,6 +2,7 @@ package kube
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -19,7 +20,7 @@ func Singleton(l layout.Layout, c *config.Cluster, master, name string) ([]strin
 	}
 	for _, s := range c.Singletons {
 		if s.Name == name && len(s.Command) > 0 {
-			return append([]string(nil), s.Command...), nil
+			return slices.Clone(s.Command), nil
 		}
 	}
 	return nil, fmt.Errorf("command line of %s: the configuration has no singleton with that name and a command", name)

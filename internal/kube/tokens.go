@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -15,20 +14,17 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// signedBy returns the id of the key that signed a token.
-func signedBy(token string) (string, error) {
+// signedBy returns the id of the key that signed a token; empty if the token does not contain it.
+func signedBy(token string) string {
 	head, _, _ := strings.Cut(token, ".")
 	text, err := base64.RawURLEncoding.DecodeString(head)
 	var h struct {
 		Kid string `json:"kid"`
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &h)
+	if err != nil || json.Unmarshal(text, &h) != nil {
+		return ""
 	}
-	if err != nil || h.Kid == "" {
-		return "", errors.New("the token does not contain the id of its key")
-	}
-	return h.Kid, nil
+	return h.Kid
 }
 
 // OldTokens lists the Secrets, as namespace/name, with tokens signed by another key than the one
@@ -41,7 +37,7 @@ func OldTokens(ctx context.Context, client *http.Client, server, id string) ([]s
 	}
 	var old []string
 	for _, s := range secrets {
-		if by, err := signedBy(string(s.Data["token"])); err == nil && by != id {
+		if by := signedBy(string(s.Data["token"])); by != "" && by != id {
 			old = append(old, s.Namespace+"/"+s.Name)
 		}
 	}
