@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/pki"
 )
 
@@ -111,8 +112,7 @@ func remove(ctx context.Context, c client.Client, live *unstructured.Unstructure
 
 // unreachable reports whether err is about the way to Kubernetes or etcd, and says nothing about an add-on.
 func unreachable(err error) bool {
-	var network net.Error
-	return errors.As(err, &network) || errors.Is(err, context.Canceled) || apierrors.IsTooManyRequests(err) || apierrors.IsUnauthorized(err)
+	return errors.As(err, new(net.Error)) || errors.Is(err, context.Canceled) || apierrors.IsTooManyRequests(err) || apierrors.IsUnauthorized(err)
 }
 
 func kindOf(ref addons.Ref) schema.GroupKind {
@@ -168,9 +168,8 @@ func number(o *unstructured.Unstructured, path ...string) int64 {
 
 // condition reports whether the object's condition of that type is True.
 func condition(o *unstructured.Unstructured, name string) bool {
-	all, _, _ := unstructured.NestedSlice(o.Object, "status", "conditions")
-	for _, c := range all {
-		if c, ok := c.(map[string]any); ok && c["type"] == name {
+	for _, c := range stored.Items(o.Object, "status", "conditions") {
+		if c["type"] == name {
 			return c["status"] == "True"
 		}
 	}

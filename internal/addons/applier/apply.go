@@ -19,6 +19,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/kube/stored"
 )
 
 const (
@@ -166,7 +167,7 @@ func (r replacement) Error() string {
 // is the cause: then the object would be accepted as a new one. The library's own test takes every
 // invalid object for that case, and would delete the one that works.
 func (p *pass) explain(ctx context.Context, it *item, err error) error {
-	if dry := (*ssaerrors.DryRunErr)(nil); errors.As(err, &dry) {
+	if dry, is := errors.AsType[*ssaerrors.DryRunErr](err); is {
 		err = dry.Unwrap()
 	}
 	if it.live == nil || !apierrors.IsInvalid(err) {
@@ -243,10 +244,7 @@ func (p *pass) serves(crd *unstructured.Unstructured) bool {
 	if !condition(crd, "Established") {
 		return false
 	}
-	versions, _, _ := unstructured.NestedFieldNoCopy(crd.Object, "spec", "versions")
-	list, _ := versions.([]any)
-	return !slices.ContainsFunc(list, func(v any) bool {
-		version, _ := v.(map[string]any)
+	return !slices.ContainsFunc(stored.Items(crd.Object, "spec", "versions"), func(version map[string]any) bool {
 		name, _ := version["name"].(string)
 		if version["served"] != true {
 			return false

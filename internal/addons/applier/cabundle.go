@@ -1,6 +1,7 @@
 package applier
 
 import (
+	"cmp"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -29,9 +30,7 @@ func (p *pass) injectCA(it *item, items []*item) {
 	if i := slices.IndexFunc(items, func(s *item) bool { return s.Ref == secret && s.live != nil }); i >= 0 {
 		ca = text(items[i].live, "data", "ca.crt")
 	}
-	if ca == "" {
-		ca = have
-	}
+	ca = cmp.Or(ca, have)
 	it.lacksCA, it.newCA = have == "", ca != have
 	if ca != "" {
 		set(it.want.Object, ca, "spec", "caBundle")

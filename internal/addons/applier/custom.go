@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/kube/stored"
 )
 
 // firstReportTime is how long a new custom resource's controller gets to say whether it is ready. Many never do.
@@ -36,10 +37,7 @@ func (p *pass) awaitsReport(ctx context.Context, it *item, hasStatus map[schema.
 }
 
 func definesStatus(crd *unstructured.Unstructured) bool {
-	field, _, _ := unstructured.NestedFieldNoCopy(crd.Object, "spec", "versions")
-	versions, _ := field.([]any)
-	return slices.ContainsFunc(versions, func(v any) bool {
-		version, _ := v.(map[string]any)
+	return slices.ContainsFunc(stored.Items(crd.Object, "spec", "versions"), func(version map[string]any) bool {
 		_, found, _ := unstructured.NestedFieldNoCopy(version, "subresources", "status")
 		return found
 	})

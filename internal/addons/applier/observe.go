@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/internal/kube/stored"
 )
 
 // annotationReplicas is the number of replicas that the manifest asked for when it was last applied.
@@ -109,11 +110,8 @@ func (p *pass) place(o *unstructured.Unstructured) error {
 
 // read sets it.live, and returns a claimed if the object is somebody else's.
 func (p *pass) read(ctx context.Context, it *item) (err error) {
-	if it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version); err != nil {
+	if it.live, err = get(ctx, p.kube, it.Ref, it.want.GroupVersionKind().Version); err != nil || it.live == nil {
 		return err
-	}
-	if it.live == nil {
-		return nil
 	}
 	switch owner := ownerOf(it.live); {
 	case owner == p.Name || owner == "" && p.mayAdopt(it.live) && !it.bareNamespace():
@@ -180,8 +178,7 @@ func prepare(o *unstructured.Unstructured, addon string) *unstructured.Unstructu
 // dropPlaceholders removes the empty values that manifests have where a controller writes. Applying them
 // would undo its work at each pass.
 func dropPlaceholders(o *unstructured.Unstructured) {
-	dropCA := func(in any, path ...string) {
-		m, _ := in.(map[string]any)
+	dropCA := func(m map[string]any, path ...string) {
 		path = append(path, "caBundle")
 		if ca, found, _ := unstructured.NestedFieldNoCopy(m, path...); found && (ca == nil || ca == "" || ca == "Cg==") { // a newline
 			unstructured.RemoveNestedField(m, path...)
@@ -192,8 +189,7 @@ func dropPlaceholders(o *unstructured.Unstructured) {
 		dropCA(o.Object, "spec", "conversion", "webhook", "clientConfig")
 	case stageOf(ref) == webhooks:
 		dropCA(o.Object, "spec")
-		hooks, _ := o.Object["webhooks"].([]any)
-		for _, hook := range hooks {
+		for _, hook := range stored.Items(o.Object, "webhooks") {
 			dropCA(hook, "clientConfig")
 		}
 	case ref.Kind == "ClusterRole" && o.Object["aggregationRule"] != nil:

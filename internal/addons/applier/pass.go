@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -182,12 +183,9 @@ func interrupted(err error) bool {
 }
 
 func union(have, more []addons.Ref) []addons.Ref {
-	all, seen := slices.Clone(have), map[addons.Ref]bool{}
-	for _, r := range have {
-		seen[r] = true
-	}
+	all, seen := slices.Clone(have), sets.New(have...)
 	for _, r := range more {
-		if !seen[r] {
+		if !seen.Has(r) {
 			all = append(all, r)
 		}
 	}

@@ -16,6 +16,8 @@ import (
 	"k8s.io/kube-openapi/pkg/validation/spec"
 	"k8s.io/kube-openapi/pkg/validation/strfmt"
 	"k8s.io/kube-openapi/pkg/validation/validate"
+
+	"github.com/hactl/hactl/internal/kube/stored"
 )
 
 // validateAgainst returns the faults of a custom resource, in the server's words, for a CRD that the server
@@ -47,9 +49,8 @@ func validateAgainst(crd *unstructured.Unstructured, it *item) error {
 
 // schemaOf returns the schema of one version of a CRD. One that cannot be read accepts everything.
 func schemaOf(crd *unstructured.Unstructured, version string) (_ spec.Schema, served bool) {
-	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
-	for _, v := range versions {
-		if v, _ := v.(map[string]any); v["name"] == version && v["served"] == true {
+	for _, v := range stored.Items(crd.Object, "spec", "versions") {
+		if v["name"] == version && v["served"] == true {
 			var schema spec.Schema
 			raw, _, _ := unstructured.NestedFieldNoCopy(v, "schema", "openAPIV3Schema")
 			if text, err := json.Marshal(raw); err != nil || json.Unmarshal(text, &schema) != nil {
