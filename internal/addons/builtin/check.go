@@ -212,8 +212,8 @@ func invalidContainer(c corev1.Container, volumes []corev1.Volume) string {
 
 // choices counts the fields that are set in a struct of which Kubernetes allows only one.
 func choices(union any) (n int) {
-	for v, i := reflect.ValueOf(union), 0; i < v.NumField(); i++ {
-		if !v.Field(i).IsZero() {
+	for _, field := range reflect.ValueOf(union).Fields() {
+		if !field.IsZero() {
 			n++
 		}
 	}

@@ -9,17 +9,10 @@ import (
 
 	goyaml "go.yaml.in/yaml/v3"
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
-	admissionv1 "k8s.io/api/admissionregistration/v1"
-	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
-	policyv1 "k8s.io/api/policy/v1"
-	rbacv1 "k8s.io/api/rbac/v1"
-	schedulingv1 "k8s.io/api/scheduling/v1"
-	storagev1 "k8s.io/api/storage/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/strategicpatch"
+	"k8s.io/client-go/kubernetes/scheme"
 	kjson "sigs.k8s.io/json"
 	"sigs.k8s.io/yaml"
 
@@ -161,13 +154,7 @@ func checkContainers(o *unstructured.Unstructured) error {
 // typeOf returns an empty Go value for the kind of o, which tells how its lists are merged and which
 // fields it has; nil for kinds whose types hactl does not link.
 func typeOf(o *unstructured.Unstructured) runtime.Object {
-	scheme := runtime.NewScheme()
-	groups := runtime.NewSchemeBuilder(appsv1.AddToScheme, corev1.AddToScheme, networkingv1.AddToScheme, policyv1.AddToScheme, rbacv1.AddToScheme, schedulingv1.AddToScheme,
-		admissionv1.AddToScheme, storagev1.AddToScheme)
-	if err := groups.AddToScheme(scheme); err != nil {
-		return nil
-	}
-	typed, err := scheme.New(o.GroupVersionKind())
+	typed, err := scheme.Scheme.New(o.GroupVersionKind())
 	if err != nil {
 		return nil
 	}
