@@ -1,7 +1,6 @@
 package config
 
 import (
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -19,23 +18,14 @@ func TestAdditionsCanBeDisabled(t *testing.T) {
 		cases["{disable: ["+string(a)+"]}"] = []Addition{a}
 	}
 	for text, want := range cases {
-		c, err := Parse("example", []byte(example+"etcd: "+text))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := parsed(t, example+"etcd: "+text)
 		if got := c.Etcd.Disabled(); !slices.Equal(got, want) {
 			t.Errorf("%s: %v are off, want %v", text, got, want)
 		}
-		written, err := Marshal(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again, err := Parse("written", written); err != nil || !reflect.DeepEqual(again, c) {
-			t.Errorf("%s is written as %s (%v)", text, written, err)
-		}
+		out := written(t, Marshal, c)
 		// Older releases refuse fields that they do not know.
-		if want == nil && (strings.Contains(string(written), "stock") || strings.Contains(string(written), "disable")) {
-			t.Errorf("%s is written as %s", text, written)
+		if want == nil && (strings.Contains(out, "stock") || strings.Contains(out, "disable")) {
+			t.Errorf("%s is written as %s", text, out)
 		}
 	}
 }
@@ -44,9 +34,6 @@ func TestAnUnknownAdditionIsRefused(t *testing.T) {
 	for name, want := range map[string]string{
 		"stand-in": "did you mean standIn?", "repeatedWrites": "did you mean repeatWrites?", "all": "etcd.stock: true",
 	} {
-		_, err := Parse("example", []byte(example+"etcd: {disable: [detour, "+name+"]}"))
-		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "etcd.disable[1]") {
-			t.Errorf("%s: got %v, want %q", name, err, want)
-		}
+		refused(t, example+"etcd: {disable: [detour, "+name+"]}", want, "etcd.disable[1]")
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // example is the smallest valid file.
@@ -17,15 +19,38 @@ masters:
   - {name: m3, address: 10.245.1.13}
 `
 
+// parsed returns the Cluster of a valid file.
+func parsed(t *testing.T, text string) *Cluster {
+	t.Helper()
+	c, err := Parse("cluster.yaml", []byte(text))
+	if err != nil {
+		t.Fatalf("%v\n%s", err, text)
+	}
+	return c
+}
+
+// written returns c as write writes it, and checks that this is read back as c.
+func written(t *testing.T, write func(*Cluster) ([]byte, error), c *Cluster) string {
+	t.Helper()
+	text := string(must.Get(write(c))(t))
+	if back := parsed(t, text); !reflect.DeepEqual(back, c) {
+		t.Errorf("%+v\nis read back as %+v:\n%s", c, back, text)
+	}
+	return text
+}
+
+// refused checks that a file is invalid, with an error that has all the words and shows no password.
+func refused(t *testing.T, text string, words ...string) {
+	t.Helper()
+	_, err := Parse("cluster.yaml", []byte(text))
+	has := func(word string) bool { return strings.Contains(err.Error(), word) }
+	if err == nil || has("s3cret") || slices.ContainsFunc(words, func(word string) bool { return !has(word) }) {
+		t.Errorf("%s\ngot %v, want %q", text, err, words)
+	}
+}
+
 func TestTheDefaultsFileIsTheDefaults(t *testing.T) {
-	got, err := Parse("defaults.yaml", DefaultsYAML())
-	if err != nil {
-		t.Fatal(err)
-	}
-	want, err := Parse("example", []byte(example))
-	if err != nil {
-		t.Fatal(err)
-	}
+	got, want := parsed(t, string(DefaultsYAML())), parsed(t, example)
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %+v\nwant %+v", got, want)
 	}

@@ -1,13 +1,9 @@
 package config
 
 import (
-	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
-
-	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/config/layout"
 )
 
 func TestDiscoveredMastersReplaceOnlyDiscovery(t *testing.T) {
@@ -25,12 +21,7 @@ func TestDiscoveredMastersReplaceOnlyDiscovery(t *testing.T) {
 		{"", "", nil},
 	} {
 		for _, name := range []string{"a.yaml", "z.yaml"} {
-			l := layout.Layout{Root: t.TempDir()}
-			for file, text := range map[string]string{l.ConfigFile(): head + tc.main, filepath.Join(l.ConfigDropIns(), name): tc.dropIn} {
-				if err := atomicfile.MkdirWrite(file, []byte(text), 0o644, 0o755); err != nil {
-					t.Fatal(err)
-				}
-			}
+			l := install(t, head+tc.main, map[string]string{name: tc.dropIn})
 			if err := RecordDiscovered(l, found); err != nil {
 				t.Fatal(err)
 			}

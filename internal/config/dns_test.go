@@ -1,12 +1,8 @@
 package config
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 func TestDNSSettings(t *testing.T) {
-	const header = "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n"
 	for settings, want := range map[string]string{
 		`{replicas: 3, forward: [10.0.0.2, "10.0.0.3:5353", "fd00::1", "[fd00::1]:53"]}`: "",
 		`{forward: [none]}`: "",
@@ -20,9 +16,10 @@ func TestDNSSettings(t *testing.T) {
 		`{plugins: "}\nother:53 {"}`:     "addons.dns.plugins: its braces",
 		`{servers: "corp:53 {\n log\n"}`: "addons.dns.servers: its braces",
 	} {
-		_, err := Parse("c.yaml", []byte(header+"addons: {dns: "+settings+"}\n"))
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "c.yaml:5")) {
-			t.Errorf("%s: %v, want %q", settings, err, want)
+		if text := newFormat + "addons: {dns: " + settings + "}\n"; want == "" {
+			parsed(t, text)
+		} else {
+			refused(t, text, want, "cluster.yaml:5")
 		}
 	}
 }

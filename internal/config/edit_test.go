@@ -5,11 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/hactl/hactl/internal/config/layout"
 )
-
-const head = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n"
 
 func TestVersionChangesAndNothingElse(t *testing.T) {
 	const dropIn = "cluster.yaml.d/10-kubernetes.yaml"
@@ -19,19 +15,16 @@ func TestVersionChangesAndNothingElse(t *testing.T) {
 		have map[string]string
 		want string
 	}{
-		{"a block", "cluster.yaml", map[string]string{"cluster.yaml": head + "kubernetes:\n  version: v1.36.1 # ours\n  binDir: /k\n"}, head + "kubernetes:\n  version: v1.37.0 # ours\n  binDir: /k\n"},
-		{"quoted", "cluster.yaml", map[string]string{"cluster.yaml": "# größer\nkubernetes: {binDir: /k, version: \"v1.36.1\"} # é\n" + head}, "# größer\nkubernetes: {binDir: /k, version: \"v1.37.0\"} # é\n" + head},
-		{"none at all", "cluster.yaml", map[string]string{"cluster.yaml": head + "\n"}, head + "kubernetes: {version: v1.37.0}\n"},
-		{"none in a block", "cluster.yaml", map[string]string{"cluster.yaml": "kubernetes:\n    # where\n    binDir: /k\n" + head}, "kubernetes:\n    # where\n    version: v1.37.0\n    binDir: /k\n" + head},
-		{"none in a line", "cluster.yaml", map[string]string{"cluster.yaml": head + "kubernetes: {binDir: /k}\n"}, head + "kubernetes: {version: v1.37.0, binDir: /k}\n"},
-		{"a drop-in", dropIn, map[string]string{"cluster.yaml": head + "kubernetes: {version: v1.36.1}\n", dropIn: "kubernetes: {version: v1.36.2}\n", "cluster.yaml.d/20.yaml": "apiServer: {port: 7444}\n"}, "kubernetes: {version: v1.37.0}\n"},
-		{"as it is", "cluster.yaml", map[string]string{"cluster.yaml": head + "kubernetes: {version: v1.37.0}\n"}, head + "kubernetes: {version: v1.37.0}\n"},
+		{"a block", "cluster.yaml", map[string]string{"cluster.yaml": oldFormat + "kubernetes:\n  version: v1.36.1 # ours\n  binDir: /k\n"}, oldFormat + "kubernetes:\n  version: v1.37.0 # ours\n  binDir: /k\n"},
+		{"quoted", "cluster.yaml", map[string]string{"cluster.yaml": "# größer\nkubernetes: {binDir: /k, version: \"v1.36.1\"} # é\n" + oldFormat}, "# größer\nkubernetes: {binDir: /k, version: \"v1.37.0\"} # é\n" + oldFormat},
+		{"none at all", "cluster.yaml", map[string]string{"cluster.yaml": oldFormat + "\n"}, oldFormat + "kubernetes: {version: v1.37.0}\n"},
+		{"none in a block", "cluster.yaml", map[string]string{"cluster.yaml": "kubernetes:\n    # where\n    binDir: /k\n" + oldFormat}, "kubernetes:\n    # where\n    version: v1.37.0\n    binDir: /k\n" + oldFormat},
+		{"none in a line", "cluster.yaml", map[string]string{"cluster.yaml": oldFormat + "kubernetes: {binDir: /k}\n"}, oldFormat + "kubernetes: {version: v1.37.0, binDir: /k}\n"},
+		{"a drop-in", dropIn, map[string]string{"cluster.yaml": oldFormat + "kubernetes: {version: v1.36.1}\n", dropIn: "kubernetes: {version: v1.36.2}\n", "cluster.yaml.d/20.yaml": "apiServer: {port: 7444}\n"}, "kubernetes: {version: v1.37.0}\n"},
+		{"as it is", "cluster.yaml", map[string]string{"cluster.yaml": oldFormat + "kubernetes: {version: v1.37.0}\n"}, oldFormat + "kubernetes: {version: v1.37.0}\n"},
 	} {
-		l := layout.Layout{Root: t.TempDir()}
+		l := install(t, "", nil)
 		dir := filepath.Dir(l.ConfigFile())
-		if err := os.MkdirAll(l.ConfigDropIns(), 0o755); err != nil {
-			t.Fatal(err)
-		}
 		for name, text := range c.have {
 			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o640); err != nil {
 				t.Fatal(err)
@@ -57,16 +50,10 @@ func TestVersionChangesAndNothingElse(t *testing.T) {
 
 func TestVersionThatCannotBeWrittenChangesNothing(t *testing.T) {
 	for _, text := range []string{
-		head + "kubernetes: {}\n", head + "kubernetes:\n", head + "kubernetes: {version: }\n",
+		oldFormat + "kubernetes: {}\n", oldFormat + "kubernetes:\n", oldFormat + "kubernetes: {version: }\n",
 		"{apiVersion: hactl/v1alpha1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.1}]}\n",
 	} {
-		l := layout.Layout{Root: t.TempDir()}
-		if err := os.MkdirAll(l.ConfigDropIns(), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(l.ConfigFile(), []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		l := install(t, text, nil)
 		same := filepath.Join(l.Root, "same")
 		if err := os.Link(l.ConfigFile(), same); err != nil {
 			t.Fatal(err)

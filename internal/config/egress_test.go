@@ -6,9 +6,6 @@ import (
 )
 
 func TestEgress(t *testing.T) {
-	parse := func(version, more string) (*Cluster, error) {
-		return Parse("cluster.yaml", []byte("apiVersion: "+version+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n"+more))
-	}
 	const theirs = "extraArgs: {" + EgressFlag + ": /etc/egress.yaml}"
 	for _, c := range []struct {
 		version, more string
@@ -21,13 +18,9 @@ func TestEgress(t *testing.T) {
 		{V1, "mastersAsNodes: none\napiServer: {egress: {mode: direct}}", false},
 		{V1, "mastersAsNodes: none\napiServer: {" + theirs + "}", false},
 	} {
-		cluster, err := parse(c.version, c.more)
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, err := Marshal(cluster)
-		if err != nil || cluster.Tunnels() != c.tunnels || strings.Contains(string(text), " egress:") != strings.Contains(c.more, "egress: ") {
-			t.Errorf("%s, %q: tunnels %v, %v:\n%s", c.version, c.more, cluster.Tunnels(), err, text)
+		cluster := parsed(t, "apiVersion: "+c.version+"\n"+oneMaster+c.more)
+		if text := written(t, Marshal, cluster); cluster.Tunnels() != c.tunnels || strings.Contains(text, " egress:") != strings.Contains(c.more, "egress: ") {
+			t.Errorf("%s, %q: tunnels %v:\n%s", c.version, c.more, cluster.Tunnels(), text)
 		}
 	}
 	for text, want := range map[string]string{
@@ -38,8 +31,6 @@ func TestEgress(t *testing.T) {
 		"egress: {extraRanges: [0.0.0.0/0]}":      "loopback or link-local",
 		"egress: {extraRanges: [169.254.1.0/24]}": "loopback or link-local",
 	} {
-		if _, err := parse(V1, "apiServer: {"+text+"}"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", text, err, want)
-		}
+		refused(t, newFormat+"apiServer: {"+text+"}", want)
 	}
 }

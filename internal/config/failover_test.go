@@ -21,16 +21,14 @@ func TestNodeFailover(t *testing.T) {
 		{V1, "fenceHook: [/bin/off]", "only runs with nodeFailover: fence", 0},
 		{V1, "nodeFailover: fence\nfenceHook: [off.sh]", "absolute path", 0},
 	} {
-		c, err := Parse("cluster.yaml", []byte("apiVersion: "+tc.format+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n"+tc.fields))
-		if tc.fault != "" || err != nil {
-			if err == nil || tc.fault == "" || !strings.Contains(err.Error(), tc.fault) {
-				t.Errorf("%q: %v, want %q", tc.fields, err, tc.fault)
-			}
+		text := "apiVersion: " + tc.format + "\n" + oneMaster + tc.fields
+		if tc.fault != "" {
+			refused(t, text, tc.fault)
 			continue
 		}
-		out, err := Marshal(c)
-		if err != nil || c.Failover() != tc.level || strings.Contains(string(out), "nodeFailover") != (tc.fields != "") {
-			t.Errorf("%s with %q has level %v, and is written as (%v)\n%s", tc.format, tc.fields, c.Failover(), err, out)
+		c := parsed(t, text)
+		if out := written(t, Marshal, c); c.Failover() != tc.level || strings.Contains(out, "nodeFailover") != (tc.fields != "") {
+			t.Errorf("%s with %q has level %v, and is written as\n%s", tc.format, tc.fields, c.Failover(), out)
 		}
 	}
 }

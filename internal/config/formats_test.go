@@ -65,31 +65,17 @@ func TestTheDefaultsOfEachFormat(t *testing.T) {
 			if on := strings.Join(c.Addons.Enabled(), " "); c.MastersAsNodes != tc.masters || on != tc.addons || len(c.Warnings()) > 0 {
 				t.Errorf("masters %s, add-ons %q, warnings %v", c.MastersAsNodes, on, c.Warnings())
 			}
-			for _, write := range []func(*Cluster) ([]byte, error){Marshal, Brief} {
-				text, err := write(c)
-				if err != nil {
-					t.Fatal(err)
-				}
-				if back, err := Parse("written", text); err != nil || !reflect.DeepEqual(back, c) {
-					t.Errorf("read back as %+v, %v:\n%s", back, err, text)
-				}
-			}
+			written(t, Marshal, c)
+			written(t, Brief, c)
 		})
 	}
 }
 
 // Masters compare this text, and older releases read it.
 func TestAnOldFileMarshalsWithoutNewFields(t *testing.T) {
-	c, err := merged(t, oldFormat+"mastersAsNodes: none\naddons: {dns: {enabled: false, patches: []}}\nkubernetes: {clusterDomain: cluster.local}")
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := written(t, Marshal, parsed(t, oldFormat+"mastersAsNodes: none\naddons: {dns: {enabled: false, patches: []}}\nkubernetes: {clusterDomain: cluster.local}"))
 	for _, field := range []string{"workers", "mastersAsNodes", "addons", "images", "clusterDomain", "secondAddress"} {
-		if strings.Contains(string(text), field) {
+		if strings.Contains(text, field) {
 			t.Errorf("%s is in\n%s", field, text)
 		}
 	}

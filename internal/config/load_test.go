@@ -71,10 +71,7 @@ etcd: {heartbeat: 50ms, backup: {keep: 7, to: ["dir:///a", "dir:///b"]}}
 }
 
 func TestDefaultsOfListElements(t *testing.T) {
-	c, err := Parse("f", []byte(example+"singletons: [{name: kube-scheduler}, {name: x, command: [/x], ttl: 5s}]\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, example+"singletons: [{name: kube-scheduler}, {name: x, command: [/x], ttl: 5s}]\n")
 	if c.Singletons[0].TTL != 3*time.Second || c.Singletons[1].TTL != 5*time.Second {
 		t.Errorf("%+v", c.Singletons)
 	}
@@ -291,13 +288,7 @@ func TestExamplesLoad(t *testing.T) {
 				t.Errorf("%s:\n%v", f, err)
 				continue
 			}
-			data, err := Marshal(c)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if again, err := Parse(f, data); err != nil || !reflect.DeepEqual(again, c) {
-				t.Errorf("%s does not survive marshalling: %v", f, err)
-			}
+			written(t, Marshal, c)
 		}
 	}
 	t.Logf("%d files", seen)
@@ -336,10 +327,7 @@ func FuzzParse(f *testing.F) {
 
 // The hint validates the files that were read, not those of the real machine.
 func TestTheHintNamesWhatWasRead(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), []byte("frob: 1\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	l := install(t, "frob: 1\n", nil)
 	_, underRoot := Load(l)
 	_, byName := LoadFiles(l.ConfigFile())
 	for args, err := range map[string]error{"--root " + l.Root: underRoot, l.ConfigFile(): byName} {

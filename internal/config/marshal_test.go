@@ -1,7 +1,6 @@
 package config
 
 import (
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -10,10 +9,7 @@ import (
 // full is a Cluster with a value in every optional field.
 func full(t *testing.T) *Cluster {
 	t.Helper()
-	c, err := Parse("example", []byte(example))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, example)
 	c.Name = "123" // must be quoted to remain a string
 	c.FrontDoor = FrontDoor{Host: "10.245.1.100", Port: 443, SANs: []string{"true", "10.0.0.1"}, Virtual: true}
 	c.APIServer.AuthorizationModes = []string{"Node", "ABAC"}
@@ -36,20 +32,9 @@ func full(t *testing.T) *Cluster {
 func TestMarshalRoundTrips(t *testing.T) {
 	for name, c := range map[string]*Cluster{"full": full(t), "discovery": discovered(t)} {
 		t.Run(name, func(t *testing.T) {
-			data, err := Marshal(c)
-			if err != nil {
-				t.Fatal(err)
-			}
-			got, err := Parse("marshalled", data)
-			if err != nil {
-				t.Fatalf("%v\n%s", err, data)
-			}
-			if !reflect.DeepEqual(got, c) {
-				t.Errorf("got  %+v\nwant %+v\n%s", got, c, data)
-			}
-			again, err := Marshal(got)
-			if err != nil || string(again) != string(data) {
-				t.Errorf("a second time it differs: %v\n%s", err, again)
+			text := written(t, Marshal, c)
+			if again := written(t, Marshal, parsed(t, text)); again != text {
+				t.Errorf("a second time it differs:\n%s", again)
 			}
 		})
 	}
@@ -64,12 +49,9 @@ func discovered(t *testing.T) *Cluster {
 }
 
 func TestMarshalKeepsTheNotation(t *testing.T) {
-	data, err := Marshal(full(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := written(t, Marshal, full(t))
 	for _, want := range []string{"quota: 512Mi", "heartbeat: 100ms", "every: 36h", "ttl: 1m30s", `name: "123"`, "address: 10.245.1.11", `v: "2"`} {
-		if !strings.Contains(string(data), want) {
+		if !strings.Contains(data, want) {
 			t.Errorf("no %q in:\n%s", want, data)
 		}
 	}

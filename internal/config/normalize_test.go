@@ -8,15 +8,6 @@ import (
 	"testing"
 )
 
-func withFields(t *testing.T, text string) *Cluster {
-	t.Helper()
-	c, err := Parse("cluster.yaml", []byte(justM1+text))
-	if err != nil {
-		t.Fatalf("%s: %v", text, err)
-	}
-	return c
-}
-
 const (
 	backupField    = "etcd: {backup: {%s}}"
 	exceptionField = "proxy: {url: 'http://p:1', noProxy: %s}"
@@ -34,7 +25,7 @@ func TestWhatCanOnlyMeanOneThingIsRead(t *testing.T) {
 		{asnField, "64976.140", "4258267276"},
 		{asnField, "AS64512", "64512"},
 	} {
-		if got := withFields(t, fmt.Sprintf(c[0], c[1])); !reflect.DeepEqual(got, withFields(t, fmt.Sprintf(c[0], c[2]))) || got.Unusable() != nil {
+		if got := parsed(t, justM1+fmt.Sprintf(c[0], c[1])); !reflect.DeepEqual(got, parsed(t, justM1+fmt.Sprintf(c[0], c[2]))) || got.Unusable() != nil {
 			t.Errorf("%s is not read as %s: %v", c[1], c[2], got.Unusable())
 		}
 	}
@@ -48,7 +39,7 @@ func TestAValidExceptionBypassesTheProxy(t *testing.T) {
 		"192.168.*.*": "192.168.7.1", "[fd00::5]": "[fd00::5]", "[fd00::5]:5000": "[fd00::5]:5000", "https://r.test:5000/": "r.test:5000",
 		"my_host": "my_host", "Corp.test.": "a.corp.test", "*.corp.test": "a.corp.test", "a.test|b.test": "b.test", "172.16.0.5/12": "172.17.0.1",
 	} {
-		c := withFields(t, fmt.Sprintf(exceptionField, "['"+entry+"']"))
+		c := parsed(t, justM1+fmt.Sprintf(exceptionField, "['"+entry+"']"))
 		for host, direct := range map[string]bool{server: true, "192.169.0.1": false} {
 			if via, err := c.ProxyConfig().For(httptest.NewRequest("GET", "https://"+host, nil)); err != nil || (via == nil) != direct || c.Unusable() != nil {
 				t.Errorf("with %s, %s is reached through %v: %v, %v", entry, host, via, err, c.Unusable())
@@ -80,7 +71,7 @@ func TestAddressesThatCannotWorkLoadButAreRefused(t *testing.T) {
 		{exceptionField, "['*.168.1.1']", "10.0.0.0/8"},
 		{"images: {mirror: %s}", "a.test/local/v2/", "leave /v2 out"},
 	} {
-		faults := withFields(t, fmt.Sprintf(c[0], c[1])).Unusable()
+		faults := parsed(t, justM1+fmt.Sprintf(c[0], c[1])).Unusable()
 		if said := fmt.Sprint(faults); len(faults) != 1 || !strings.Contains(said, c[2]) || strings.Contains(said, "s3cret") {
 			t.Errorf("%s: %s, want %s", c[1], said, c[2])
 		}
@@ -92,7 +83,7 @@ func TestDestinations(t *testing.T) {
 		"s3://tenant:backups/prod": {"tenant:backups", "prod"}, "S3://Old_Name//a%20b/": {"Old_Name", "a b"},
 		"s3://backups.example.com": {"backups.example.com", ""}, "dir:/mnt/a@b/": {"", "/mnt/a@b"},
 	} {
-		faults := withFields(t, fmt.Sprintf(backupField, "to: ['"+text+"']")).Unusable()
+		faults := parsed(t, justM1+fmt.Sprintf(backupField, "to: ['"+text+"']")).Unusable()
 		if got, err := ParseDestination(text); got != want || err != nil || faults != nil {
 			t.Errorf("%s: %+v, %v, %v", text, got, err, faults)
 		}
@@ -107,8 +98,6 @@ func TestARefusalNamesTheForm(t *testing.T) {
 		"```": "a Markdown fence",
 		"sops: {mac: 'ENC[AES256_GCM,data:AA==]'}": "SOPS has encrypted",
 	} {
-		if _, err := Parse("cluster.yaml", []byte(justM1+text)); !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("%s: %v, want %s", text, err, want)
-		}
+		refused(t, justM1+text, want)
 	}
 }

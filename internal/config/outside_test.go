@@ -3,19 +3,17 @@ package config
 import (
 	"math/rand/v2"
 	"net/netip"
-	"reflect"
 	"slices"
-	"strings"
 	"testing"
 )
 
-func withAddons(addons, more string) (*Cluster, error) {
-	return Parse("cluster.yaml", []byte(`apiVersion: hactl/v1
+func withAddons(addons, more string) string {
+	return `apiVersion: hactl/v1
 kind: Cluster
 name: prod
 masters: [{name: m1, address: 10.0.0.11}]
 workers: [{name: w1, address: 10.0.0.21}]
-addons: {`+addons+"}\n"+more))
+addons: {` + addons + "}\n" + more
 }
 
 func TestAddressesTurnTheLoadBalancerOn(t *testing.T) {
@@ -25,14 +23,9 @@ func TestAddressesTurnTheLoadBalancerOn(t *testing.T) {
 		"loadBalancer: {enabled: true, addresses: [10.0.0.50, 10.0.1.0/28, 10.0.0.12 - 10.0.0.20]}": true,
 		"loadBalancer: {enabled: false, addresses: [10.0.0.50]}":                                    false,
 	} {
-		c, err := withAddons(addons, "")
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, _ := Marshal(c)
-		again, err := Parse("again", text)
-		if err != nil || !reflect.DeepEqual(again.Addons, c.Addons) || slices.Contains(c.Addons.Enabled(), AddonLoadBalancer) != on {
-			t.Errorf("%s: enabled are %v, and it reads back with %v:\n%s", addons, c.Addons.Enabled(), err, text)
+		c := parsed(t, withAddons(addons, ""))
+		if text := written(t, Marshal, c); slices.Contains(c.Addons.Enabled(), AddonLoadBalancer) != on {
+			t.Errorf("%s: enabled are %v:\n%s", addons, c.Addons.Enabled(), text)
 		}
 	}
 }
@@ -68,13 +61,10 @@ func TestFaultsOfStorageLoadBalancerAndIngress(t *testing.T) {
 		{"storage: {path: /srv/..}", "", "absolute path"},
 		{"storage: {path: /var/lib/kubelet/volumes}", "", "may empty"},
 	} {
-		if _, err := withAddons(c.addons, c.more); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s %s: %v, want %q", c.addons, c.more, err, c.want)
-		}
+		refused(t, withAddons(c.addons, c.more), c.want)
 	}
-	if _, err := withAddons("ingress: {enabled: true}, "+addresses("10.0.0.50"), "frontDoor: {port: 443}"); err != nil {
-		t.Errorf("an ingress with an address takes no port: %v", err)
-	}
+	// An ingress with an address takes no port.
+	parsed(t, withAddons("ingress: {enabled: true}, "+addresses("10.0.0.50"), "frontDoor: {port: 443}"))
 }
 
 func TestRangesAgreeWithPrefixes(t *testing.T) {

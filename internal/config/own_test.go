@@ -18,10 +18,7 @@ func TestOwnAddonsKeepTheirOrderAndStayAtTheDesk(t *testing.T) {
 	if !reflect.DeepEqual(c.Addons.Own, want) {
 		t.Errorf("got %+v", c.Addons.Own)
 	}
-	bare, err := merged(t, newFormat+"addons: {dns: {replicas: 3}}")
-	if err != nil {
-		t.Fatal(err)
-	}
+	bare := parsed(t, newFormat+"addons: {dns: {replicas: 3}}")
 	for _, write := range []func(*Cluster) ([]byte, error){Marshal, BriefWithVersion} {
 		with, err := write(c)
 		if without, _ := write(bare); err != nil || !bytes.Equal(with, without) {
@@ -58,9 +55,7 @@ func TestMistakesAmongAddons(t *testing.T) {
 		strings.Repeat("a", 54) + ": {helm: a}":  "at most 53",
 		"db: {chart: a}\n  db: {files: [twice]}": "given twice",
 	} {
-		if _, err := merged(t, newFormat+"addons:\n  "+entry+"\n"); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v; want %s", entry, err, want)
-		}
+		refused(t, newFormat+"addons:\n  "+entry+"\n", want)
 	}
 }
 

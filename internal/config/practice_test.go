@@ -8,10 +8,7 @@ import (
 
 func TestAPracticeCopyWatchesAndFencesNoNode(t *testing.T) {
 	for _, fields := range []string{"", "nodeFailover: evict", "nodeFailover: fence, fenceHook: [/bin/power-off]"} {
-		original, err := Parse("cluster.yaml", []byte(`{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], `+fields+`}`))
-		if err != nil {
-			t.Fatal(err)
-		}
+		original := parsed(t, `{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], `+fields+`}`)
 		text, err := BriefWithVersion(original.ForPractice())
 		if err != nil {
 			t.Fatal(err)
@@ -23,11 +20,8 @@ func TestAPracticeCopyWatchesAndFencesNoNode(t *testing.T) {
 }
 
 func TestAPracticeCopyWhoseFileAsksForFencingFencesNoNode(t *testing.T) {
-	c, err := Parse("cluster.yaml", []byte(`{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}],
-		frontDoor: {sans: [`+practiceName+`]}, nodeFailover: fence, fenceHook: [/bin/power-off]}`))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, `{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}],
+		frontDoor: {sans: [`+practiceName+`]}, nodeFailover: fence, fenceHook: [/bin/power-off]}`)
 	if got := c.Failover(); got != FailoverOff {
 		t.Errorf("its nodeFailover is %s", got)
 	}
@@ -35,7 +29,7 @@ func TestAPracticeCopyWhoseFileAsksForFencingFencesNoNode(t *testing.T) {
 
 func TestAPracticeCopyKnowsNothingOutsideItsMasters(t *testing.T) {
 	for _, version := range []string{V1, V1Alpha1} {
-		original, err := Parse("cluster.yaml", []byte(`{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
+		original := parsed(t, `{apiVersion: `+version+`, kind: Cluster, name: prod, mastersAsNodes: tainted, supervisor: kubelet,
 masters: [{name: m1, address: 10.0.0.11}], workers: [{name: outside, address: 10.9.9.1}],
 frontDoor: {host: outside.example.com, vip: 10.9.9.2, vipHooks: {take: [/bin/outside]}, sans: [outside.example.org]},
 apiServer: {extraArgs: {event-ttl: 2h, etcd-servers: "https://outside:2379", etcd-servers-overrides: "/events#https://outside:2379",
@@ -43,19 +37,13 @@ apiServer: {extraArgs: {event-ttl: 2h, etcd-servers: "https://outside:2379", etc
 singletons: [{name: kube-scheduler, extraArgs: {master: "https://outside:6443"}},
   {name: kube-controller-manager, extraArgs: {kubeconfig: /etc/outside.conf}}, {name: outside, command: [/bin/outside]}],
 addons: {logging: {enabled: true, elasticsearch: {url: "https://outside"}}, monitoring: {enabled: true, alertmanagers: ["outside:9093"]}},
-etcd: {backup: {to: ["s3://outside/prod", "dir:///mnt/outside"], s3: {endpoint: "https://outside"}}}}`))
-		if err != nil {
-			t.Fatal(err)
-		}
+etcd: {backup: {to: ["s3://outside/prod", "dir:///mnt/outside"], s3: {endpoint: "https://outside"}}}}`)
 		before, _ := Marshal(original)
 		text, err := BriefWithVersion(original.ForPractice())
 		if err != nil {
 			t.Fatal(err)
 		}
-		read, err := Parse("cluster.yaml", text)
-		if err != nil {
-			t.Fatalf("%v\n%s", err, text)
-		}
+		read := parsed(t, string(text))
 		if s := string(text); strings.Contains(s, "outside") || strings.Contains(s, "10.9.9.") || !strings.Contains(s, "event-ttl") || read.MastersAreNodes() {
 			t.Errorf("the copy's file:\n%s", s)
 		}

@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
 	"strings"
 	"testing"
 )
@@ -10,13 +9,10 @@ import (
 const justM1 = "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.11}]\n"
 
 func TestTheProxysExceptionsAreFilledIn(t *testing.T) {
-	c, err := Parse("cluster.yaml", []byte(justM1+`workers: [{name: w1, address: 192.0.2.21}]
+	c := parsed(t, justM1+`workers: [{name: w1, address: 192.0.2.21}]
 frontDoor: {host: api.example.org, vip: 192.0.2.10}
 kubernetes: {clusterDomain: prod.test}
-proxy: {url: "http://proxy:3128/", noProxy: ["*.example.com", 172.16.0.0/12, 192.0.2.11, "registry:5000"], credentialsFile: login}`))
-	if err != nil {
-		t.Fatal(err)
-	}
+proxy: {url: "http://proxy:3128/", noProxy: ["*.example.com", 172.16.0.0/12, 192.0.2.11, "registry:5000"], credentialsFile: login}`)
 	const want = "{http://proxy:3128 [.example.com .prod.test .svc 10.244.0.0/16 10.96.0.0/16 127.0.0.1 172.16.0.0/12 " +
 		"192.0.2.10 192.0.2.11 192.0.2.21 ::1 api.example.org localhost registry:5000] /etc/hactl/login}"
 	if got := fmt.Sprint(c.ProxyConfig()); got != want {
@@ -35,19 +31,12 @@ func TestTheSourcesOfImages(t *testing.T) {
 		{mirrors + ", noFallback: true", "quay.io", "[https://c.test] false"},
 		{mirrors + ", noFallback: true", "own.test", "[] true"},
 	} {
-		c, err := Parse("cluster.yaml", []byte(justM1+"images: {"+want[0]+"}"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := parsed(t, justM1+"images: {"+want[0]+"}")
 		if list, itself, err := c.Images.Sources(want[1]); err != nil || fmt.Sprint(list, itself) != want[2] {
 			t.Errorf("%q: %v, %v, %v", want, list, itself, err)
 		}
-		text, err := BriefWithVersion(c)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again, err := Parse("written", text); err != nil || !reflect.DeepEqual(again.Images, c.Images) || strings.Contains(string(text), "proxy:") {
-			t.Errorf("%v:\n%s", err, text)
+		if text := written(t, BriefWithVersion, c); strings.Contains(text, "proxy:") {
+			t.Errorf("it is written as\n%s", text)
 		}
 	}
 }
@@ -77,8 +66,6 @@ func TestWrongProxiesAndMirrors(t *testing.T) {
 		"images: {mirrors: {'..': [a.test]}}":                             "name of an image",
 		"images: {mirrors: {index.docker.io: [a.test]}}":                  "is docker.io",
 	} {
-		if _, err := Parse("cluster.yaml", []byte(justM1+text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "s3cret") {
-			t.Errorf("%s: %v, want %q", text, err, want)
-		}
+		refused(t, justM1+text, want)
 	}
 }

@@ -16,10 +16,7 @@ workers: [{name: w1, address: 10.0.0.21, ssh: {port: 2200}}]
 `
 
 func TestAMachinesLoginCompletesTheClusters(t *testing.T) {
-	c, err := Parse("cluster.yaml", []byte(withLogins))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, withLogins)
 	want := []Machine{
 		{Name: "m1", Address: "10.0.0.11", Master: true, SSH: SSH{Host: "first", User: "root", Jump: "me@bastion:2222", SudoPassword: PasswordPerRole}},
 		{Name: "w1", Address: "10.0.0.21", SSH: SSH{Host: "10.0.0.21", User: "admin", Port: 2200, Jump: "me@bastion:2222", SudoPassword: PasswordPerRole}},

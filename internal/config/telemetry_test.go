@@ -1,12 +1,8 @@
 package config
 
-import (
-	"strings"
-	"testing"
-)
+import "testing"
 
 func TestLoggingAndMonitoringSettings(t *testing.T) {
-	const header = "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n"
 	for settings, want := range map[string]string{
 		`logging: {storage: {class: fast.ssd, node: w1, size: 50Gi, retention: 720h}}`:                                 "",
 		`logging: {elasticsearch: {url: "https://[fd00::1]:9200/es", index: prod, credentialsSecret: a, caSecret: b}}`: "",
@@ -19,14 +15,15 @@ func TestLoggingAndMonitoringSettings(t *testing.T) {
 		`logging: {elasticsearch: {index: logs}}`:                          "elasticsearch.url",
 		`logging: {elasticsearch: {url: "es:9200"}}`:                       "elasticsearch.url",
 		`logging: {elasticsearch: {url: "https://es/${env:HOME}"}}`:        "elasticsearch.url",
-		`logging: {elasticsearch: {url: "https://me:hunter2@es"}}`:         "credentialsSecret",
+		`logging: {elasticsearch: {url: "https://me:s3cret@es"}}`:          "credentialsSecret",
 		`logging: {elasticsearch: {url: "http://es", caSecret: ca}}`:       "needs an https URL",
 		`logging: {elasticsearch: {url: "http://es", index: "%{x}"}}`:      "elasticsearch.index",
 		`logging: {elasticsearch: {url: "http://es"}, storage: {node: a}}`: "has no effect",
 	} {
-		_, err := Parse("c.yaml", []byte(header+"addons: {"+settings+"}\n"))
-		if want == "" && err != nil || want != "" && (err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2")) {
-			t.Errorf("%s: %v, want %q", settings, err, want)
+		if text := newFormat + "addons: {" + settings + "}\n"; want == "" {
+			parsed(t, text)
+		} else {
+			refused(t, text, want)
 		}
 	}
 }

@@ -37,10 +37,7 @@ func TestUnusable(t *testing.T) {
 		"etcd: {backup: {recipients: [age1" + strings.Repeat("q", 58) + "]}}":            "checksum",
 		"etcd: {backup: {recipients: [" + key.Recipient().String() + "]}}":               "",
 	} {
-		c, err := Parse("f", []byte(twoMasters+text))
-		if err != nil {
-			t.Fatalf("%s: %v", text, err)
-		}
+		c := parsed(t, twoMasters+text)
 		if got := c.Unusable(); (len(got) == 0) != (want == "") || len(got) > 0 && !strings.Contains(got[0].Error(), want) {
 			t.Errorf("%s: %v, want %q", text, got, want)
 		}
@@ -48,10 +45,7 @@ func TestUnusable(t *testing.T) {
 }
 
 func TestDurationsInDays(t *testing.T) {
-	c, err := Parse("f", []byte(twoMasters+"etcd: {backup: {every: 1d, rehearse: 1w}}"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, twoMasters+"etcd: {backup: {every: 1d, rehearse: 1w}}")
 	if every, err := c.Etcd.Backup.TestRestoreEvery(); err != nil || every != 7*24*time.Hour || c.Etcd.Backup.Every != 24*time.Hour {
 		t.Errorf("%+v: %v, %v", c.Etcd.Backup, every, err)
 	}

@@ -235,10 +235,7 @@ func TestEachFault(t *testing.T) {
 	}
 	for _, cs := range cases {
 		t.Run(cs.path+"="+cs.value, func(t *testing.T) {
-			c, err := Parse("example", []byte(example))
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := parsed(t, example)
 			cs.harm(c)
 			faults := FieldErrors(c.Validate())
 			if len(faults) != 1 || faults[0].Path != cs.path || faults[0].Value != cs.value || !strings.Contains(faults[0].Err.Error(), cs.want) {
@@ -343,10 +340,7 @@ func TestWhatIsAllowed(t *testing.T) {
 		},
 		"front door by name": func(c *Cluster) { c.FrontDoor = FrontDoor{Host: "k8s.example.com", Port: 443} },
 	} {
-		c, err := Parse("example", []byte(example))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := parsed(t, example)
 		change(c)
 		if err := c.Validate(); err != nil {
 			t.Errorf("%s: %v", name, err)
@@ -373,10 +367,7 @@ func TestCheckMasterCount(t *testing.T) {
 
 // Spares are masters that do not count for the quorum.
 func TestSpares(t *testing.T) {
-	c, err := Parse("f", []byte(example+"  - {name: m4, address: 10.245.1.14, spare: yes}\netcd: {replaceAfter: 1h}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, example+"  - {name: m4, address: 10.245.1.14, spare: yes}\netcd: {replaceAfter: 1h}\n")
 	if c.Seats() != 3 || !c.HasSpares() || c.CheckMasterCount() != nil || len(c.Warnings()) > 0 {
 		t.Errorf("three masters and a spare: %d seats, %v, %v", c.Seats(), c.CheckMasterCount(), c.Warnings())
 	}
@@ -385,23 +376,15 @@ func TestSpares(t *testing.T) {
 		t.Errorf("a short time: %v", w)
 	}
 	for value, want := range map[string]string{"maybe": "must be true or false, not a text", "[]": "must be true or false, not a list", "2": "must be true or false"} {
-		_, err := Parse("f", []byte(example+"  - {name: m4, address: 10.245.1.14, spare: "+value+"}\n"))
-		if err == nil || !strings.Contains(err.Error(), "masters[3].spare: ") || !strings.Contains(err.Error(), want) {
-			t.Errorf("spare: %s: %v", value, err)
-		}
+		refused(t, example+"  - {name: m4, address: 10.245.1.14, spare: "+value+"}\n", "masters[3].spare: ", want)
 	}
 }
 
 // The text of a configuration without spares must not change, because masters with different
 // versions compare it.
 func TestWhatIsNotGivenIsNotInTheText(t *testing.T) {
-	c, err := Parse("example", []byte(example))
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := Marshal(c)
-	if err != nil || strings.Contains(string(text), "spare") || strings.Contains(string(text), "replaceAfter") {
-		t.Errorf("%v:\n%s", err, text)
+	if text := written(t, Marshal, parsed(t, example)); strings.Contains(text, "spare") || strings.Contains(text, "replaceAfter") {
+		t.Error(text)
 	}
 }
 
@@ -435,10 +418,7 @@ func TestWarnings(t *testing.T) {
 		"etcd.backup.to":             func(c *Cluster) { c.Etcd.Backup.To = nil },
 		"etcd.replaceAfter":          func(c *Cluster) { c.Etcd.ReplaceAfter = time.Hour }, // and nobody is a spare
 	} {
-		c, err := Parse("example", []byte(example))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := parsed(t, example)
 		change(c)
 		if err := c.Validate(); err != nil {
 			t.Errorf("%s, which is allowed: %v", path, err)
@@ -452,10 +432,7 @@ func TestWarnings(t *testing.T) {
 // A running cluster may live with such a control-plane endpoint, so its programs still start.
 func TestAFrontDoorAmongPodsOrServicesIsMisplaced(t *testing.T) {
 	for host, want := range map[string]int{"": 0, "k8s.example.com": 0, "10.245.1.10": 0, "10.244.3.3": 1, "10.96.0.1": 1} {
-		c, err := Parse("example", []byte(example))
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := parsed(t, example)
 		c.FrontDoor.Host = host
 		if err := c.Validate(); err != nil {
 			t.Errorf("%q: %v", host, err)
@@ -478,10 +455,7 @@ func TestAddresses(t *testing.T) {
 			t.Errorf("%s: %s, %s", c.address, m.MetricsAddress(), m.EtcdClientURL())
 		}
 	}
-	c, err := Parse("example", []byte(example))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := parsed(t, example)
 	m, ok := c.MasterByName("m2")
 	if _, none := c.MasterByName("m9"); !ok || none {
 		t.Error("MasterByName")

@@ -6,9 +6,7 @@ import (
 	"testing"
 )
 
-func withFrontDoor(text string) (*Cluster, error) {
-	return Parse("cluster.yaml", []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\nfrontDoor: "+text+"\n"))
-}
+const withFrontDoor = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\nfrontDoor: "
 
 func TestVIP(t *testing.T) {
 	for text, want := range map[string][]string{ // the endpoint, the balancers' addresses, the certificate's names
@@ -17,16 +15,13 @@ func TestVIP(t *testing.T) {
 		`{vip: "FD00:0::10, 10.0.0.10", sans: [10.0.0.10]}`:                  {"[fd00::10]:6443", "[fd00::10]:6443 10.0.0.10:6443", "10.0.0.10 fd00::10"},
 		`{vip: 10.0.0.10, host: k8s.example.com, vipHooks: {take: [/take]}}`: {"k8s.example.com:6443", "10.0.0.10:6443", "k8s.example.com 10.0.0.10"},
 	} {
-		c, err := withFrontDoor(text)
-		if err != nil {
-			t.Fatalf("%s: %v", text, err)
-		}
+		c := parsed(t, withFrontDoor+text)
 		got := []string{c.EndpointAddress(c.Masters[0]), strings.Join(c.VirtualAddresses(), " "), strings.Join(c.FrontDoor.Names(), " ")}
 		if !slices.Equal(got, want) {
 			t.Errorf("%s: got %q, want %q", text, got, want)
 		}
-		if file, err := Marshal(c); err != nil || strings.Contains(string(file), "vip") != strings.Contains(text, "vip") {
-			t.Errorf("%s is marshalled as %s, %v", text, file, err)
+		if file := written(t, Marshal, c); strings.Contains(file, "vip") != strings.Contains(text, "vip") {
+			t.Errorf("%s is marshalled as %s", text, file)
 		}
 	}
 }
@@ -52,8 +47,6 @@ func TestFaultsOfTheVIP(t *testing.T) {
 
 		"{vip: 10.0.0.10}\nsingletons: [{name: vip, command: [/x]}]": "choose another",
 	} {
-		if _, err := withFrontDoor(text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: got %v, want %q", text, err, want)
-		}
+		refused(t, withFrontDoor+text, want)
 	}
 }
