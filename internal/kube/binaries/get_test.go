@@ -35,15 +35,13 @@ func directory(t *testing.T, dir, program string) string {
 
 func TestGetDownloads(t *testing.T) {
 	srv := fileServer(t, release("v1.2.3", script("Kubernetes v1.2.3")))
-	s, out := newStore(t, Config{Name: "hactl", HTTP: srv.Client()})
+	s, out := newStore(Config{Name: "hactl", HTTP: srv.Client()})
 	to := filepath.Join(t.TempDir(), "opt", "kube")
 	version, err := s.Get(t.Context(), Request{Version: "1.2.3", From: srv.URL + "/", To: to})
 	if err != nil || version != "v1.2.3" {
 		t.Fatalf("got %q, %v", version, err)
 	}
-	if err := out.wants("hactl: downloading Kubernetes v1.2.3 from "+srv.URL+": kube-apiserver, ", "hactl: kubectl (4 of 4): downloaded, checksum verified"); err != nil {
-		t.Error(err)
-	}
+	wants(t, out, "hactl: downloading Kubernetes v1.2.3 from "+srv.URL+": kube-apiserver, ", "hactl: kubectl (4 of 4): downloaded, checksum verified")
 	f := Look(t.Context(), to)
 	if f.Version() != "v1.2.3" || len(f.Programs) != len(masterPrograms) {
 		t.Errorf("%+v", f)
@@ -66,16 +64,14 @@ func TestGetCopies(t *testing.T) {
 		from := t.TempDir()
 		dir := directory(t, filepath.Join(from, place), program)
 		write(t, filepath.Join(dir, "kubectl.sha256"), sum256(program)+"  kubectl\n", 0o644)
-		s, out := newStore(t, Config{})
+		s, out := newStore(Config{})
 		to := t.TempDir()
 		version, err := s.Get(t.Context(), Request{Version: "v1.2.3", From: from, To: to})
 		if err != nil || version != "v1.2.3" {
 			t.Errorf("%s: got %q, %v", place, version, err)
 			continue
 		}
-		if err := out.wants("kube-apiserver: copied from "+dir+", no checksum file", "kubectl: copied from "+dir+", checksum verified"); err != nil {
-			t.Error(err)
-		}
+		wants(t, out, "kube-apiserver: copied from "+dir+", no checksum file", "kubectl: copied from "+dir+", checksum verified")
 		only(t, to)
 	}
 }
@@ -84,65 +80,39 @@ func TestGetCopies(t *testing.T) {
 // left beside them.
 func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 	good := script("Kubernetes v1.2.3")
+	files := release("v1.2.3", good)
+	files["/v1.2.3/bin/"+runtime.GOOS+"/"+runtime.GOARCH+"/kubectl.sha512"] = text(sum512("other"))
+	srv, plain := fileServer(t, files), httptest.NewServer(http.NotFoundHandler())
+	defer plain.Close()
+	all := func(program string) string { return directory(t, t.TempDir(), program) }
+	goodWith := func(name, content string) string {
+		dir := all(good)
+		write(t, filepath.Join(dir, name), content, 0o755)
+		return dir
+	}
+	incomplete := all(good)
+	if err := os.Remove(filepath.Join(incomplete, "kubectl")); err != nil {
+		t.Fatal(err)
+	}
 	for name, tc := range map[string]struct {
-		order func(t *testing.T) (Request, Config)
-		want  string
-		code  int
+		version, from, want string
+		code                int
 	}{
-		"checksum": {func(t *testing.T) (Request, Config) {
-			files := release("v1.2.3", good)
-			files["/v1.2.3/bin/"+runtime.GOOS+"/"+runtime.GOARCH+"/kubectl.sha512"] = text(sum512("other"))
-			srv := fileServer(t, files)
-			return Request{Version: "v1.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
-		}, "the release says", exitcode.Failed},
-		"no such version": {func(t *testing.T) (Request, Config) {
-			srv := fileServer(t, release("v1.2.3", good))
-			return Request{Version: "v9.2.3", From: srv.URL}, Config{HTTP: srv.Client()}
-		}, "404", exitcode.Failed},
-		"another version inside": {func(t *testing.T) (Request, Config) {
-			return Request{Version: "v1.2.3", From: directory(t, t.TempDir(), script("Kubernetes v1.2.4"))}, Config{}
-		}, `kube-apiserver: says "Kubernetes v1.2.4", want v1.2.3`, exitcode.Failed},
-		"versions mixed": {func(t *testing.T) (Request, Config) {
-			dir := directory(t, t.TempDir(), good)
-			write(t, filepath.Join(dir, "kubectl"), script("Client Version: v1.2.4"), 0o755)
-			return Request{From: dir}, Config{}
-		}, `kubectl: says "Client Version: v1.2.4", want v1.2.3`, exitcode.Failed},
-		"one missing": {func(t *testing.T) (Request, Config) {
-			dir := directory(t, t.TempDir(), good)
-			if err := os.Remove(filepath.Join(dir, "kubectl")); err != nil {
-				t.Fatal(err)
-			}
-			return Request{From: dir}, Config{}
-		}, "copy kubectl: ", exitcode.Failed},
-		"wrong checksum beside it": {func(t *testing.T) (Request, Config) {
-			dir := directory(t, t.TempDir(), good)
-			write(t, filepath.Join(dir, "kubectl.sha512"), sum512("other"), 0o644)
-			return Request{From: dir}, Config{}
-		}, "its checksum file says", exitcode.Failed},
-		"an empty folder": {func(t *testing.T) (Request, Config) {
-			return Request{From: t.TempDir()}, Config{}
-		}, "no kube-apiserver in ", exitcode.Usage},
-		"no program": {func(t *testing.T) (Request, Config) {
-			return Request{From: directory(t, t.TempDir(), "\x7fELF of another machine")}, Config{}
-		}, "kube-apiserver: --version: ", exitcode.Failed},
-		"http": {func(t *testing.T) (Request, Config) {
-			srv := httptest.NewServer(http.NotFoundHandler())
-			t.Cleanup(srv.Close)
-			return Request{Version: "v1.2.3", From: srv.URL}, Config{}
-		}, "want an https address", exitcode.Usage},
-		"half a version": {func(t *testing.T) (Request, Config) {
-			return Request{Version: "1.36", From: directory(t, t.TempDir(), good)}, Config{}
-		}, "want a full version, such as v1.36.3", exitcode.Usage},
-		"a path for a version": {func(t *testing.T) (Request, Config) {
-			return Request{Version: "v1.2.3/../../x", From: directory(t, t.TempDir(), good)}, Config{}
-		}, "want a full version", exitcode.Usage},
+		"checksum":                 {"v1.2.3", srv.URL, "the release says", exitcode.Failed},
+		"no such version":          {"v9.2.3", srv.URL, "404", exitcode.Failed},
+		"another version inside":   {"v1.2.3", all(script("Kubernetes v1.2.4")), `kube-apiserver: says "Kubernetes v1.2.4", want v1.2.3`, exitcode.Failed},
+		"versions mixed":           {"", goodWith("kubectl", script("Client Version: v1.2.4")), `kubectl: says "Client Version: v1.2.4", want v1.2.3`, exitcode.Failed},
+		"one missing":              {"", incomplete, "copy kubectl: ", exitcode.Failed},
+		"wrong checksum beside it": {"", goodWith("kubectl.sha512", sum512("other")), "its checksum file says", exitcode.Failed},
+		"an empty folder":          {"", t.TempDir(), "no kube-apiserver in ", exitcode.Usage},
+		"no program":               {"", all("\x7fELF of another machine"), "kube-apiserver: --version: ", exitcode.Failed},
+		"http":                     {"v1.2.3", plain.URL, "want an https address", exitcode.Usage},
+		"half a version":           {"1.36", all(good), "want a full version, such as v1.36.3", exitcode.Usage},
+		"a path for a version":     {"v1.2.3/../../x", all(good), "want a full version", exitcode.Usage},
 	} {
 		t.Run(name, func(t *testing.T) {
 			to := directory(t, t.TempDir(), script("Kubernetes v1.1.1"))
-			o, cfg := tc.order(t)
-			o.To = to
-			s, _ := newStore(t, cfg)
-			_, err := s.Get(t.Context(), o)
+			_, err := New(Config{HTTP: srv.Client()}).Get(t.Context(), Request{Version: tc.version, From: tc.from, To: to})
 			if err == nil || !strings.Contains(err.Error(), tc.want) || exitcode.Of(err) != tc.code {
 				t.Errorf("got %v, code %d; want %q, code %d", err, exitcode.Of(err), tc.want, tc.code)
 			}
@@ -161,7 +131,7 @@ func TestOnlyOneGetAtATime(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s, _ := newStore(t, Config{})
+	s := New(Config{})
 	if _, err := s.Get(t.Context(), Request{From: from, To: to}); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("beside another one: %v", err)
 	}

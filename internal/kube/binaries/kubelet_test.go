@@ -23,7 +23,7 @@ func TestGetKubelet(t *testing.T) {
 	write(t, filepath.Join(k.Dir, ".new", "kubelet"), "half", 0o755)
 	get := func(version, program, summed string) (string, error) {
 		srv := fileServer(t, map[string]http.HandlerFunc{address: text(program), address + ".sha512": text(sum512(summed))})
-		s, _ := newStore(t, Config{HTTP: srv.Client()})
+		s := New(Config{HTTP: srv.Client()})
 		return s.GetKubelet(t.Context(), k, Request{Version: version, From: srv.URL})
 	}
 	for want, c := range map[string][3]string{
@@ -52,7 +52,7 @@ func TestGetKubelet(t *testing.T) {
 
 func TestChooseKeepsTheKubeletBefore(t *testing.T) {
 	k, foreign := newKubelets(t), t.TempDir()
-	s, _ := newStore(t, Config{})
+	s := New(Config{})
 	write(t, filepath.Join(foreign, "kubelet"), "somebody else's", 0o755)
 	write(t, filepath.Join(k.Dir, "v1.30.0", "notes"), "", 0o644)
 	if err := os.Symlink(foreign, filepath.Join(k.Dir, "v1.31.0")); err != nil {

@@ -1,46 +1,26 @@
 package binaries
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 )
 
-// screen is a stderr that a test can read while others write.
-type screen struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-func (s *screen) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.Write(p)
-}
-
-func (s *screen) String() string {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.b.String()
-}
-
-// wants returns an error unless the screen shows all of subs.
-func (s *screen) wants(subs ...string) error {
+// wants checks that the output has all of subs.
+func wants(t *testing.T, out fmt.Stringer, subs ...string) {
+	t.Helper()
 	for _, sub := range subs {
-		if got := s.String(); !strings.Contains(got, sub) {
-			return fmt.Errorf("no %q in:\n%s", sub, got)
+		if !strings.Contains(out.String(), sub) {
+			t.Errorf("no %q in:\n%s", sub, out)
 		}
 	}
-	return nil
 }
 
-func newStore(t *testing.T, cfg Config) (*Store, *screen) {
-	t.Helper()
-	out := &screen{}
+// newStore returns a Store, and its stderr.
+func newStore(cfg Config) (*Store, *strings.Builder) {
+	out := &strings.Builder{}
 	cfg.Stderr = out
 	return New(cfg), out
 }

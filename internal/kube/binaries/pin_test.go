@@ -42,7 +42,7 @@ func TestPinnedBinariesKeepTheirVersion(t *testing.T) {
 		}
 		only(t, Kept(b.Dir, current))
 		binaries(t, b.Packaged, newer)
-		s, _ := newStore(t, Config{})
+		s := New(Config{})
 		if _, err := s.Get(t.Context(), Request{From: b.Packaged, To: b.Dir, ByVersion: true}); err != nil {
 			t.Error(err)
 		}

@@ -6,6 +6,7 @@ import (
 	"crypto/sha512"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,7 +14,10 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
 )
 
 // fileServer serves files over TLS, like a release server. nil content means a 404.
@@ -79,7 +83,7 @@ func TestDownload(t *testing.T) {
 			}
 			c.edit(files)
 			srv := fileServer(t, files)
-			s, out := newStore(t, Config{HTTP: srv.Client()})
+			s, out := newStore(Config{HTTP: srv.Client()})
 			dir := t.TempDir()
 			err := s.Download(t.Context(), Request{Version: "v0.1.2", From: srv.URL + "/base", To: dir}, []string{"first", "second"})
 			if c.want != "" {
@@ -91,9 +95,7 @@ func TestDownload(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := out.wants("downloading Kubernetes v0.1.2 from "+srv.URL+"/base: first, second", "second (2 of 2): downloaded, checksum verified"); err != nil {
-				t.Error(err)
-			}
+			wants(t, out, "downloading Kubernetes v0.1.2 from "+srv.URL+"/base: first, second", "second (2 of 2): downloaded, checksum verified")
 			if data, err := os.ReadFile(filepath.Join(dir, "second")); err != nil || string(data) != program {
 				t.Errorf("second: %q, %v", data, err)
 			}
@@ -106,7 +108,7 @@ func TestDownloadStaysOnTLS(t *testing.T) {
 	defer plain.Close()
 	srv := httptest.NewTLSServer(http.RedirectHandler(plain.URL, http.StatusFound))
 	defer srv.Close()
-	s, _ := newStore(t, Config{HTTP: srv.Client()})
+	s := New(Config{HTTP: srv.Client()})
 	if _, err := s.Get(t.Context(), Request{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); err == nil || !strings.Contains(err.Error(), "which is not https") {
 		t.Errorf("redirected: %v", err)
 	}
@@ -119,8 +121,44 @@ func TestDownloadEndsWithTheContext(t *testing.T) {
 		<-r.Context().Done()
 	}))
 	defer srv.Close()
-	s, _ := newStore(t, Config{HTTP: srv.Client()})
+	s := New(Config{HTTP: srv.Client()})
 	if _, err := s.Get(ctx, Request{Version: "v0.1.2", From: srv.URL, To: t.TempDir()}); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
+	}
+}
+
+// However a download ends, the mirror gets the credentials and no message has them.
+func TestCredentialsAreNotPrinted(t *testing.T) {
+	var got atomic.Value
+	srv := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_, password, _ := r.BasicAuth()
+		got.Store(password)
+		switch strings.Split(r.URL.Path, "/")[1] {
+		case "closed":
+			panic(http.ErrAbortHandler)
+		case "wrong":
+			fmt.Fprint(w, sum512("other"))
+		case "page":
+			fmt.Fprint(w, "<html>")
+		default:
+			http.NotFound(w, r)
+		}
+	}))
+	defer srv.Close()
+	host := strings.TrimPrefix(srv.URL, "https://")
+	for _, from := range []string{
+		"https://s3cret@HOST/closed", "https://me:s3cret@HOST/wrong", "https://me:s3cret@HOST/page", "https://me:s3cret@HOST/x.tar.gz",
+		"http://me:s3cret@HOST", "me:s3cret@HOST", "https://me:a/s3cret@HOST", "https://me:12#s3cret@HOST", "https://me:%s3cret@HOST",
+		"https://me:a@s3cret@HOST", "https://me:s3cret@HOST/missing",
+	} {
+		s, out := newStore(Config{HTTP: srv.Client()})
+		_, err := s.Get(t.Context(), Request{Version: "v1.2.3", From: strings.Replace(from, "HOST", host, 1), To: t.TempDir()})
+		exitcode.Print(out, "hactl", err)
+		if said := out.String(); err == nil || strings.Contains(said, "s3cret") || !strings.Contains(said, host) {
+			t.Errorf("%s: %s", from, said)
+		}
+	}
+	if got.Load() != "s3cret" {
+		t.Errorf("the mirror got the password %q", got.Load())
 	}
 }

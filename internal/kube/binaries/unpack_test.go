@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // archive returns one that contains a file for each name.
@@ -37,6 +39,7 @@ func archive(t *testing.T, names ...string) []byte {
 func TestUnpack(t *testing.T) {
 	const at = "kubernetes/server/bin/"
 	whole := archive(t, "kubernetes/LICENSES", at+"kube-apiserver.tar", at+"kube-apiserver", at+"kubectl", at+"kube-scheduler", at+"kube-controller-manager", "../../kubelet")
+	gunzipped := must.Get(io.ReadAll(must.Get(gzip.NewReader(bytes.NewReader(whole)))(t)))(t)
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)-6] ^= 1 // in the checksum
 	for _, c := range []struct {
@@ -49,16 +52,12 @@ func TestUnpack(t *testing.T) {
 		{"spoilt", flipped, "checksum"},
 		{"of something else", archive(t, "README", at+"kube-apiserver"), "has no kube-scheduler, kube-controller-manager, kubectl"},
 		{"none", []byte("PK"), "is not a .tar.gz"},
-		{"decompressed", gunzipped(t, whole), ""},
+		{"decompressed", gunzipped, ""},
 		{"huge", zeros(t, maxUnpacked+1), "no binary of Kubernetes has more than 256"},
 		{"filled with zeros", zeros(t, 1<<16), "kube-apiserver: it is not a Linux executable"},
 	} {
-		dir := t.TempDir()
-		file := filepath.Join(dir, "x.tar.gz")
-		if err := os.WriteFile(file, c.data, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		to := t.TempDir()
+		file, to := filepath.Join(t.TempDir(), "x.tar.gz"), t.TempDir()
+		write(t, file, string(c.data), 0o600)
 		err := unpack(t.Context(), file, to)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.name, err, c.want)
@@ -71,19 +70,6 @@ func TestUnpack(t *testing.T) {
 			}
 		}
 	}
-}
-
-func gunzipped(t *testing.T, data []byte) []byte {
-	t.Helper()
-	z, err := gzip.NewReader(bytes.NewReader(data))
-	if err != nil {
-		t.Fatal(err)
-	}
-	plain, err := io.ReadAll(z)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return plain
 }
 
 // zeros returns the beginning of an archive with a kube-apiserver of that size.

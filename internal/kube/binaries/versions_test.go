@@ -9,22 +9,13 @@ import (
 
 func TestVersionsBesideThoseInUse(t *testing.T) {
 	dir := t.TempDir()
-	write := func(path, text string) {
-		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
-			t.Fatal(err)
-		}
-	}
 	for _, name := range Names() {
-		write(filepath.Join(dir, name), "own")
+		write(t, filepath.Join(dir, name), "own", 0o755)
 		for _, version := range []string{"v1.35.4", "v1.36.1", "v1.36.3"} {
-			write(filepath.Join(Kept(dir, version), name), version)
+			write(t, filepath.Join(Kept(dir, version), name), version, 0o755)
 		}
 	}
-	write(filepath.Join(dir, "videos", Names()[0]), "no version")
+	write(t, filepath.Join(dir, "videos", Names()[0]), "no version", 0o755)
 	if got := Versions(dir); !slices.Equal(got, []string{"v1.35.4", "v1.36.1", "v1.36.3"}) {
 		t.Errorf("versions %v", got)
 	}
@@ -38,7 +29,7 @@ func TestVersionsBesideThoseInUse(t *testing.T) {
 		t.Error("it uses what was only kept")
 	}
 	for _, version := range []string{"v1.36.1", "v1.36.3", "v1.36.3"} {
-		write(filepath.Join(dir, ".link-kube-apiserver"), "of one that was killed")
+		write(t, filepath.Join(dir, ".link-kube-apiserver"), "of one that was killed", 0o755)
 		if err := Use(dir, version, "kube-apiserver"); err != nil {
 			t.Fatal(err)
 		}
