@@ -10,7 +10,7 @@ import (
 )
 
 func TestUnknownMaster(t *testing.T) {
-	for _, make := range []func(layout.Layout, *config.Cluster, string) ([]string, error){APIServer, Scheduler, ControllerManager} {
+	for _, make := range components {
 		if argv, err := make(layout.Layout{}, three(), "m9"); err == nil || !strings.Contains(err.Error(), `no master "m9"`) {
 			t.Errorf("got %v, %v", argv, err)
 		}
@@ -108,7 +108,7 @@ func TestShutdownDelayOutlastsTheProbes(t *testing.T) {
 func TestModesDefault(t *testing.T) {
 	c := three()
 	c.APIServer.AuthorizationModes = nil
-	if got := apiServer(t, c)["authorization-mode"]; got != "Node,RBAC" {
+	if got := args(t, APIServer, layout.Layout{}, c)["authorization-mode"]; got != "Node,RBAC" {
 		t.Error(got)
 	}
 }

@@ -37,7 +37,7 @@ func TestChangeEncryption(t *testing.T) {
 		// For a cluster that did not encrypt at first: at the end nothing is stored as plain text.
 		string(EncryptionOf("key1", key, true)): {"key1 identity key2", "key2 key1 identity", "key2"},
 	} {
-		for range 3 {
+		for n := range 3 {
 			known, used, alone, err := ChangeEncryption([]byte(now), "")
 			if err != nil {
 				t.Fatal(err)
@@ -50,8 +50,7 @@ func TestChangeEncryption(t *testing.T) {
 				t.Errorf("%q, %v", as, err)
 			}
 			// Again, starting from the result: each time the key gets a new name.
-			last := strings.TrimPrefix(want[2], "key")
-			next := fmt.Sprintf("key%d", atoi(last)+1)
+			next := fmt.Sprintf("key%d", n+3)
 			now, want = string(alone), [3]string{want[2] + " " + next, next + " " + want[2], next}
 		}
 	}
@@ -69,11 +68,6 @@ func TestChangeToKMS(t *testing.T) {
 	if _, used, _, err = ChangeEncryption(alone, ""); err != nil || keysOf(t, used) != "key3 kms" {
 		t.Errorf("back: %q, %v", keysOf(t, used), err)
 	}
-}
-
-func atoi(s string) (n int) {
-	_, _ = fmt.Sscan(s, &n)
-	return n
 }
 
 func TestOwnEncryptionIsNotChanged(t *testing.T) {

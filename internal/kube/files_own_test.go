@@ -40,8 +40,7 @@ func TestAUsersFileAtOurPathStays(t *testing.T) {
 		if read(t, path) != theirs || slices.Contains(OwnFiles(l), path) {
 			t.Errorf("%s is now %q; ours are %q", c.name, read(t, path), OwnFiles(l))
 		}
-		argv, err := APIServer(l, cluster, "m1")
-		if file := args(t, argv, err)[flagOf[c.name]]; (file == path) != c.used || read(t, file) == "" {
+		if file := args(t, APIServer, l, cluster)[flagOf[c.name]]; (file == path) != c.used || read(t, file) == "" {
 			t.Errorf("--%s is %s", flagOf[c.name], file)
 		}
 	}

@@ -79,8 +79,7 @@ func TestWriteFilesMakesWhatTheFlagsName(t *testing.T) {
 	if _, err := WriteFiles(l, c); err != nil {
 		t.Fatal(err)
 	}
-	argv, err := APIServer(l, c, "m1")
-	for name, value := range args(t, argv, err) {
+	for name, value := range args(t, APIServer, l, c) {
 		if !strings.HasPrefix(value, "/") || strings.HasPrefix(value, l.PKI()) || name == "audit-log-path" {
 			continue
 		}
@@ -277,7 +276,7 @@ func TestOwnAuthorizationFile(t *testing.T) {
 		l, c := newMaster(t), three()
 		c.APIServer.ABACPolicyFile = policy
 		change(&c.APIServer)
-		flags := apiServer(t, c)
+		flags := args(t, APIServer, layout.Layout{}, c)
 		if _, modes := flags["authorization-mode"]; modes || flags["authorization-config"] != file || flags["authorization-policy-file"] == "" {
 			t.Errorf("%s: %v", name, flags)
 		}

@@ -3,7 +3,7 @@ package kube
 import (
 	"encoding/json"
 	"encoding/pem"
-	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"testing"
@@ -17,12 +17,9 @@ func TestPublishFrontProxyCA(t *testing.T) {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPatch {
 			writes++
-			text, _ := io.ReadAll(r.Body)
 			var patch struct{ Data map[string]string }
-			_ = json.Unmarshal(text, &patch)
-			for key, value := range patch.Data {
-				data[key] = value
-			}
+			_ = json.NewDecoder(r.Body).Decode(&patch)
+			maps.Copy(data, patch.Data)
 		}
 		_ = json.NewEncoder(w).Encode(map[string]any{"data": data})
 	}))

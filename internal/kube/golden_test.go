@@ -3,7 +3,6 @@ package kube
 import (
 	"flag"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -36,7 +35,7 @@ func TestCommandLines(t *testing.T) {
 
 	for _, c := range []struct {
 		name    string
-		make    func(layout.Layout, *config.Cluster, string) ([]string, error)
+		make    component
 		layout  layout.Layout
 		cluster *config.Cluster
 		master  string
@@ -76,11 +75,7 @@ func golden(t *testing.T, name, got string) {
 	if *update {
 		write(t, file, got, 0o644)
 	}
-	want, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got != string(want) {
+	if want := read(t, file); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
@@ -93,22 +88,15 @@ func TestEveryFlagExists(t *testing.T) {
 	abac.APIServer.AuthorizationModes = []string{"Node", "RBAC", "ABAC"}
 	abac.APIServer.ABACPolicyFile = "/x"
 	abac.APIServer.TokenAuthFile = "/y"
-	for component, make := range map[string]func(*testing.T, *config.Cluster) map[string]string{
-		"kube-apiserver":          apiServer,
-		"kube-scheduler":          scheduler,
-		"kube-controller-manager": controllerManager,
-	} {
-		known := map[string]bool{}
-		for name := range strings.FieldsSeq(read(t, filepath.Join("testdata", "flags", component))) {
-			known[name] = true
-		}
+	for program, of := range map[string]component{"kube-apiserver": APIServer, "kube-scheduler": Scheduler, "kube-controller-manager": ControllerManager} {
+		known := strings.Fields(read(t, filepath.Join("testdata", "flags", program)))
 		if len(known) < 50 {
-			t.Fatalf("%s: only %d flags known", component, len(known))
+			t.Fatalf("%s: only %d flags known", program, len(known))
 		}
 		for _, c := range []*config.Cluster{three(), abac} {
-			for _, name := range slices.Sorted(maps.Keys(make(t, c))) {
-				if !known[name] {
-					t.Errorf("%s has no flag --%s", component, name)
+			for _, name := range slices.Sorted(maps.Keys(args(t, of, layout.Layout{}, c))) {
+				if !slices.Contains(known, name) {
+					t.Errorf("%s has no flag --%s", program, name)
 				}
 			}
 		}
@@ -120,7 +108,7 @@ func TestEveryPathIsUnderRoot(t *testing.T) {
 	const root = "/srv/dev/m2"
 	l := layout.Layout{Root: root}
 	c := loopback(3)
-	for _, make := range []func(layout.Layout, *config.Cluster, string) ([]string, error){APIServer, Scheduler, ControllerManager} {
+	for _, make := range components {
 		argv, err := make(l, c, "m2")
 		if err != nil {
 			t.Fatal(err)
@@ -137,13 +125,13 @@ func TestEveryPathIsUnderRoot(t *testing.T) {
 func TestEmulation(t *testing.T) {
 	c := three()
 	c.Kubernetes.Version, c.Kubernetes.Emulation = "v1.36.3", config.Emulating("v1.35.4")
-	for _, flags := range []map[string]string{apiServer(t, c), scheduler(t, c), controllerManager(t, c)} {
-		if flags[EmulateFlag] != "1.35" || flags["peer-ca-file"] != "" { // whose feature is off in 1.35
+	for _, of := range components {
+		if flags := args(t, of, layout.Layout{}, c); flags[EmulateFlag] != "1.35" || flags["peer-ca-file"] != "" { // whose feature is off in 1.35
 			t.Errorf("%v", flags)
 		}
 	}
 	c.Kubernetes.Emulation.APIServer = ""
-	if api := apiServer(t, c); api[EmulateFlag] != "" || api["peer-ca-file"] == "" || scheduler(t, c)[EmulateFlag] != "1.35" {
+	if api := args(t, APIServer, layout.Layout{}, c); api[EmulateFlag] != "" || api["peer-ca-file"] == "" || args(t, Scheduler, layout.Layout{}, c)[EmulateFlag] != "1.35" {
 		t.Errorf("in the middle of a finalization: %v", api)
 	}
 }

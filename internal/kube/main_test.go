@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // three returns a valid configuration with three masters on separate machines.
@@ -32,14 +33,16 @@ func loopback(n int) *config.Cluster {
 	return c
 }
 
-// args returns the flags in a command line by their names.
-func args(t *testing.T, argv []string, err error) map[string]string {
+// component returns the command line of one of Kubernetes' programs.
+type component func(layout.Layout, *config.Cluster, string) ([]string, error)
+
+var components = []component{APIServer, Scheduler, ControllerManager}
+
+// args returns the flags of a component on m1 by their names.
+func args(t *testing.T, of component, l layout.Layout, c *config.Cluster) map[string]string {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 	out := map[string]string{}
-	for _, a := range argv[1:] {
+	for _, a := range must.Get(of(l, c, "m1"))(t)[1:] {
 		name, value, ok := strings.Cut(strings.TrimPrefix(a, "--"), "=")
 		if !ok || !strings.HasPrefix(a, "--") || name == "" {
 			t.Fatalf("argument %q is not --name=value", a)
@@ -50,24 +53,6 @@ func args(t *testing.T, argv []string, err error) map[string]string {
 		out[name] = value
 	}
 	return out
-}
-
-func apiServer(t *testing.T, c *config.Cluster) map[string]string {
-	t.Helper()
-	argv, err := APIServer(layout.Layout{}, c, "m1")
-	return args(t, argv, err)
-}
-
-func scheduler(t *testing.T, c *config.Cluster) map[string]string {
-	t.Helper()
-	argv, err := Scheduler(layout.Layout{}, c, "m1")
-	return args(t, argv, err)
-}
-
-func controllerManager(t *testing.T, c *config.Cluster) map[string]string {
-	t.Helper()
-	argv, err := ControllerManager(layout.Layout{}, c, "m1")
-	return args(t, argv, err)
 }
 
 func write(t *testing.T, path, content string, perm os.FileMode) string {
