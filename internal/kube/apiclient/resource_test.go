@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
@@ -13,12 +12,11 @@ import (
 
 func TestRequestsForObjects(t *testing.T) {
 	var got []string
-	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	c := serve(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		got = append(got, strings.TrimSpace(fmt.Sprintln(r.Method, r.URL, string(body))))
-	}))
-	defer server.Close()
-	c, ctx := Over(server.Client(), server.URL), t.Context()
+	})
+	ctx := t.Context()
 	for _, err := range []error{
 		c.Get(ctx, Roles.System(), "hactl:a?b", nil),
 		c.Create(ctx, ConfigMaps.In("a"), Named("b"), nil),

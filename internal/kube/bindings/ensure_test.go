@@ -1,6 +1,7 @@
 package bindings
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -20,6 +21,7 @@ import (
 	rbacv1 "k8s.io/api/rbac/v1"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // cluster is a fake API server with ClusterRoleBindings, and as much of RBAC as they need. The
@@ -100,28 +102,11 @@ func serve(t *testing.T, c *cluster) (kubeconfig string) {
 	}
 	s := httptest.NewTLSServer(c)
 	t.Cleanup(s.Close)
-	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
-	k := pki.Kubeconfig{Cluster: "c", User: "u", Server: s.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})}
-	for file, to := range map[string]*[]byte{"apiserver-kubelet-client.crt": &k.Cert, "apiserver-kubelet-client.key": &k.Key} {
-		if *to, err = os.ReadFile(filepath.Join(dir, file)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	text, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
-	path := filepath.Join(dir, "super-admin.conf")
+	// The server asks for no client certificate, so its own will do.
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})
+	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(s.TLS.Certificates[0].PrivateKey))(t)})
+	text := must.Get(pki.Kubeconfig{Cluster: "c", User: "u", Server: s.URL, CA: cert, Cert: cert, Key: key}.Marshal())(t)
+	path := filepath.Join(t.TempDir(), "super-admin.conf")
 	if err := os.WriteFile(path, text, 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"encoding/pem"
 	"net/http"
-	"net/http/httptest"
 	"path"
 	"slices"
 	"strings"
@@ -21,7 +20,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/revoke"
 )
 
@@ -94,9 +92,7 @@ func (g *gate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 func (g *gate) admit(t *testing.T) error {
-	server := httptest.NewServer(g)
-	defer server.Close()
-	return Admit(t.Context(), apiclient.Over(server.Client(), server.URL), time.Minute, func(string, error) {})
+	return Admit(t.Context(), clientOf(t, g), time.Minute, func(string, error) {})
 }
 
 func TestATokenForOneNodeAdmitsThatNodeOnce(t *testing.T) {

@@ -13,8 +13,6 @@ import (
 	"testing"
 	"time"
 
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
@@ -82,13 +80,15 @@ func (s *store) data(t *testing.T, name string) map[string]any {
 }
 
 func serve(t *testing.T) (*store, *apiclient.Client) {
-	t.Helper()
 	s := &store{objects: map[string]map[string]any{}}
-	server := httptest.NewTLSServer(s)
+	return s, clientOf(t, s)
+}
+
+// clientOf starts a fake API server.
+func clientOf(t *testing.T, h http.Handler) *apiclient.Client {
+	server := httptest.NewTLSServer(h)
 	t.Cleanup(server.Close)
-	api := apiclient.Over(server.Client(), server.URL)
-	t.Cleanup(api.Close)
-	return s, api
+	return apiclient.Over(server.Client(), server.URL)
 }
 
 func cluster() *config.Cluster {
@@ -176,15 +176,7 @@ func TestTokens(t *testing.T) {
 	}
 	// The API server returns stringData as data. Tokens for other purposes are not listed.
 	show := func(name string, data map[string][]byte) {
-		text, err := json.Marshal(corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: name}, Data: data})
-		if err == nil {
-			var o map[string]any
-			err = json.Unmarshal(text, &o)
-			s.objects[secrets.Named(name)] = o
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		s.objects[secrets.Named(name)] = object{"metadata": object{"name": name}, "data": data}
 	}
 	show(namePrefix+id, map[string][]byte{
 		"token-id": []byte(id), "description": []byte("on m1"), "expiration": []byte(until.Format(time.RFC3339)),

@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"net/http/httptest"
 	"reflect"
 	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
 func TestOnlyClustersThatAskHaveSettings(t *testing.T) {
@@ -83,10 +81,7 @@ func (n *oneNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 func TestRelabel(t *testing.T) {
 	n := &oneNode{store: store{objects: map[string]object{}}, labels: object{"own": "x", NewLabel: "true"}}
-	server := httptest.NewTLSServer(n)
-	defer server.Close()
-	api := apiclient.Over(server.Client(), server.URL)
-	defer api.Close()
+	api := clientOf(t, n)
 	tainted, schedulable := MasterMachine(config.Master{Name: "W1"}, config.MastersTainted), MasterMachine(config.Master{Name: "W1"}, config.MastersSchedulable)
 	const notReady = "map[effect:NoSchedule key:not-ready]"
 	for i, c := range []struct {

@@ -12,23 +12,15 @@ import (
 
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/lenienttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func ca(tb testing.TB) []byte {
 	tb.Helper()
 	dir := tb.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
-	if err == nil {
-		_, err = store.EnsureCAs()
-	}
-	if err != nil {
-		tb.Fatal(err)
-	}
-	text, err := os.ReadFile(filepath.Join(dir, "ca.crt"))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return text
+	store := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "prod"}))(tb)
+	must.Get(store.EnsureCAs())(tb)
+	return must.Get(os.ReadFile(filepath.Join(dir, "ca.crt")))(tb)
 }
 
 func ticket(tb testing.TB) Ticket {

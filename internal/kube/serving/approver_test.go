@@ -6,7 +6,6 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -21,6 +20,7 @@ import (
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -81,8 +81,7 @@ func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 	case r.Method == http.MethodPatch && strings.HasSuffix(path, "/approval"):
 		name := strings.TrimSuffix(strings.TrimPrefix(path, requests+"/"), "/approval")
 		var sent Request
-		text, _ := io.ReadAll(r.Body)
-		_ = json.Unmarshal(text, &sent)
+		_ = json.NewDecoder(r.Body).Decode(&sent)
 		i := slices.IndexFunc(c.requests, func(r Request) bool { return r.Name == name })
 		if c.requests[i].ResourceVersion != sent.ResourceVersion {
 			http.Error(w, `{"message": "modified"}`, http.StatusConflict)
@@ -111,17 +110,9 @@ func approver(t *testing.T, c *cluster, approved func(node, request string)) *Ap
 	server := httptest.NewTLSServer(c)
 	t.Cleanup(server.Close)
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, err = store.EnsureCAs()
-	if err == nil {
-		_, err = store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "10.0.0.1"}, ServiceIP: "10.96.0.1"})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "10.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	k := pki.Kubeconfig{
 		Cluster: "c", User: "u", Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 		CertFile: filepath.Join(dir, "apiserver-kubelet-client.crt"), KeyFile: filepath.Join(dir, "apiserver-kubelet-client.key"),

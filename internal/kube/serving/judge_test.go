@@ -137,22 +137,13 @@ var cases = []struct {
 	{"a pod's address", joinsAs("w3", "10.244.1.5"), "range of the pods"},
 	{"a service's address from another range", joinsAs("w3", "10.112.0.7"), "address of a service"},
 	{"an address that is not its own", but("w1", func(q *question) { q.csr.IPAddresses[0] = net.ParseIP("10.0.0.99") }), "not an address of node w1"},
-	{"an address that two nodes claim", but("w1", func(q *question) {
-		q.f.Nodes[2] = node("w1", "10.0.0.11", "10.0.0.12")
-		q.csr.IPAddresses[0] = net.ParseIP("10.0.0.12")
-	}), "also the address of node w2"},
+	{"an address that two nodes claim", claims("10.0.0.12", "10.0.0.11"), "also the address of node w2"},
 	{"a master's address, claimed while its kubelet is no node", but("w1", func(q *question) {
 		q.f.Nodes = []Node{node("w1", "10.0.0.2")}
 		q.csr.IPAddresses[0] = net.ParseIP("10.0.0.2")
 	}), "address of the API servers"},
-	{"a service's address", but("w1", func(q *question) {
-		q.f.Nodes[2] = node("w1", "10.96.0.10")
-		q.csr.IPAddresses[0] = net.ParseIP("10.96.0.10")
-	}), "address of a service"},
-	{"the loopback address", but("w1", func(q *question) {
-		q.f.Nodes[2] = node("w1", "127.0.0.9")
-		q.csr.IPAddresses[0] = net.ParseIP("127.0.0.9")
-	}), "not a usable unicast address"},
+	{"a service's address", claims("10.96.0.10"), "address of a service"},
+	{"the loopback address", claims("127.0.0.9"), "not a usable unicast address"},
 	{"a master's kubelet, on another master", func(t *testing.T) *question { return asks(t, "m2", "10.0.0.2") }, "name of the API servers"},
 	{"who says to be this master", func(t *testing.T) *question { return asks(t, "m1", "10.0.0.1") }, "name of the API servers"},
 	{"this master's kubelet with another machine's address", func(t *testing.T) *question {
@@ -168,6 +159,14 @@ func but(name string, change func(*question)) func(*testing.T) *question {
 		change(q)
 		return q
 	}
+}
+
+// claims is the request of w1 for an address that its Node reports, after the others.
+func claims(address string, others ...string) func(*testing.T) *question {
+	return but("w1", func(q *question) {
+		q.f.Nodes[2] = node("w1", append(others, address)...)
+		q.csr.IPAddresses[0] = net.ParseIP(address)
+	})
 }
 
 // joinsAs is the request of a machine that has chosen its name and address.
