@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -73,12 +74,12 @@ func inOrder(w *world) {
 	w.equal("the owner of a namespace that existed", ownerOf(w.live(shared)), "")
 
 	*sent = nil
-	status := must(w.kv.Get(w.Context(), layout.KeyAddons+"status/x"))(w.T).Kvs[0].Version
-	inventory := must(w.kv.Get(w.Context(), layout.KeyAddons+"inventory/x"))(w.T).Kvs[0].Version
+	status := must.Get(w.kv.Get(w.Context(), layout.KeyAddons+"status/x"))(w.T).Kvs[0].Version
+	inventory := must.Get(w.kv.Get(w.Context(), layout.KeyAddons+"inventory/x"))(w.T).Kvs[0].Version
 	w.pass("x")
 	w.equal("a second pass", *sent, "[]")
-	w.equal("writes of the status", must(w.kv.Get(w.Context(), layout.KeyAddons+"status/x"))(w.T).Kvs[0].Version, status)
-	w.equal("writes of the inventory", must(w.kv.Get(w.Context(), layout.KeyAddons+"inventory/x"))(w.T).Kvs[0].Version, inventory)
+	w.equal("writes of the status", must.Get(w.kv.Get(w.Context(), layout.KeyAddons+"status/x"))(w.T).Kvs[0].Version, status)
+	w.equal("writes of the inventory", must.Get(w.kv.Get(w.Context(), layout.KeyAddons+"inventory/x"))(w.T).Kvs[0].Version, inventory)
 
 	w.wantAs("x", removed)
 	w.pass("x")
@@ -252,9 +253,9 @@ func placeholders(w *world) {
 }
 
 func (w *world) diff(spec addons.Spec, manifests ...string) []Change {
-	api := must(Connect(w.kubeconfig))(w.T)
+	api := must.Get(Connect(w.kubeconfig))(w.T)
 	defer api.Close()
-	return must(api.Diff(w.Context(), w.store, "x", spec, w.objects(manifests...)))(w.T)
+	return must.Get(api.Diff(w.Context(), w.store, "x", spec, w.objects(manifests...)))(w.T)
 }
 
 var managed = addons.Spec{Enabled: true, Policy: addons.Managed}
@@ -309,7 +310,7 @@ func lead(w *world) {
 		}
 		testwait.For(w.T, want, 2*time.Minute, func() error {
 			var got []string
-			for _, a := range must(w.store.List(w.Context()))(w.T) {
+			for _, a := range must.Get(w.store.List(w.Context()))(w.T) {
 				got = append(got, a.Name+":"+string(a.Status.State))
 			}
 			if strings.Join(got, " ") != want {

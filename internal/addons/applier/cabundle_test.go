@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/test/must"
 )
 
 // caFromSecret takes an APIService through an upgrade, a rotation, a patch and a rollback.
@@ -42,7 +43,7 @@ func caFromSecret(w *world) {
 	rollOut(1)
 	w.patch(secret, `{"data": {"ca.crt": "b2xk"}}`)
 	has("while an old pod serves", "true <nil>")
-	w.equal("applied meanwhile", must(w.store.Inventory(w.Context(), "x"))(w.T).Applied, 1)
+	w.equal("applied meanwhile", must.Get(w.store.Inventory(w.Context(), "x"))(w.T).Applied, 1)
 	rollOut(2)
 	has("after the upgrade", "<nil> b2xk")
 
@@ -50,7 +51,7 @@ func caFromSecret(w *world) {
 	for _, ca := range []string{"b2xk", "bmV3"} {
 		w.patch(secret, `{"data": {"ca.crt": "`+ca+`"}}`)
 		for range 2 {
-			if _, _, err := w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), "x"))(w.T), cache); err != nil {
+			if _, _, err := w.once(w.Context(), w.lease, must.Get(w.store.Get(w.Context(), "x"))(w.T), cache); err != nil {
 				w.Fatal(err)
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/test/must"
 )
 
 const database = `{apiVersion: apps/v1, kind: StatefulSet, metadata: {name: db, namespace: NS}, spec: {serviceName: db, podManagementPolicy: OrderedReady,
@@ -27,7 +28,7 @@ func (w *world) confirm(spec addons.Spec, manifests ...string) []Change {
 	return changes
 }
 
-func (w *world) record() addons.Record { return must(w.store.Get(w.Context(), "x"))(w.T).Record }
+func (w *world) record() addons.Record { return must.Get(w.store.Get(w.Context(), "x"))(w.T).Record }
 
 // replace deletes an object, and creates another that has the add-on's label.
 func (w *world) replace(manifest string) {
@@ -99,7 +100,7 @@ func consentEnds(w *world) string {
 func armedLongAgo(w *world) string {
 	w.want("x", claim)
 	w.pass("x")
-	must(w.store.Amend(w.Context(), w.record(), reckless))(w.T)
+	must.Get(w.store.Amend(w.Context(), w.record(), reckless))(w.T)
 	w.replace(otherClaim)
 	w.pass("x")
 	if harm := w.lost(claim); harm != "" {
@@ -161,7 +162,7 @@ func recreatedStatefulSet(w *world) {
 	w.patch(claim, `{"metadata":{"ownerReferences":null}}`) // as the garbage collector begins to do
 	w.elect()
 	w.expect("x", addons.Waiting)
-	old := must(get(w.Context(), w.kube, addons.RefOf(w.objects(database)[0])))(w.T)
+	old := must.Get(get(w.Context(), w.kube, addons.RefOf(w.objects(database)[0])))(w.T)
 	w.equal("its finalizers", old.GetFinalizers(), "[orphan]")
 	w.patch(database, `{"metadata":{"finalizers":null}}`)
 	s := w.pass("x")

@@ -52,10 +52,7 @@ func TestANewCustomResourceWaitsForItsController(t *testing.T) {
 		{withStatus, "{}", time.Hour, addons.Ready},
 		{"{}", "{}", 0, addons.Ready},
 	} {
-		o := &unstructured.Unstructured{}
-		if err := yaml.Unmarshal([]byte("{status: "+c.status+"}"), &o.Object); err != nil {
-			t.Fatal(err)
-		}
+		o := object(t, "{status: "+c.status+"}")
 		o.SetGroupVersionKind(widgetKind)
 		o.SetCreationTimestamp(metav1.NewTime(time.Now().Add(-c.age)))
 		p := &pass{Record: addons.Record{Spec: addons.Spec{Enabled: true}}, kube: withWidgets{version: c.version}}

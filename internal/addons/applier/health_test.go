@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
@@ -60,10 +59,7 @@ func TestReadiness(t *testing.T) {
 		{"v1", "PersistentVolume", "status: {phase: Failed, message: why}", "Failed: why"},
 		{"shop.test/v1", "Rollout", "status: {observedGeneration: '2'}", ""},
 	} {
-		o := &unstructured.Unstructured{}
-		if err := yaml.Unmarshal([]byte("{metadata: {generation: 2}, "+c.fields+"}"), &o.Object); err != nil {
-			t.Fatal(err)
-		}
+		o := object(t, "{metadata: {generation: 2}, "+c.fields+"}")
 		o.SetAPIVersion(c.apiVersion)
 		o.SetKind(c.kind)
 		it := &item{Ref: addons.RefOf(o), want: o, live: o}

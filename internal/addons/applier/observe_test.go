@@ -8,11 +8,21 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons"
 )
+
+// object returns the object in a manifest.
+func object(t *testing.T, manifest string) *unstructured.Unstructured {
+	t.Helper()
+	o := &unstructured.Unstructured{}
+	if err := yaml.Unmarshal([]byte(manifest), &o.Object); err != nil {
+		t.Fatal(err)
+	}
+	return o
+}
 
 // occupied is a cluster that serves one version of one kind, in which every object exists and has no label.
 type occupied struct {
@@ -44,10 +54,7 @@ func TestAnObjectThatExists(t *testing.T) {
 		{"{apiVersion: v1, kind: Namespace, metadata: {labels: {a: b}}}", true, "merged"},
 		{"{apiVersion: v1, kind: Namespace}", true, "shared"},
 	} {
-		o := &unstructured.Unstructured{}
-		if err := yaml.Unmarshal([]byte(c.manifest), &o.Object); err != nil {
-			t.Fatal(err)
-		}
+		o := object(t, c.manifest)
 		it := &item{Ref: addons.RefOf(o), want: prepare(o, "x")}
 		p := &pass{Record: addons.Record{Name: "x", Spec: addons.Spec{Adopt: c.adopt}}, kube: occupied{served: kindOf(it.Ref).WithVersion("v1")}}
 		got := "merged"

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // story returns the harm that the applier has done in it; empty: none.
@@ -126,7 +127,7 @@ func killedWhilePruning(w *world) {
 	w.equal("after two deaths", w.configMaps(), "c=1 d=1")
 	w.pass("x")
 	w.equal("left", w.configMaps(), "")
-	w.equal("add-ons", len(must(w.store.List(w.Context()))(w.T)), 0)
+	w.equal("add-ons", len(must.Get(w.store.List(w.Context()))(w.T)), 0)
 }
 
 // frozen makes a pass that stops before its first request for which at is true. Meanwhile another master
@@ -144,7 +145,7 @@ func (w *world) frozen(at func(*http.Request) bool, manifests ...string) {
 	if _, err := w.try("x"); !errors.Is(err, addons.ErrFenced) {
 		w.Errorf("the old applier ends with %v", err)
 	}
-	w.equal("the generation in the status", must(w.store.Get(w.Context(), "x"))(w.T).Status.State, addons.Ready)
+	w.equal("the generation in the status", must.Get(w.store.Get(w.Context(), "x"))(w.T).Status.State, addons.Ready)
 }
 
 func frozenWhileApplying(w *world) string {
@@ -187,7 +188,7 @@ func failedApply(w *world) string {
 func lostObjects(w *world) string {
 	w.want("x", configMap("a", "1"))
 	w.pass("x")
-	must(w.kv.Delete(w.Context(), layout.KeyAddons+"objects/x"))(w.T)
+	must.Get(w.kv.Delete(w.Context(), layout.KeyAddons+"objects/x"))(w.T)
 	if s := w.pass("x"); s.State != addons.Failed {
 		return "it is " + string(s.State)
 	}

@@ -19,13 +19,13 @@ import (
 	"go.etcd.io/etcd/client/v3/namespace"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
-	"k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/apiserver"
+	"github.com/hactl/hactl/test/must"
 )
 
 // server is a real kube-apiserver without controllers: no pod runs, and no finalizer is removed.
@@ -34,14 +34,6 @@ type server struct {
 	bin        string
 	kubeconfig string
 	kube       client.Client
-}
-
-func must[T any](v T, err error) func(*testing.T) T {
-	return func(t *testing.T) T {
-		t.Helper()
-		check(t, err)
-		return v
-	}
 }
 
 func check(t *testing.T, err error) {
@@ -54,9 +46,9 @@ func check(t *testing.T, err error) {
 func startServer(t *testing.T) *server {
 	started := apiserver.Start(t, "--enable-priority-and-fairness=false")
 	s := &server{etcd: started.Etcd.Client(), bin: started.Bin, kubeconfig: started.Kubeconfig}
-	api := must(Connect(s.kubeconfig))(t)
+	api := must.Get(Connect(s.kubeconfig))(t)
 	t.Cleanup(api.Close)
-	s.kube = must(api.client(t.Context(), func(*http.Request) error { return nil }))(t)
+	s.kube = must.Get(api.client(t.Context(), func(*http.Request) error { return nil }))(t)
 	return s
 }
 
@@ -86,7 +78,7 @@ func (l *term) Valid() bool  { return !l.ended.Load() }
 func (s *server) world(t *testing.T, mutate func(*rules)) *world {
 	w := &world{T: t, server: s, ns: "t" + strings.ToLower(rand.Text()[:10]), kv: clientv3.NewCtxClient(context.Background())}
 	w.kv.KV = namespace.NewKV(s.etcd.KV, "/"+w.ns)
-	w.store = must(addons.NewStore(w.kv, bytes.Repeat([]byte{1}, 32)))(t)
+	w.store = must.Get(addons.NewStore(w.kv, bytes.Repeat([]byte{1}, 32)))(t)
 	w.Applier = &Applier{
 		Store: w.store, Kubeconfig: s.kubeconfig, Logger: logging.Discard(), mutate: mutate,
 		Entered:  func(name string, s addons.Status) { w.note(name, s.State) },
@@ -108,15 +100,13 @@ func (w *world) elect() {
 	if w.lease != nil {
 		w.lease.ended.Store(true)
 	}
-	w.lease = &term{token: must(w.kv.Put(w.Context(), layout.KeyAddonsLease+"term", ""))(w.T).Header.Revision}
+	w.lease = &term{token: must.Get(w.kv.Put(w.Context(), layout.KeyAddonsLease+"term", ""))(w.T).Header.Revision}
 }
 
 func (w *world) objects(manifests ...string) (objects []*unstructured.Unstructured) {
 	w.Helper()
 	for _, m := range manifests {
-		o := &unstructured.Unstructured{}
-		check(w.T, yaml.Unmarshal([]byte(strings.ReplaceAll(m, "NS", w.ns)), &o.Object))
-		objects = append(objects, o)
+		objects = append(objects, object(w.T, strings.ReplaceAll(m, "NS", w.ns)))
 	}
 	return objects
 }
@@ -159,7 +149,7 @@ func (w *world) setStatus(manifest, status string) {
 // live returns the object that a manifest names; nil if it is gone or being deleted.
 func (w *world) live(manifest string) *unstructured.Unstructured {
 	w.Helper()
-	o := must(get(w.Context(), w.kube, addons.RefOf(w.objects(manifest)[0])))(w.T)
+	o := must.Get(get(w.Context(), w.kube, addons.RefOf(w.objects(manifest)[0])))(w.T)
 	if o != nil && o.GetDeletionTimestamp() != nil {
 		return nil
 	}
@@ -183,7 +173,7 @@ func (w *world) want(name string, manifests ...string) { w.Helper(); w.wantAs(na
 // wantAs stores the next generation; without manifests it keeps the objects.
 func (w *world) wantAs(name string, change func(*addons.Spec), manifests ...string) {
 	w.Helper()
-	must(w.store.Update(w.Context(), name, w.objects(manifests...), func(s *addons.Spec) error {
+	must.Get(w.store.Update(w.Context(), name, w.objects(manifests...), func(s *addons.Spec) error {
 		if change != nil {
 			change(s)
 		}
@@ -194,11 +184,11 @@ func (w *world) wantAs(name string, change func(*addons.Spec), manifests ...stri
 func removed(s *addons.Spec) { s.Removed = true }
 
 func (w *world) try(name string) (addons.Status, error) {
-	s, _, err := w.once(w.Context(), w.lease, must(w.store.Get(w.Context(), name))(w.T), map[addons.Ref]string{})
+	s, _, err := w.once(w.Context(), w.lease, must.Get(w.store.Get(w.Context(), name))(w.T), map[addons.Ref]string{})
 	return s, err
 }
 
-func (w *world) pass(name string) addons.Status { w.Helper(); return must(w.try(name))(w.T) }
+func (w *world) pass(name string) addons.Status { w.Helper(); return must.Get(w.try(name))(w.T) }
 
 // expect makes a pass that must end in a state, with a message that has the words.
 func (w *world) expect(name string, state addons.State, words ...string) addons.Status {

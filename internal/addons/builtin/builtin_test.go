@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // cluster returns a configuration of one master, with more lines.
@@ -59,6 +60,17 @@ func podIn(t testing.TB, o *unstructured.Unstructured) corev1.PodSpec {
 		t.Fatal(err)
 	}
 	return pod
+}
+
+// expectWords checks which words the objects have as JSON.
+func expectWords(t *testing.T, about string, objects []*unstructured.Unstructured, has, hasNot []string) {
+	t.Helper()
+	text := must.Get(toJSON(objects))(t)
+	for i, words := range slices.Concat(has, hasNot) {
+		if want := i < len(has); strings.Contains(text, words) != want {
+			t.Errorf("%s: contains %s: %v, want %v", about, words, !want, want)
+		}
+	}
 }
 
 func field(o *unstructured.Unstructured, path ...string) string {
@@ -143,15 +155,7 @@ func TestTheClustersSettingsArrive(t *testing.T) {
 		for _, addon := range []string{config.AddonKubeProxy, config.AddonNetwork, config.AddonDNS, config.AddonMetrics} {
 			all = append(all, rendered(t, addon, cluster(t, c.settings))...)
 		}
-		text, err := toJSON(all)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, s := range slices.Concat(c.has, c.hasNot) {
-			if want := slices.Contains(c.has, s); strings.Contains(text, s) != want {
-				t.Errorf("%s: contains %s: %v, want %v", name, s, !want, want)
-			}
-		}
+		expectWords(t, name, all, c.has, c.hasNot)
 	}
 }
 

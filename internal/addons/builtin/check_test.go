@@ -12,8 +12,9 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// said returns the findings as "fault PATH: …" and "warning PATH: …".
-func said(c *config.Cluster) string {
+// expectSaid compares a pattern with the findings, as "fault PATH: …" and "warning PATH: …".
+func expectSaid(t *testing.T, c *config.Cluster, about any, want string) {
+	t.Helper()
 	faults, warnings := Check(c)
 	var lines []string
 	for _, f := range faults {
@@ -22,12 +23,7 @@ func said(c *config.Cluster) string {
 	for _, w := range warnings {
 		lines = append(lines, "warning "+w.Error())
 	}
-	return strings.Join(lines, "\n")
-}
-
-func expectSaid(t *testing.T, c *config.Cluster, about any, want string) {
-	t.Helper()
-	if got := said(c); (got == "") != (want == "") || !regexp.MustCompile("^"+want+".*$").MatchString(got) {
+	if got := strings.Join(lines, "\n"); (got == "") != (want == "") || !regexp.MustCompile("^"+want+".*$").MatchString(got) {
 		t.Errorf("%q:\ngot  %s\nwant %s", about, got, want)
 	}
 }
@@ -93,7 +89,7 @@ func TestTheUsersPluginsTakeEffect(t *testing.T) {
 func TestPatchedObjectsAreChecked(t *testing.T) {
 	const fault, warning = `fault addons.dns.patches\[0\].patch: `, `warning addons.dns.patches\[0\].patch: `
 	container := func(fields string) config.Patch {
-		return patchOf("Deployment/coredns", "spec: {template: {spec: {containers: [{name: coredns, "+fields+"}]}}}")
+		return podPatch("Deployment/coredns", "containers: [{name: coredns, "+fields+"}]")
 	}
 	for p, want := range map[config.Patch]string{
 		container("resources: {limits: {memory: 1Gi}}"):                     "",
@@ -159,8 +155,7 @@ func TestAPatchKeepsWhatTheClusterNeeds(t *testing.T) {
 }
 
 func TestThePluginsAreThoseOfTheImage(t *testing.T) {
-	_, tag, _ := strings.Cut(podIn(t, find(t, rendered(t, config.AddonDNS, cluster(t, "")), "Deployment/coredns")).Containers[0].Image, ":")
-	dir := moduleDir(t, "github.com/coredns/coredns@"+tag)
+	dir := release(t, "github.com/coredns/coredns", config.AddonDNS, "Deployment/coredns")
 	list, err := os.ReadFile(filepath.Join(dir, "plugin.cfg"))
 	if err != nil {
 		t.Fatal(err)

@@ -151,12 +151,7 @@ func TestSettingsOfStorageLoadBalancerAndIngress(t *testing.T) {
 				delete(o.Object, "spec")
 			}
 		}
-		text, _ := toJSON(objects)
-		for i, words := range slices.Concat(c.has, c.hasNot) {
-			if want := i < len(c.has); strings.Contains(text, words) != want {
-				t.Errorf("%s with {%s}: whether it has %s is not %v", c.addon, c.settings, words, want)
-			}
-		}
+		expectWords(t, c.addon+" with "+c.settings, objects, c.has, c.hasNot)
 	}
 }
 

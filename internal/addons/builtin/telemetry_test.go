@@ -1,9 +1,7 @@
 package builtin
 
 import (
-	"encoding/json"
 	"slices"
-	"strings"
 	"testing"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -51,15 +49,7 @@ func TestTheSettingsOfLoggingAndMonitoringArrive(t *testing.T) {
 				}
 			}
 		}
-		text, err := json.Marshal(objects)
-		if err != nil {
-			t.Fatal(err)
-		}
-		for _, words := range slices.Concat(k.has, k.lacks) {
-			if want := slices.Contains(k.has, words); strings.Contains(string(text), words) != want {
-				t.Errorf("%s with %q: %s should be there: %t", k.addon, k.more, words, want)
-			}
-		}
+		expectWords(t, k.addon+" with "+k.more, objects, k.has, k.lacks)
 	}
 }
 

@@ -93,20 +93,36 @@ func TestEachAlertIsExplained(t *testing.T) {
 	}
 }
 
-// No two panels overlap, and each query selects the chosen cluster.
-func TestTheBoardHasRoomForEachPanel(t *testing.T) {
-	var board struct {
-		Panels []struct {
-			Title   string
-			GridPos struct{ X, Y, W, H int }
-			Targets []struct{ Expr string }
+// shown is a panel as Grafana reads it.
+type shown struct {
+	Title, Type string
+	GridPos     struct{ X, Y, W, H int }
+	Targets     []struct {
+		Expr    string
+		Instant bool
+	}
+	FieldConfig struct {
+		Defaults struct {
+			Mappings []struct {
+				Options map[string]struct{ Color string }
+			}
 		}
 	}
+}
+
+func panelsShown(t *testing.T) []shown {
+	t.Helper()
+	var board struct{ Panels []shown }
 	if err := json.Unmarshal(rendered(t, BoardFile), &board); err != nil {
 		t.Fatal(err)
 	}
+	return board.Panels
+}
+
+// No two panels overlap, and each query selects the chosen cluster.
+func TestTheBoardHasRoomForEachPanel(t *testing.T) {
 	taken := map[[2]int]string{}
-	for _, p := range board.Panels {
+	for _, p := range panelsShown(t) {
 		for x := p.GridPos.X; x < p.GridPos.X+p.GridPos.W; x++ {
 			for y := p.GridPos.Y; y < p.GridPos.Y+p.GridPos.H; y++ {
 				if other := taken[[2]int{x, y}]; other != "" || x >= 24 {
@@ -125,26 +141,7 @@ func TestTheBoardHasRoomForEachPanel(t *testing.T) {
 
 // Grafana's defaults draw a timeline's 1 in red, and show a count's last value of the past hours.
 func TestTheBoardShowsThePresentInTheRightColors(t *testing.T) {
-	var board struct {
-		Panels []struct {
-			Title, Type string
-			Targets     []struct {
-				Expr    string
-				Instant bool
-			}
-			FieldConfig struct {
-				Defaults struct {
-					Mappings []struct {
-						Options map[string]struct{ Color string }
-					}
-				}
-			}
-		}
-	}
-	if err := json.Unmarshal(rendered(t, BoardFile), &board); err != nil {
-		t.Fatal(err)
-	}
-	for _, p := range board.Panels {
+	for _, p := range panelsShown(t) {
 		m := p.FieldConfig.Defaults.Mappings
 		if p.Type == "state-timeline" && (len(m) != 1 || m[0].Options["1"].Color != "green" || m[0].Options["0"].Color == "green") {
 			t.Errorf("%s has the colors %+v", p.Title, m)
