@@ -12,10 +12,12 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
+var masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}, {Name: "m2", Address: "10.0.0.2"}}
+
 func rendered(t *testing.T, name string) []byte {
 	t.Helper()
 	c := config.Default()
-	c.Name = "prod"
+	c.Name, c.Masters = "prod", masters
 	files, err := Files(c)
 	if err != nil {
 		t.Fatal(err)
@@ -45,7 +47,6 @@ func TestEachProgramOfEachMasterIsAsked(t *testing.T) {
 			t.Errorf("target %+v", at)
 		}
 	}
-	masters := config.Default().Masters
 	for _, m := range masters {
 		for _, p := range []string{"hactl-agent", "hactl-etcd", "kube-apiserver", "hactl-lb", "podmaster@kube-scheduler", "kube-scheduler", "podmaster@kube-controller-manager", "kube-controller-manager"} {
 			if !paths[m.Name+"/metrics/"+p] {
