@@ -1,6 +1,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -79,18 +80,11 @@ func (k *checker) apart(kube Kubernetes, field, address string) {
 func (k *checker) cidrs(field, list string) []netip.Prefix {
 	var all []netip.Prefix
 	for value := range strings.SplitSeq(list, ",") {
-		switch p, err := netip.ParsePrefix(value); {
-		case err != nil:
-			k.bad(field, value, "not a range of addresses, as in 10.96.0.0/16")
-		case p != p.Masked():
-			k.bad(field, value, "is an address inside a range; write the range as %s", p.Masked())
-		case p.Addr().IsMulticast() || p.Addr().IsLoopback() || p.Addr().IsUnspecified():
-			k.bad(field, value, "must be a range of unicast addresses")
-		default:
-			all = append(all, p)
-			continue
+		p, err := k.cidr(field, value)
+		if err != nil {
+			return nil
 		}
-		return nil
+		all = append(all, p)
 	}
 	if len(all) > 2 || len(all) == 2 && all[0].Addr().Is4() == all[1].Addr().Is4() {
 		k.bad(field, list, "one range, or for dual stack one of IPv4 and one of IPv6")
@@ -115,6 +109,22 @@ func (k *checker) dualStack(c *Cluster, services, pods []netip.Prefix) {
 			k.bad(fmt.Sprintf("singletons[%d].extraArgs.node-cidr-mask-size", i), size, "with dual stack, use node-cidr-mask-size-ipv4 and node-cidr-mask-size-ipv6")
 		}
 	}
+}
+
+func (k *checker) cidr(field, value string) (netip.Prefix, error) {
+	p, err := netip.ParsePrefix(value)
+	switch {
+	case err != nil:
+		err = errors.New("not a range of addresses, as in 10.96.0.0/16")
+	case p != p.Masked():
+		err = fmt.Errorf("is an address inside a range; write the range as %s", p.Masked())
+	case p.Addr().IsMulticast() || p.Addr().IsLoopback() || p.Addr().IsUnspecified():
+		err = errors.New("must be a range of unicast addresses")
+	}
+	if err != nil {
+		k.bad(field, value, "%w", err)
+	}
+	return p, err
 }
 
 // serviceRange checks the size of the service range.
