@@ -1,6 +1,7 @@
 package config
 
 import (
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -55,6 +56,26 @@ func TestMarshalKeepsTheNotation(t *testing.T) {
 			t.Errorf("no %q in:\n%s", want, data)
 		}
 	}
+}
+
+// encode would write any other type as "<T Value>", and masters would get that in their cluster.yaml.
+func TestEveryFieldHasANotation(t *testing.T) {
+	var walk func(ty reflect.Type, path string)
+	walk = func(ty reflect.Type, path string) {
+		switch kind := ty.Kind(); {
+		case ty == reflect.TypeFor[time.Duration](), ty == reflect.TypeFor[Size]():
+		case kind == reflect.Int, kind == reflect.Bool, kind == reflect.String:
+		case kind == reflect.Pointer, kind == reflect.Slice, kind == reflect.Map:
+			walk(ty.Elem(), path)
+		case kind == reflect.Struct && ty.PkgPath() == reflect.TypeFor[Cluster]().PkgPath():
+			for _, f := range yamlFields(ty) {
+				walk(f.Type, join(path, f.key))
+			}
+		default:
+			t.Errorf("%s: encode and decoder.value have no notation for %s", path, ty)
+		}
+	}
+	walk(reflect.TypeFor[Cluster](), "")
 }
 
 func TestSizes(t *testing.T) {
