@@ -61,16 +61,16 @@ func (a *Agent) addParts() {
 
 // addMasterParts adds the parts that need an etcd member or an API server.
 func (a *Agent) addMasterParts() {
-	c, l, log, record := a.Cluster, a.Layout, a.Logger, a.Record
-	loss := &member.PacketLoss{Balancer: a.Balancer.StatusAfter, Own: a.Etcd.Own(), Others: a.Etcd.Others(), PeerLossy: a.gossip.Lossy, Record: record}
+	env, c, l, log := a.Env, a.Cluster, a.Layout, a.Logger
+	loss := &member.PacketLoss{Balancer: a.Balancer.StatusAfter, Own: a.Etcd.Own(), Others: a.Etcd.Others(), PeerLossy: a.gossip.Lossy, Record: a.Record}
 	a.add("follow-voters", supervise.Func(a.Etcd.FollowVoters))
-	a.add("etcd-stand-in", &member.StandIn{Env: a.Env})
+	a.add("etcd-stand-in", &member.StandIn{Env: env})
 	a.add("announce-readiness", peers.Announcer{Gossip: a.gossip, APIServerReady: a.Probes.APIServerReady, SyncTime: a.upkeep.SyncTime, Lossy: loss.Lossy})
 	a.add("warn-balancer", supervise.Func(a.gossip.WarnBalancer))
-	a.add("record-backends", &observe.Backends{Env: a.Env})
-	a.add("promote-learners", &member.Learners{Env: a.Env, Admin: a.upkeep.Admin})
+	a.add("record-backends", &observe.Backends{Env: env})
+	a.add("promote-learners", &member.Learners{Env: env, Admin: a.upkeep.Admin})
 	a.add("rebuild-member", a.rejoiner)
-	a.add("reset-apiserver-cache", &kubetasks.CacheReset{Layout: l, Manager: a.Manager, Renew: a.certificates.Ensure, Record: record, Logger: log})
+	a.add("reset-apiserver-cache", &kubetasks.CacheReset{Env: env, Renew: a.certificates.Ensure})
 	a.add("check-apiserver-cache", a.cache)
 	a.add("etcd-upkeep", a.upkeep)
 	a.add("avoid-packet-loss", loss)
@@ -78,18 +78,16 @@ func (a *Agent) addMasterParts() {
 	a.add("role-bindings", &kubetasks.Bindings{Bind: a.host.Bind, Troubles: a.troubles, Logger: log})
 	a.add("render-addons", supervise.Func(a.addons.render))
 	a.add("apply-addons", supervise.Func(a.addons.apply))
-	a.add("check-apiserver-start", &kubetasks.StartCheck{
-		Layout: l, APIServer: c.APIServerAddress(a.Self), Ready: a.Probes.APIServerReady, Troubles: a.troubles, Logger: log,
-	})
-	a.add("check-services", &kubetasks.ServiceCheck{Cluster: c, Self: a.Self, Layout: l, Troubles: a.troubles, Logger: log})
+	a.add("check-apiserver-start", &kubetasks.StartCheck{Env: env, Troubles: a.troubles})
+	a.add("check-services", &kubetasks.ServiceCheck{Env: env, Troubles: a.troubles})
 	a.add("watch-quarantined", a.quarantine.Marks)
 	a.add("quarantine", a.quarantine)
 	a.add("watch-maintenance", a.maintenance.Changes)
 	a.add("maintenance", a.maintenance)
-	a.add("approve-kubelet-certificates", kubetasks.Approver{Cluster: c, Layout: l, Troubles: a.troubles, Record: record, Logger: log})
+	a.add("approve-kubelet-certificates", kubetasks.Approver{Env: env, Troubles: a.troubles})
 	a.add("nodes", a.nodes)
 	a.add("volumes", a.storage)
-	a.add("security", kubetasks.Security{Cluster: c, Layout: l, Member: a.Etcd.Own(), Troubles: a.troubles, Logger: log})
+	a.add("security", kubetasks.Security{Env: env, Troubles: a.troubles})
 	if c.Tunnels() {
 		a.add("tunnel-nodes", kubetasks.TunnelNodes{Layout: l, Logger: log})
 	}
@@ -99,15 +97,15 @@ func (a *Agent) addMasterParts() {
 	if c.Failover() == config.FailoverFence {
 		a.add("witness", supervise.Func(a.failover.Witness))
 	}
-	a.add("telemetry", &telemetry.Telemetry{Cluster: c, Self: a.Self, Layout: l, Journal: a.UnderSystemd, Addons: telemetry.AddonsIn(a.Etcd.Own()), Logger: log})
+	a.add("telemetry", &telemetry.Telemetry{Env: env, Addons: telemetry.AddonsIn(a.Etcd.Own())})
 	if _, chosen := c.APIServer.ExtraArgs["audit-log-maxbackup"]; !chosen {
 		a.add("limit-audit-logs", kubetasks.AuditLimit{Dir: l.Logs(), Logger: log})
 	}
 	if c.PodAccess() != config.PodsStock {
-		a.add("kubernetes-endpoints", endpoints.Follower{Cluster: c, Self: a.Self, Layout: l, Balancer: a.Balancer, Logger: log})
+		a.add("kubernetes-endpoints", endpoints.Follower{Env: env})
 	}
 	if c.Etcd.Backup.Continuous {
-		a.add("continuous-backup", backups.NewStreamer(a.Env, a.ledger))
+		a.add("continuous-backup", backups.NewStreamer(env, a.ledger))
 	}
 	if c.HasSpares() {
 		a.add("count-missing-masters", a.missing)

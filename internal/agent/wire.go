@@ -20,7 +20,7 @@ import (
 // wire creates the parts that others take an input from. A part can only get another part as an
 // argument, and that is a local variable here, so a wrong order does not compile.
 func wire(s *shared) (*Agent, error) {
-	env, c, l, log := s.Env, s.Cluster, s.Layout, s.Logger
+	env, c := s.Env, s.Cluster
 	gossip, err := peers.NewGossip(env, s.ring)
 	if err != nil {
 		return nil, err
@@ -54,29 +54,27 @@ func wire(s *shared) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	troubles, group := &kubetasks.Troubles{}, &supervise.Group{Logger: log}
-	nodes := &kubetasks.Nodes{Cluster: c, Layout: l, Member: s.Etcd.Own(), Troubles: troubles, Record: s.Record, Logger: log}
+	troubles, group := &kubetasks.Troubles{}, &supervise.Group{Logger: s.Logger}
+	nodes := &kubetasks.Nodes{Env: env, Troubles: troubles}
 	a := &Agent{
 		shared: s, group: group, gossip: gossip, rendezvous: rendezvous, clocks: clocks, rejoiner: rejoiner, upkeep: upkeep,
 		maintenance: maintenance, watchdog: watchdog, ledger: book, troubles: troubles, nodes: nodes,
 
-		missing:    spare.NewMissing(spare.MissingConfig{Env: env, ConfigHash: rendezvous.ConfigHash, AgentAlive: peers.Liveness{Gossip: gossip, Clocks: clocks}.Alive}),
+		missing:    spare.NewMissing(env, rendezvous.ConfigHash, peers.Liveness{Gossip: gossip, Clocks: clocks}.Alive),
 		quarantine: repair.NewQuarantine(env, watchdog, rejoiner.Follows),
 		rotations:  &keys.Rotations{Env: env, Certificates: s.certificates, Safety: safety, Publish: nodes.Publish},
 		addons:     &addonParts{Env: env, store: addonStore},
 		drills:     newDrills(env),
 		ports:      &peers.Ports{Env: env},
-		storage:    &storage.Controller{Cluster: c, Layout: l, Leads: s.Etcd.IsLeader, Record: s.Record, Logger: log},
-		cache:      &kubetasks.CacheCheck{Cluster: c, Self: s.Self, Layout: l, Manager: s.Manager, Member: s.Etcd.Own(), Record: s.Record, Logger: log},
+		storage:    &storage.Controller{Env: env},
+		cache:      &kubetasks.CacheCheck{Env: env},
 		failures:   newPartFailures(group, s.Record, s.registry),
 	}
 	switch {
 	case s.IsSpare:
 		a.standby = spare.NewStandby(env, book, rendezvous.ConfigHash)
 	case c.Failover() != config.FailoverOff:
-		a.failover, err = nodefailover.New(nodefailover.Config{
-			Cluster: c, Self: s.Self, Layout: l, Leads: s.Etcd.IsLeader, Voters: s.Etcd.Voters, Record: s.Record, Logger: log,
-		}, s.registry)
+		a.failover, err = nodefailover.New(env)
 	}
 	return a, err
 }

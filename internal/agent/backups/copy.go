@@ -41,7 +41,7 @@ func (b *Scheduler) copyIfDue(ctx context.Context, s ledger.State) {
 	}
 	b.background.Go(func() {
 		defer b.copies.runs.Store(false)
-		out, err := b.Hactl(ctx, b.args("copy", "--name", b.Name)...)
+		out, err := b.Hactl(ctx, b.args("copy", "--name", b.Self.Name)...)
 		b.copies.last.Store(&copyAttempt{newest: s.Newest().Newest, at: began, failed: err != nil})
 		var result struct{ Copied []string }
 		_ = json.Unmarshal(out, &result) // it only decides whether there is an event

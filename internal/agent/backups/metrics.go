@@ -10,7 +10,7 @@ import (
 // register registers the metrics that docs/reference/metrics.md lists.
 func (b *Scheduler) register() {
 	gauge := func(name, help string, value func(ledger.State) float64) {
-		b.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(*b.state.Load()) }))
+		b.Registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return value(*b.state.Load()) }))
 	}
 	gauge("hactl_backup_last_success_timestamp_seconds", "When the cluster's newest stored backup was made; 0: never.", func(s ledger.State) float64 {
 		if s.Last().IsZero() {

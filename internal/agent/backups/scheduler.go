@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/command"
@@ -25,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -50,23 +47,18 @@ const (
 // Scheduler makes the cluster's backups when they are due, on one master at a time. A separate
 // process does the work, since it takes long and etcd's code may exit.
 type Scheduler struct {
-	Ledger  *ledger.Ledger
-	Layout  layout.Layout
-	Plan    config.Backup
-	Name    string           // of this master
-	Self    *clientv3.Client // connected to this master's member
-	Hactl   command.Func
-	IsSpare bool // a spare makes no backups
-	Copy    bool // there are other masters to copy backups from
-	Urgent  bool // a spare may wait for a test restore, so that is not throttled
+	part.Env
+	Ledger *ledger.Ledger
+	Plan   config.Backup
+	Member *clientv3.Client // connected to this master's member
+	Hactl  command.Func
+	Copy   bool // there are other masters to copy backups from
+	Urgent bool // a spare may wait for a test restore, so that is not throttled
 	// Lost returns the masters that a spare is about to replace. That requires a recent test
 	// restore.
 	Lost func(ctx context.Context) []string
 	// Deferral lets a scheduled test restore wait, since it starts a second etcd and API server.
 	Deferral pressure.Deferral
-	Record   func(event.Event)
-	Logger   *slog.Logger
-	Metrics  prometheus.Registerer
 
 	state       atomic.Pointer[ledger.State]
 	copies      copying
@@ -80,9 +72,8 @@ type Scheduler struct {
 func NewScheduler(env part.Env, book *ledger.Ledger, lost func(context.Context) []string) *Scheduler {
 	c, l := env.Cluster, env.Layout
 	return &Scheduler{
-		Ledger: book, Layout: l, Plan: c.Etcd.Backup, Name: env.Self.Name, Self: env.Etcd.Own(), Hactl: command.Hactl(env.UnderSystemd, properties(c, l)),
-		IsSpare: env.IsSpare, Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: lost,
-		Deferral: env.Deferral("test restore"), Record: env.Record, Logger: env.Logger, Metrics: env.Registerer,
+		Env: env, Ledger: book, Plan: c.Etcd.Backup, Member: env.Etcd.Own(), Hactl: command.Hactl(env.UnderSystemd, properties(c, l)),
+		Copy: len(c.Masters) > 1, Urgent: c.Etcd.ReplaceAfter > 0, Lost: lost, Deferral: env.Deferral("test restore"),
 	}
 }
 
@@ -125,17 +116,17 @@ func (b *Scheduler) check(ctx context.Context) error {
 		return err
 	}
 	if b.IsSpare {
-		return nil
+		return nil // a spare makes no backups
 	}
 	b.copyIfDue(ctx, s)
 	if saveDue(s, b.Plan, now) {
-		if etcdconn.Leads(short, b.Self) && !saveDue(s, b.Plan, now.Add(-inject.Timer(headStart))) {
+		if etcdconn.Leads(short, b.Member) && !saveDue(s, b.Plan, now.Add(-inject.Timer(headStart))) {
 			return nil // a follower's agent tries first
 		}
 		b.save(ctx, s.Tried)
 		return nil
 	}
-	has := slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Master == b.Name && p.Made.Equal(s.Last()) })
+	has := slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Master == b.Self.Name && p.Made.Equal(s.Last()) })
 	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))))
 	if !b.Deferral.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)
@@ -158,7 +149,7 @@ func (b *Scheduler) check(ctx context.Context) error {
 // save makes a backup. The command itself records the result in the ledger.
 func (b *Scheduler) save(ctx context.Context, tried time.Time) {
 	began := time.Now()
-	out, err := b.Hactl(ctx, b.args("save", "--gentle", "--name", b.Name, "--due", tried.Format(time.RFC3339))...)
+	out, err := b.Hactl(ctx, b.args("save", "--gentle", "--name", b.Self.Name, "--due", tried.Format(time.RFC3339))...)
 	if exitcode.ReasonOf(err) == exitcode.BackupBusy {
 		return
 	}

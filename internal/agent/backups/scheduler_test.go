@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -37,7 +38,7 @@ func TestABusyBackupIsNoFailure(t *testing.T) {
 	busy := exitcode.Errorf(exitcode.Refused, "%w", ledger.ErrBusy)
 	for err, want := range map[error]int{busy.WithReason(exitcode.BackupBusy): 0, busy: 1} {
 		events := 0
-		b := &Scheduler{Hactl: func(context.Context, ...string) ([]byte, error) { return nil, err }, Record: func(event.Event) { events++ }}
+		b := &Scheduler{Hactl: func(context.Context, ...string) ([]byte, error) { return nil, err }, Env: part.Env{Record: func(event.Event) { events++ }}}
 		if b.save(t.Context(), time.Time{}); events != want {
 			t.Errorf("reason %q: %d events, want %d", exitcode.ReasonOf(err), events, want)
 		}
@@ -52,7 +53,7 @@ func TestBackupMetrics(t *testing.T) {
 		t.Fatal(err)
 	}
 	registry := prometheus.NewRegistry()
-	b := &Scheduler{Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Plan: config.Backup{To: []string{"dir:///b", "s3://b", "s3://c"}}, Self: client, Record: func(event.Event) {}, Logger: logging.Discard(), Metrics: registry, Lost: func(context.Context) []string { return nil }}
+	b := &Scheduler{Ledger: book, Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}, Record: func(event.Event) {}, Logger: logging.Discard(), Registerer: registry}, Plan: config.Backup{To: []string{"dir:///b", "s3://b", "s3://c"}}, Member: client, Lost: func(context.Context) []string { return nil }}
 	b.Plan.Every, b.Plan.Rehearse = time.Hour, config.RehearseNever
 	if families, err := registry.Gather(); err != nil || len(families) > 0 {
 		t.Errorf("before anybody was asked: %v, %v", families, err)
@@ -100,7 +101,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	damaged := errors.New("the backup is damaged")
 	var told []event.Event
 	b := &Scheduler{
-		Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Plan: config.Default().Etcd.Backup, Name: "m1", Self: client,
+		Ledger: book, Plan: config.Default().Etcd.Backup, Member: client,
 		Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 			ran = append(ran, args[1])
 			if args[1] == "verify" {
@@ -108,7 +109,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 			}
 			return []byte(`{"places": [{"place": "dir:///b"}, {"place": "s3://b", "error": "s3://b: away", "hint": "look"}]}`), nil
 		},
-		Record: func(e event.Event) { told = append(told, e) }, Logger: logging.Discard(), Metrics: prometheus.NewRegistry(),
+		Env:  part.Env{Self: config.Master{Name: "m1"}, Layout: layout.Layout{Root: t.TempDir()}, Record: func(e event.Event) { told = append(told, e) }, Logger: logging.Discard(), Registerer: prometheus.NewRegistry()},
 		Lost: func(context.Context) []string { return nil },
 	}
 	check := func(change func(*ledger.State)) {
@@ -226,7 +227,7 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		"killed, for lack of memory":       {own, own, nil, ""},
 	} {
 		b := &Scheduler{
-			Ledger: book, Record: func(event.Event) {},
+			Ledger: book, Env: part.Env{Record: func(event.Event) {}},
 			Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 				if c.none == nil && !slices.Contains(args, "--scratch") {
 					return nil, &exec.ExitError{}
@@ -267,7 +268,7 @@ func TestBackupsAreCheckedAfterAMinute(t *testing.T) {
 			var log strings.Builder
 			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			ctx, cancel := context.WithTimeout(t.Context(), d)
-			err := (&Scheduler{Ledger: book, Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}).Run(ctx)
+			err := (&Scheduler{Ledger: book, Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}}).Run(ctx)
 			cancel()
 			if got := strings.Count(log.String(), "etcd is down"); err != nil || got != want {
 				t.Errorf("%d checks in %v, want %d; %v", got, d, want, err)

@@ -3,7 +3,6 @@ package backups
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,18 +15,15 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/backup/stream"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status/collect"
 )
 
 // Streamer runs this master's part of the continuous backup, and reports on it.
 type Streamer struct {
+	part.Env
 	Ledger *ledger.Ledger
-	Layout layout.Layout
 	Plan   config.Backup
-	Name   string // of this master
 	Hactl  command.Func
-	Logger *slog.Logger
 
 	state atomic.Pointer[ledger.State]
 }
@@ -35,7 +31,7 @@ type Streamer struct {
 // NewStreamer returns this master's Streamer, and registers its metrics.
 func NewStreamer(env part.Env, book *ledger.Ledger) *Streamer {
 	s := &Streamer{
-		Ledger: book, Layout: env.Layout, Plan: env.Cluster.Etcd.Backup, Name: env.Self.Name, Logger: env.Logger,
+		Env: env, Ledger: book, Plan: env.Cluster.Etcd.Backup,
 		Hactl: command.Service(env.UnderSystemd, "continuous-backup", properties(env.Cluster, env.Layout)),
 	}
 	env.Registerer.MustRegister(s)
@@ -51,7 +47,7 @@ func (s *Streamer) Run(ctx context.Context) error {
 	reading.Go(func() {
 		_ = supervise.Every(ctx, stream.Goal, s.readState, func(why string) { s.Logger.Warn("cannot check the continuous backup", "err", why) }) // it ends with ctx
 	})
-	_, err := s.Hactl(ctx, slices.Concat([]string{"backup", "stream", "--name", s.Name}, s.Layout.RootArgs())...)
+	_, err := s.Hactl(ctx, slices.Concat([]string{"backup", "stream", "--name", s.Self.Name}, s.Layout.RootArgs())...)
 	if ctx.Err() != nil {
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
@@ -76,7 +77,7 @@ func TestWhatWouldBeLost(t *testing.T) {
 
 func TestAStreamThatEndsIsAFailure(t *testing.T) {
 	killed := errors.New("killed")
-	s := &Streamer{Name: "m1", Logger: logging.Discard(), Hactl: func(_ context.Context, args ...string) ([]byte, error) {
+	s := &Streamer{Env: part.Env{Self: config.Master{Name: "m1"}, Logger: logging.Discard()}, Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 		if want := []string{"backup", "stream", "--name", "m1"}; !slices.Equal(args, want) {
 			t.Errorf("it runs %q", args)
 		}
@@ -116,7 +117,7 @@ func TestADamagedChainLeavesTheBackupProven(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := &Scheduler{Ledger: book, Plan: config.Backup{Continuous: true}, Record: func(event.Event) {}, Hactl: func(_ context.Context, args ...string) ([]byte, error) {
+	b := &Scheduler{Ledger: book, Plan: config.Backup{Continuous: true}, Env: part.Env{Record: func(event.Event) {}}, Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 		if slices.Contains(args, "--to") {
 			return nil, errors.New("a piece is damaged")
 		}

@@ -55,7 +55,7 @@ func (b *Scheduler) testRestore(ctx context.Context) error {
 	v, err := b.verifyNewest(ctx, ids, b.Plan.Continuous)
 	proven := err == nil
 	if b.Plan.Continuous && proven {
-		err = checkTruncation(streams, b.Name, v.Backup, v.To.Revision)
+		err = checkTruncation(streams, b.Self.Name, v.Backup, v.To.Revision)
 	} else if b.Plan.Continuous { // a spare only needs the full backup, which may be intact
 		var alone error
 		v, alone = b.verifyNewest(ctx, ids, false)
@@ -103,7 +103,7 @@ func (b *Scheduler) verifyNewest(ctx context.Context, ids []string, withChanges 
 		err = json.Unmarshal(out, &v)
 	}
 	if err == nil && v.Restored.APIServer == "" {
-		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Name)
+		err = exitcode.Errorf(exitcode.Failed, "no kube-apiserver was found to try it with").WithHint("hactl kube ls, on %s", b.Self.Name)
 	}
 	return v, err
 }

@@ -17,7 +17,7 @@ import (
 // not to be restorable, and one when that ends. Only the leader's agent does it, because the
 // masters' clocks may differ.
 func (b *Scheduler) recordTroubles(ctx context.Context, s ledger.State) error {
-	if _, events := troubleEvents(s, b.Plan, time.Now()); len(events) == 0 || !etcdconn.Leads(ctx, b.Self) {
+	if _, events := troubleEvents(s, b.Plan, time.Now()); len(events) == 0 || !etcdconn.Leads(ctx, b.Member) {
 		return nil
 	}
 	var events []event.Event

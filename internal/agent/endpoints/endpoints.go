@@ -16,10 +16,9 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
@@ -38,11 +37,7 @@ const (
 
 // Follower is the agent's part.
 type Follower struct {
-	Cluster  *config.Cluster
-	Self     config.Master
-	Layout   layout.Layout
-	Balancer *lb.Client
-	Logger   *slog.Logger
+	part.Env
 }
 
 // Run works until ctx ends.

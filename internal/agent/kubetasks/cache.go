@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"strconv"
 	"strings"
@@ -15,16 +14,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/units"
 )
 
 // An API server answers most reads from a cache, which it keeps up to date by asking etcd for later
@@ -61,13 +58,7 @@ func (j *cacheJudge) judge(cached, stored int64, now time.Time) (why string, ahe
 // CacheCheck reports what this master's API server serves. It kills one that is ahead of etcd, which
 // is proof of another history.
 type CacheCheck struct {
-	Cluster *config.Cluster
-	Self    config.Master
-	Layout  layout.Layout
-	Manager units.Manager
-	Member  *clientv3.Client // connected to this master's member
-	Record  func(event.Event)
-	Logger  *slog.Logger
+	part.Env
 
 	cache atomic.Pointer[status.Cache]
 	api   *apiclient.Client // kept between the checks, since a handshake costs more than all the rest; nil: none
@@ -113,7 +104,7 @@ func (c *CacheCheck) revisions(ctx context.Context) (cached, stored int64, err e
 		return 0, 0, err
 	}
 	cached, unreadable := strconv.ParseInt(list.ResourceVersion, 10, 64)
-	resp, err := c.Member.Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
+	resp, err := c.Etcd.Own().Get(ctx, layout.KeyProbe, clientv3.WithCountOnly())
 	if err := errors.Join(unreadable, err); err != nil {
 		return 0, 0, err
 	}

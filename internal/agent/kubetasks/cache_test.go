@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -44,7 +45,7 @@ func TestTheCacheCheckKeepsItsClientUntilTheCredentialsChange(t *testing.T) {
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	k := pki.Kubeconfig{Server: server.URL, CA: cert, Cert: cert, Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})}
 	k.Cluster, k.User = "prod", "admin"
-	c := &CacheCheck{Cluster: &config.Cluster{}, Self: config.Master{Address: "127.0.0.1"}, Layout: layout.Layout{Root: t.TempDir()}}
+	c := &CacheCheck{Env: part.Env{Cluster: &config.Cluster{}, Self: config.Master{Address: "127.0.0.1"}, Layout: layout.Layout{Root: t.TempDir()}}}
 	for i, renewed := range []bool{true, false, true, false} {
 		if renewed {
 			text, err := k.Marshal()

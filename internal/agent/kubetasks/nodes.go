@@ -3,17 +3,13 @@ package kubetasks
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -29,18 +25,14 @@ const taskPublish = "node-configuration"
 // Nodes publishes the part of the configuration that the cluster's nodes read, admits new ones, labels
 // those that it names, and deletes those that leave.
 type Nodes struct {
-	Cluster  *config.Cluster
-	Layout   layout.Layout
-	Member   *clientv3.Client // connected to this master's member
+	part.Env
 	Troubles *Troubles
-	Record   func(event.Event)
-	Logger   *slog.Logger
 }
 
 // Publish publishes the configuration and the CA if this master's member leads. Only one master
 // does, because their configurations differ while a changed one is being copied.
 func (n Nodes) Publish(ctx context.Context) error {
-	if !etcdconn.Leads(ctx, n.Member) {
+	if !n.Etcd.IsLeader(ctx) {
 		return n.Troubles.admission(taskPublish, nil)
 	}
 	ca, err := joining.ReadCA(n.Layout.PKI())

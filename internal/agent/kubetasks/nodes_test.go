@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -29,7 +30,7 @@ func TestNodesAreServed(t *testing.T) {
 			sleep.For(ctx, nodesEvery)
 			return ctx.Err()
 		}
-		if err := (Nodes{Logger: logging.Discard()}).run(ctx, publish, remove); err != nil {
+		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, publish, remove); err != nil {
 			t.Error(err)
 		}
 		if published != 6 || removed != 3 {
@@ -51,7 +52,7 @@ func TestPublishingIsRepeatedAfterAnObstacle(t *testing.T) {
 			return nil
 		}
 		remove := func(ctx context.Context) error { removed++; <-ctx.Done(); return ctx.Err() }
-		if err := (Nodes{Logger: logging.Discard()}).run(ctx, publish, remove); err != nil || published != 3 || removed != 3 {
+		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, publish, remove); err != nil || published != 3 || removed != 3 {
 			t.Errorf("published %d times, removed %d times, want 3 each: %v", published, removed, err)
 		}
 	})

@@ -2,16 +2,14 @@ package kubetasks
 
 import (
 	"context"
-	"log/slog"
 	"time"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/units"
 )
 
 const (
@@ -23,11 +21,8 @@ const (
 // CacheReset restarts the API server after this master's data was replaced, by whichever command,
 // and only then gives it the certificate of the new generation.
 type CacheReset struct {
-	Layout  layout.Layout
-	Manager units.Manager
-	Renew   func() // issues the certificates that are due
-	Record  func(event.Event)
-	Logger  *slog.Logger
+	part.Env
+	Renew func() // issues the certificates that are due
 }
 
 // Run checks until ctx ends.

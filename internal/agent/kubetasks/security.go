@@ -3,16 +3,13 @@ package kubetasks
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"slices"
 	"strings"
 	"time"
 
-	clientv3 "go.etcd.io/etcd/client/v3"
-
 	"github.com/hactl/hactl/internal/agent/etcdconn"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/protect"
 	"github.com/hactl/hactl/internal/master"
@@ -25,11 +22,8 @@ const protectEvery = time.Minute
 // Security keeps the policy for ConfigMaps as security.configMaps says, and reports if a security setting is
 // legacy although cluster.yaml does not say so.
 type Security struct {
-	Cluster  *config.Cluster
-	Layout   layout.Layout
-	Member   *clientv3.Client // connected to this master's member
+	part.Env
 	Troubles *Troubles
-	Logger   *slog.Logger
 }
 
 // Run works until ctx ends.
@@ -37,10 +31,10 @@ func (s Security) Run(ctx context.Context) error {
 	effective := master.SecurityOf(s.Layout, s.Cluster)
 	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster, effective))
 	repeat(ctx, protectEvery, maxBackoff, func(ctx context.Context) error {
-		if !etcdconn.HasLeader(ctx, s.Member) {
+		if !etcdconn.HasLeader(ctx, s.Etcd.Own()) {
 			return errors.New("etcd has no leader")
 		}
-		if !etcdconn.Leads(ctx, s.Member) { // the masters' configurations differ while a changed one is being copied
+		if !s.Etcd.IsLeader(ctx) { // the masters' configurations differ while a changed one is being copied
 			return nil
 		}
 		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))

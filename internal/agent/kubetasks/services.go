@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -15,11 +14,11 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/egress"
 	"github.com/hactl/hactl/internal/kube/joining"
@@ -39,11 +38,8 @@ const (
 // ServiceCheck connects to the Services of webhooks and aggregated APIs the way this master's API server
 // does, and looks for APIServices that are down. It reports what it finds twice in a row.
 type ServiceCheck struct {
-	Cluster  *config.Cluster
-	Self     config.Master
-	Layout   layout.Layout
+	part.Env
 	Troubles *Troubles
-	Logger   *slog.Logger
 
 	unreachable, down findings
 	refusals          map[string]int // the rounds in a row in which a Service has refused

@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -55,7 +56,7 @@ func TestServiceCheck(t *testing.T) {
 		return nil, errors.New("no way to " + address)
 	}
 
-	s := &ServiceCheck{Cluster: config.Default(), Troubles: &Troubles{}}
+	s := &ServiceCheck{Env: part.Env{Cluster: config.Default()}, Troubles: &Troubles{}}
 	s.Register(prometheus.NewRegistry())
 	round := func(dial dialFunc, want ...string) {
 		t.Helper()
@@ -93,7 +94,7 @@ func TestServicesAreCheckedAfterHalfAMinute(t *testing.T) {
 			var log strings.Builder
 			logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 			ctx, cancel := context.WithTimeout(t.Context(), d)
-			err := (&ServiceCheck{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}).Run(ctx)
+			err := (&ServiceCheck{Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}, Logger: logger}}).Run(ctx)
 			cancel()
 			if got := strings.Count(log.String(), "not checked"); err != nil || got != want {
 				t.Errorf("%d checks in %v, want %d; %v", got, d, want, err)

@@ -2,11 +2,9 @@ package kubetasks
 
 import (
 	"context"
-	"log/slog"
 	"path/filepath"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/kube/serving"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
@@ -17,11 +15,8 @@ const kubeletPKI = "/var/lib/kubelet/pki"
 
 // Approver approves kubelets' serving certificates. Every master does that; none leads.
 type Approver struct {
-	Cluster  *config.Cluster
-	Layout   layout.Layout
+	part.Env
 	Troubles *Troubles
-	Record   func(event.Event)
-	Logger   *slog.Logger
 }
 
 // Run approves until ctx ends.

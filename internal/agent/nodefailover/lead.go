@@ -82,10 +82,10 @@ func (l *leader) verdicts(ctx context.Context) map[string]failover.Verdict {
 		}
 	}
 	l.mu.Unlock()
-	if len(nodes) == 0 || !l.Leads(ctx) {
+	if len(nodes) == 0 || !l.Etcd.IsLeader(ctx) {
 		return nil
 	}
-	voters := l.Voters()
+	voters := l.voters()
 	return failover.Tally(l.hearings(ctx, voters), len(voters), nodes, marked)
 }
 

@@ -23,6 +23,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
@@ -70,7 +71,7 @@ func newCluster(t *testing.T, level string) *cluster {
 	server := httptest.NewServer(http.HandlerFunc(c.serve))
 	t.Cleanup(server.Close)
 	ctl := &Controller{
-		Config: Config{
+		Env: part.Env{
 			Cluster: &config.Cluster{NodeFailover: level}, Logger: slog.New(slog.DiscardHandler),
 			Record: func(e event.Event) { c.with(func() { c.events = append(c.events, e.Action) }) },
 		},

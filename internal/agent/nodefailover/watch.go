@@ -2,7 +2,6 @@ package nodefailover
 
 import (
 	"context"
-	"log/slog"
 	"net"
 	"strconv"
 	"sync"
@@ -13,36 +12,25 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/beat"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
 	"github.com/hactl/hactl/internal/failover/witness"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
-	"github.com/hactl/hactl/internal/status/event"
 )
 
 // relistEvery is how often the watch begins again, with the certificates that the master has by then.
 const relistEvery = 10 * time.Minute
 
-// Config is what a Controller needs.
-type Config struct {
-	Cluster *config.Cluster
-	Self    config.Master
-	Layout  layout.Layout
-	Voters  func() []config.Master     // the masters that are members of etcd
-	Leads   func(context.Context) bool // this one's member is the leader
-	Record  func(event.Event)
-	Logger  *slog.Logger
-}
-
 // Controller is the agent's part.
 type Controller struct {
-	Config
+	part.Env
+	voters    func() []config.Master // the masters that are members of etcd
 	prober    *probe.Prober
 	witnesses *witness.Client
 	connect   func() (*apiclient.Client, error)
@@ -70,18 +58,18 @@ type node struct {
 }
 
 // New returns a Controller, and registers its metrics.
-func New(cfg Config, registry prometheus.Registerer) (*Controller, error) {
-	trust, err := witness.OfMaster(cfg.Layout)
+func New(env part.Env) (*Controller, error) {
+	trust, err := witness.OfMaster(env.Layout)
 	if err != nil {
 		return nil, err
 	}
 	c := &Controller{
-		Config: cfg, witnesses: &witness.Client{Trust: trust}, now: time.Now, nodes: map[string]node{},
+		Env: env, voters: env.Etcd.Voters, witnesses: &witness.Client{Trust: trust}, now: time.Now, nodes: map[string]node{},
 		prober:  &probe.Prober{TLS: trust.ClientConfigFor, Dial: (&net.Dialer{KeepAlive: -1}).DialContext},
-		connect: func() (*apiclient.Client, error) { return kube.API(cfg.Layout.Kubeconfig("super-admin")) },
+		connect: func() (*apiclient.Client, error) { return kube.API(env.Layout.Kubeconfig("super-admin")) },
 	}
 	c.kept = c.witnesses.Kept
-	c.register(registry)
+	c.register(env.Registerer)
 	return c, nil
 }
 
@@ -207,7 +195,7 @@ func (c *Controller) Gone(name string) bool {
 // Terms implements witness.Master.
 func (c *Controller) Terms(name string) (failover.Promise, bool) {
 	var masters []failover.Witness
-	for _, m := range c.Voters() {
+	for _, m := range c.voters() {
 		masters = append(masters, failover.Witness{Address: m.WitnessAddress()})
 	}
 	c.mu.Lock()

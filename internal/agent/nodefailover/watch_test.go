@@ -22,7 +22,7 @@ func nodeOf(t *testing.T, format string, args ...any) (n *corev1.Node) {
 
 // A revocation ends with the deletion of the Node.
 func TestADeletedNodeIsGoneAndNobodysWitness(t *testing.T) {
-	c := &Controller{Config: Config{Voters: func() []config.Master { return nil }}, nodes: map[string]node{}, prober: &probe.Prober{}}
+	c := &Controller{voters: func() []config.Master { return nil }, nodes: map[string]node{}, prober: &probe.Prober{}}
 	object := func(i int) *corev1.Node {
 		return nodeOf(t, `{"metadata": {"name": "n%d", "annotations": {%q: "a"}}, "status": {"addresses": [{"type": "InternalIP", "address": "192.0.2.%[1]d"}]}}`,
 			i, failover.NonceAnnotation)

@@ -29,19 +29,15 @@ const (
 	connectTimeout = 3 * time.Second
 )
 
-// MissingConfig has the inputs of Missing.
-type MissingConfig struct {
-	part.Env
-	ConfigHash func() string          // of this master's configuration; see api.Missing
-	AgentAlive func(name string) bool // reports whether another master's agent is alive
-}
-
 // Missing measures how long other masters have been lost: neither their agents nor anything else
 // on them responds. It counts only the time while this master was checking and its member had a
 // leader: a master that is off or cut off cannot tell. So a new agent starts at zero, and no other
 // machine's clock matters.
 type Missing struct {
-	cfg    MissingConfig
+	part.Env
+	configHash func() string          // of this master's configuration; see api.Missing
+	agentAlive func(name string) bool // reports whether another master's agent is alive
+
 	others []config.Master
 	follow func(ctx context.Context) bool             // reports whether this master's member follows a leader
 	isOn   func(ctx context.Context, url string) bool // reports whether the machine answers at all
@@ -54,16 +50,16 @@ type Missing struct {
 }
 
 // NewMissing returns a Missing that has counted nothing yet.
-func NewMissing(cfg MissingConfig) *Missing {
+func NewMissing(env part.Env, configHash func() string, agentAlive func(name string) bool) *Missing {
 	m := &Missing{
-		cfg: cfg, gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, isOn: isOn,
-		others: cfg.Cluster.OtherMasters(cfg.Self.Name),
-		follow: func(ctx context.Context) bool { return etcdconn.HasLeader(ctx, cfg.Etcd.Own()) },
+		Env: env, configHash: configHash, agentAlive: agentAlive, gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, isOn: isOn,
+		others: env.Cluster.OtherMasters(env.Self.Name),
+		follow: func(ctx context.Context) bool { return etcdconn.HasLeader(ctx, env.Etcd.Own()) },
 		gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "hactl_master_missing_seconds", Help: "How long another master has been unreachable.",
 		}, []string{"master"}),
 	}
-	cfg.Registerer.MustRegister(m.gauge)
+	env.Registerer.MustRegister(m.gauge)
 	return m
 }
 
@@ -94,7 +90,7 @@ func (m *Missing) Run(ctx context.Context) error {
 func (m *Missing) check(ctx context.Context, now time.Time) {
 	gone := map[string]bool{}
 	for _, o := range m.others {
-		gone[o.Name] = !m.cfg.AgentAlive(o.Name) && !m.isOn(ctx, o.EtcdClientURL())
+		gone[o.Name] = !m.agentAlive(o.Name) && !m.isOn(ctx, o.EtcdClientURL())
 	}
 	// Asked afterwards: a member that follows a leader now was not cut off before.
 	knows := m.follow(ctx)
@@ -119,7 +115,7 @@ func (m *Missing) check(ctx context.Context, now time.Time) {
 
 // Answer returns the answer to GET /v1/missing.
 func (m *Missing) Answer(context.Context) (api.Missing, error) {
-	a := api.Missing{Config: m.cfg.ConfigHash(), For: map[string]status.Seconds{}}
+	a := api.Missing{Config: m.configHash(), For: map[string]status.Seconds{}}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for name, d := range m.gone {
@@ -131,20 +127,20 @@ func (m *Missing) Answer(context.Context) (api.Missing, error) {
 // ToReplace returns the masters that have been lost for half of the time after which a spare
 // replaces them, except those that have been replaced.
 func (m *Missing) ToReplace(ctx context.Context) []string {
-	after := inject.Timer(m.cfg.Cluster.Etcd.ReplaceAfter)
-	if after == 0 || !m.cfg.Cluster.HasSpares() {
+	after := inject.Timer(m.Cluster.Etcd.ReplaceAfter)
+	if after == 0 || !m.Cluster.HasSpares() {
 		return nil
 	}
 	lost := m.longerThan(after / 2)
 	if len(lost) == 0 {
 		return nil
 	}
-	list, err := m.cfg.Etcd.Cluster.MemberList(ctx)
+	list, err := m.Etcd.Cluster.MemberList(ctx)
 	if err != nil {
 		return nil
 	}
 	return slices.DeleteFunc(lost, func(name string) bool {
-		return len(list.Members) >= m.cfg.Cluster.Seats() &&
+		return len(list.Members) >= m.Cluster.Seats() &&
 			!slices.ContainsFunc(list.Members, func(o *etcdserverpb.Member) bool { return o.GetName() == name })
 	})
 }

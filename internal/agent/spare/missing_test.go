@@ -21,7 +21,7 @@ func missedFault(t *testing.T, mistake func(*Missing)) string {
 	agent, on, follows := true, true, true
 	m := &Missing{
 		gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, others: []config.Master{{Name: "m2", Address: "10.0.0.2"}},
-		follow: func(context.Context) bool { return follows }, cfg: MissingConfig{AgentAlive: func(string) bool { return agent }, ConfigHash: func() string { return "c" }},
+		follow: func(context.Context) bool { return follows }, agentAlive: func(string) bool { return agent }, configHash: func() string { return "c" },
 		isOn:  func(context.Context, string) bool { return on },
 		gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "x"}, []string{"master"}),
 	}
@@ -96,12 +96,12 @@ func TestMissingMastersAreChecked(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		m := &Missing{
 			gone: map[string]time.Duration{}, maxGap: 2 * missingEvery, others: []config.Master{{Name: "m2", Address: "10.0.0.2"}},
-			follow: func(context.Context) bool { return true }, cfg: MissingConfig{AgentAlive: func(string) bool { return false }},
+			follow: func(context.Context) bool { return true }, agentAlive: func(string) bool { return false },
 			isOn:  func(context.Context, string) bool { return false },
 			gauge: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "x"}, []string{"master"}),
 		}
-		m.cfg.Cluster = &config.Cluster{Masters: []config.Master{{}, {Spare: true}}, Etcd: config.Etcd{ReplaceAfter: 2 * time.Hour}}
-		m.cfg.Etcd = &etcdconn.Conn{Cluster: &clientv3.Client{Cluster: noMembers{}}}
+		m.Cluster = &config.Cluster{Masters: []config.Master{{}, {Spare: true}}, Etcd: config.Etcd{ReplaceAfter: 2 * time.Hour}}
+		m.Etcd = &etcdconn.Conn{Cluster: &clientv3.Client{Cluster: noMembers{}}}
 		go func() { _ = m.Run(ctx) }()
 		time.Sleep(time.Hour + 29*time.Second)
 		early := m.ToReplace(ctx)

@@ -14,6 +14,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -194,7 +195,7 @@ func TestNoNodeGetsKeysToTheControlPlanesBackups(t *testing.T) {
 		return config.S3{Endpoint: s3.URL, Region: "lab", CredentialsFile: file}
 	}
 	for key, want := range map[string]error{"masters": errSharedKeys, "wide": errSharedKeys, "narrow": nil, "wide-alias": errSharedKeys, "narrow-alias": nil} {
-		c := &Controller{Cluster: config.Default(), Layout: layout.Layout{Root: t.TempDir()}}
+		c := &Controller{Env: part.Env{Cluster: config.Default(), Layout: layout.Layout{Root: t.TempDir()}}}
 		c.Cluster.Etcd.Backup.To, c.Cluster.Etcd.Backup.S3 = []string{"s3://backups/etcd"}, with("masters")
 		c.Cluster.Addons.Storage.Backup = config.VolumeBackup{To: "s3://backups/volumes", S3: with(key)}
 		if strings.HasSuffix(key, "alias") {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"log/slog"
 	"net/http"
 	"reflect"
 	"sync"
@@ -14,10 +13,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -35,11 +33,7 @@ const (
 
 // Controller keeps deleted volumes, tells the nodes of theirs, and moves those that were restored elsewhere.
 type Controller struct {
-	Cluster *config.Cluster
-	Layout  layout.Layout
-	Leads   func(context.Context) bool // only one master writes, because their configurations differ during a change
-	Record  func(event.Event)
-	Logger  *slog.Logger
+	part.Env
 
 	summary  atomic.Pointer[status.Volumes]
 	confined restic.Store // the last one that has passed checkConfined
@@ -118,7 +112,7 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 	}
 	summary := w.summary()
 	traces = w.traces()
-	if (traces || w.Tended()) && c.Leads(ctx) {
+	if (traces || w.Tended()) && c.Etcd.IsLeader(ctx) { // only one master writes, because their configurations differ during a change
 		err = errors.Join(c.hold(ctx, api, w), c.publish(ctx, api, w), settle(ctx, api, w))
 	}
 	if err != nil {

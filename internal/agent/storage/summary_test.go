@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/volumes"
@@ -24,7 +25,7 @@ func TestAFailingCopyHidesNoFailedTest(t *testing.T) {
 }
 
 func TestGauges(t *testing.T) {
-	c, registry := &Controller{Cluster: config.Default()}, prometheus.NewRegistry()
+	c, registry := &Controller{Env: part.Env{Cluster: config.Default()}}, prometheus.NewRegistry()
 	c.Cluster.Addons.Storage.Backup.To = "dir:///share"
 	c.Register(registry)
 	expect := func(kept, oldest, atRisk float64) {

@@ -2,7 +2,6 @@ package telemetry
 
 import (
 	"context"
-	"log/slog"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/builtin"
 	"github.com/hactl/hactl/internal/agent/logship"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
@@ -33,12 +33,8 @@ const (
 
 // Telemetry runs the tasks of the add-ons that are enabled.
 type Telemetry struct {
-	Cluster *config.Cluster
-	Self    config.Master
-	Layout  layout.Layout
-	Journal bool // systemd runs this master
-	Addons  func(context.Context) ([]addons.Addon, error)
-	Logger  *slog.Logger
+	part.Env
+	Addons func(context.Context) ([]addons.Addon, error)
 
 	mu      sync.Mutex
 	failing map[string]status.WatchNotice // by task
@@ -153,7 +149,7 @@ func (t *Telemetry) ship(ctx context.Context, report func(error)) {
 	s := logship.Shipper{
 		Master: t.Self.Name, Positions: filepath.Join(t.Layout.State(), layout.LogPositionsName), Send: to.send, Report: report, Logger: t.Logger,
 	}
-	if t.Journal {
+	if t.UnderSystemd {
 		s.Sources = append(s.Sources, logship.Journal())
 	}
 	audit, theirs := t.Cluster.APIServer.ExtraArgs["audit-log-path"]

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/builtin"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
@@ -31,7 +32,7 @@ func TestATaskRunsWhileItsAddonIsEnabled(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var enabled, etcdDown atomic.Bool
 		var running atomic.Int32
-		tm := &Telemetry{Logger: logging.Discard(), Addons: func(context.Context) ([]addons.Addon, error) {
+		tm := &Telemetry{Env: part.Env{Logger: logging.Discard()}, Addons: func(context.Context) ([]addons.Addon, error) {
 			if etcdDown.Load() {
 				return nil, errors.New("no etcd")
 			}
@@ -78,7 +79,7 @@ func TestObjectsAreCheckedEveryMinute(t *testing.T) {
 	must.Get(store.EnsureKubeconfigs(filepath.Dir(l.Kubeconfig("admin")), "https://unused.invalid:6443"))(t)
 	for name, run := range map[string]func(context.Context, func(error)){
 		"an object in order":           periodic(l, time.Second, func(context.Context, *apiclient.Client) error { return nil }),
-		"a guard without a kubeconfig": (&Telemetry{Layout: layout.Layout{Root: t.TempDir()}}).guard(builtin.LogStore(), config.Storage{}),
+		"a guard without a kubeconfig": (&Telemetry{Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}}}).guard(builtin.LogStore(), config.Storage{}),
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 90*time.Second)
