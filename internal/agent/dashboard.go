@@ -14,9 +14,6 @@ import (
 	"github.com/hactl/hactl/internal/status/trend"
 )
 
-// masterTimeout is how long another master may take to return its events.
-const masterTimeout = 3 * time.Second
-
 // newDashboard returns the page of `hactl dashboard`. Like the command it asks the agents, and only while
 // somebody has it open.
 func (a *Agent) newDashboard() (*dashboard.Dashboard, error) {
@@ -31,18 +28,11 @@ func (a *Agent) newDashboard() (*dashboard.Dashboard, error) {
 	}
 	names := c.MasterNames()
 	events := event.Gatherer{Since: time.Now().Add(-dashboard.Memory), Ask: func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
-		ctx, cancel := context.WithTimeout(ctx, masterTimeout)
-		defer cancel()
 		if name == a.Self.Name {
 			return a.events.Read(q)
 		}
 		m, _ := c.MasterByName(name)
-		client, err := api.ClientOf(l, c, m)
-		if err != nil {
-			return nil, err
-		}
-		defer client.Close()
-		return client.Events(ctx, q)
+		return api.AskEvents(ctx, c, l, m, q)
 	}}
 	return dashboard.New(dashboard.Config{
 		Report: col.Report,

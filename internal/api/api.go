@@ -51,8 +51,6 @@ type Config struct {
 
 	// Node answers GET /v1/node. Required. Its Time is set again when it returns.
 	Node func(ctx context.Context) (*status.Node, error)
-	// Status answers GET /v1/status. Nil: the path does not exist.
-	Status func(ctx context.Context) (*status.Report, error)
 	// DataStatus answers GET /v1/etcd/holding. Nil: the path does not exist.
 	DataStatus func(ctx context.Context) (etcddata.DataStatus, error)
 	// Generation answers GET /v1/generation. Nil: the path does not exist.

@@ -84,10 +84,7 @@ func TestAMasterIsAnswered(t *testing.T) {
 	ca := newAuthority(t, "etcd-ca")
 	reg := prometheus.NewRegistry()
 	before := time.Now()
-	addr := startTLS(t, ca, Config{
-		Registerer: reg,
-		Status:     func(context.Context) (*status.Report, error) { return &status.Report{Cluster: "prod"}, nil },
-	})
+	addr := startTLS(t, ca, Config{Registerer: reg})
 	for _, name := range []string{"m1", "127.0.0.1"} {
 		c := client(t, addr, ca.leaf(t, t.TempDir(), "admin", "x", Organization), name)
 		n, err := c.Node(t.Context())
@@ -97,9 +94,8 @@ func TestAMasterIsAnswered(t *testing.T) {
 		if n.Name != "m1" || n.Processes[0].MainPID != 7 || n.Time.Before(before) {
 			t.Errorf("Node = %+v", n)
 		}
-		r, err := c.Status(t.Context())
-		if err != nil || r.Cluster != "prod" {
-			t.Errorf("Status = %+v, %v", r, err)
+		if now, err := c.Time(t.Context()); err != nil || now.Before(before) {
+			t.Errorf("Time = %v, %v", now, err)
 		}
 	}
 	families, err := reg.Gather()
@@ -114,7 +110,7 @@ func TestAMasterIsAnswered(t *testing.T) {
 			}
 		}
 	}
-	if want := map[string]float64{"GET /v1/node 200": 2, "GET /v1/status 200": 2}; !maps.Equal(counted, want) {
+	if want := map[string]float64{"GET /v1/node 200": 2, "GET /v1/time 200": 2}; !maps.Equal(counted, want) {
 		t.Errorf("hactl_api_requests_total = %v, want %v", counted, want)
 	}
 }
@@ -275,8 +271,8 @@ func TestLocalSocket(t *testing.T) {
 		t.Errorf("Node = %+v, %v", n, err)
 	}
 	var e *Error
-	if _, err := c.Status(t.Context()); !errors.As(err, &e) || e.Code != 404 {
-		t.Errorf("Status without one: %v, want 404", err)
+	if _, err := c.Watchdog(t.Context()); !errors.As(err, &e) || e.Code != 404 {
+		t.Errorf("Watchdog without one: %v, want 404", err)
 	}
 	for _, r := range []struct {
 		method, path, body string

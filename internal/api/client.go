@@ -67,20 +67,7 @@ func newHTTP(t *http.Transport) *http.Client {
 
 // Node returns the master's own report.
 func (c *Client) Node(ctx context.Context) (*status.Node, error) {
-	var n status.Node
-	if err := c.get(ctx, PathNode, &n); err != nil {
-		return nil, err
-	}
-	return &n, nil
-}
-
-// Status returns the cluster's report as that master sees it.
-func (c *Client) Status(ctx context.Context) (*status.Report, error) {
-	var r status.Report
-	if err := c.get(ctx, PathStatus, &r); err != nil {
-		return nil, err
-	}
-	return &r, nil
+	return fetch[status.Node](ctx, c, http.MethodGet, PathNode, nil)
 }
 
 // Close closes idle connections.
@@ -89,6 +76,15 @@ func (c *Client) Close() { c.http.CloseIdleConnections() }
 // get returns an *Error for any status other than 200.
 func (c *Client) get(ctx context.Context, path string, into any) error {
 	return c.do(ctx, http.MethodGet, path, nil, into)
+}
+
+// fetch returns the answer to a request, or nil and an error.
+func fetch[T any](ctx context.Context, c *Client, method, path string, send io.Reader) (*T, error) {
+	answer := new(T)
+	if err := c.do(ctx, method, path, send, answer); err != nil {
+		return nil, err
+	}
+	return answer, nil
 }
 
 func (c *Client) do(ctx context.Context, method, path string, send io.Reader, into any) error {

@@ -7,7 +7,6 @@
 //	GET /v1/etcd/holding   what this master has of etcd's data, whether or not its member runs
 //	GET /v1/generation     which generation of the cluster this master is in
 //	GET /v1/missing        how long nothing on other masters has answered this one
-//	GET /v1/status         the whole cluster, as this master sees it (if the agent offers it)
 //	GET /v1/events         what happened on this master
 //	GET /v1/time           this master's clock
 //	GET /v1/watchdog       its watchdog; POST to /v1/watchdog/pause and /resume controls it

@@ -2,7 +2,8 @@ package api
 
 import (
 	"context"
-	"sync"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
@@ -26,23 +27,12 @@ const generationTimeout = time.Second
 func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self string) []etcddata.ReportedGeneration {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	var mu sync.Mutex
-	var all []etcddata.ReportedGeneration
-	for _, m := range c.OtherMasters(self) {
-		wg.Go(func() {
-			var t etcddata.ReportedGeneration
-			if askAsMember(ctx, c, l, m, PathGeneration, &t) != nil {
-				return
-			}
-			t.By = m.Name
-			mu.Lock()
-			defer mu.Unlock()
-			all = append(all, t)
-		})
-	}
-	wg.Wait()
-	return all
+	answers := askAll(c.OtherMasters(self), func(m config.Master) (g etcddata.ReportedGeneration, err error) {
+		err = askAsMember(ctx, c, l, m, PathGeneration, &g)
+		g.By = m.Name
+		return g, err
+	})
+	return slices.Collect(maps.Values(answers))
 }
 
 // askAsMember is askMaster with the certificate for etcd clients.

@@ -12,14 +12,11 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// The paths of the API.
-const (
-	PathNode   = "/v1/node"
-	PathStatus = "/v1/status"
-)
+// PathNode returns a master's own report.
+const PathNode = "/v1/node"
 
 func (s *Server) routes() {
-	s.mux.Handle("GET "+PathNode, answer(s, func(ctx context.Context) (*status.Node, error) {
+	s.mux.Handle("GET "+PathNode, answer(func(ctx context.Context) (*status.Node, error) {
 		n, err := s.cfg.Node(ctx)
 		if err != nil {
 			return nil, err
@@ -28,10 +25,13 @@ func (s *Server) routes() {
 		stamped.Time = time.Now() // as late as possible, because clocks are compared with it
 		return &stamped, nil
 	}))
-	if s.cfg.Status != nil {
-		s.mux.Handle("GET "+PathStatus, answer(s, s.cfg.Status))
-	}
-	s.moreRoutes()
+	s.mux.HandleFunc("GET "+PathTime, func(w http.ResponseWriter, _ *http.Request) {
+		writeJSON(w, http.StatusOK, clock{time.Now()})
+	})
+	offer(s.mux, PathDataStatus, s.cfg.DataStatus)
+	offer(s.mux, PathGeneration, s.cfg.Generation)
+	offer(s.mux, PathMissing, s.cfg.Missing)
+	s.watchdogRoutes()
 	s.historyRoutes()
 	probes := health.Handler(s.cfg.Health)
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
@@ -50,9 +50,16 @@ func (s *Server) routes() {
 	})
 }
 
+// offer serves f's value at path, unless f is nil.
+func offer[T any](mux *http.ServeMux, path string, f func(context.Context) (T, error)) {
+	if f != nil {
+		mux.Handle("GET "+path, answer(f))
+	}
+}
+
 // answer returns f's value as JSON. If f does not return within AnswerTimeout, the client gets an
 // error, and f's goroutine is left running.
-func answer[T any](s *Server, f func(context.Context) (T, error)) http.Handler {
+func answer[T any](f func(context.Context) (T, error)) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		ctx, cancel := context.WithTimeout(r.Context(), AnswerTimeout)
 		defer cancel()

@@ -15,6 +15,8 @@ import (
 )
 
 const (
+	// PathDataStatus returns what etcd data is on a master's disk, whether or not its member runs.
+	PathDataStatus = "/v1/etcd/holding"
 	// PathHistory returns how the log of a master's member ends, and its entry at ?index=.
 	PathHistory = "/v1/etcd/history"
 	// PathDiscard orders a master to give up its data for those of others.
@@ -54,7 +56,7 @@ func (s *Server) historyRoutes() {
 				writeError(w, http.StatusBadRequest, "index: want a number")
 				return
 			}
-			answer(s, func(ctx context.Context) (etcddata.History, error) { return s.cfg.History(ctx, index) }).ServeHTTP(w, r)
+			answer(func(ctx context.Context) (etcddata.History, error) { return s.cfg.History(ctx, index) }).ServeHTTP(w, r)
 		})
 	}
 	if s.cfg.Discard != nil {
@@ -77,6 +79,11 @@ func handleJSON[T any](do func(context.Context, T) error) http.HandlerFunc {
 			writeJSON(w, http.StatusOK, order)
 		}
 	}
+}
+
+// DataStatusOf asks the agent of master m for its data. l has the certificates.
+func DataStatusOf(ctx context.Context, c *config.Cluster, l layout.Layout, m config.Master) (etcddata.DataStatus, error) {
+	return askMaster[etcddata.DataStatus](ctx, c, l, m, PathDataStatus)
 }
 
 // Histories asks the agents of all masters except self to compare their logs with own. It returns the

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -177,7 +178,7 @@ func TestListenUnix(t *testing.T) {
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket has mode %v, want 0600", info.Mode().Perm())
 	}
-	if _, err := ListenUnix(path); !errors.Is(err, ErrInUse) {
+	if _, err := ListenUnix(path); !errors.Is(err, socketfile.ErrInUse) {
 		t.Errorf("a second listener: %v, want ErrInUse", err)
 	}
 	if err := ln.Close(); err != nil {

@@ -33,8 +33,12 @@ type Witnesses map[string]Missing
 func AskWitnesses(ctx context.Context, c *config.Cluster, l layout.Layout, log *slog.Logger) Witnesses {
 	ctx, cancel := context.WithTimeout(ctx, missingTimeout)
 	defer cancel()
-	return askAll[Missing](ctx, c, l, PathMissing, func(master string, err error) {
-		log.Debug("a master does not say which masters it misses", "master", master, "err", err)
+	return askAll(c.Masters, func(m config.Master) (Missing, error) {
+		missing, err := askMaster[Missing](ctx, c, l, m, PathMissing)
+		if err != nil {
+			log.Debug("a master does not say which masters it misses", "master", m.Name, "err", err)
+		}
+		return missing, err
 	})
 }
 

@@ -10,14 +10,12 @@ import (
 	"github.com/hactl/hactl/internal/base/socketfile"
 )
 
-// ErrInUse is returned by ListenUnix if another process answers at the socket.
-var ErrInUse = socketfile.ErrInUse
-
 // maxSocketPath is Linux's limit (sun_path has 108 bytes, with the final zero).
 const maxSocketPath = 107
 
 // ListenUnix listens on a unix socket that only its owner and root can use. It replaces a socket that a
-// dead process left behind, but not one that answers, nor any other kind of file.
+// dead process left behind, but not one that answers, nor any other kind of file. It returns
+// socketfile.ErrInUse if another process answers at the socket.
 func ListenUnix(path string) (net.Listener, error) {
 	if len(path) > maxSocketPath {
 		return nil, fmt.Errorf("listen on %s: the path has %d bytes, a unix socket's at most %d: use a shorter directory name", path, len(path), maxSocketPath)

@@ -53,26 +53,14 @@ type clock struct {
 	Time time.Time `json:"time"`
 }
 
-func (s *Server) moreRoutes() {
-	s.mux.HandleFunc("GET "+PathTime, func(w http.ResponseWriter, _ *http.Request) {
-		writeJSON(w, http.StatusOK, clock{time.Now()})
-	})
-	if s.cfg.DataStatus != nil {
-		s.mux.Handle("GET "+PathDataStatus, answer(s, s.cfg.DataStatus))
-	}
-	if s.cfg.Generation != nil {
-		s.mux.Handle("GET "+PathGeneration, answer(s, s.cfg.Generation))
-	}
-	if s.cfg.Missing != nil {
-		s.mux.Handle("GET "+PathMissing, answer(s, s.cfg.Missing))
-	}
+func (s *Server) watchdogRoutes() {
 	if s.cfg.Events != nil {
 		s.mux.HandleFunc("GET "+PathEvents, s.events)
 	}
 	if s.cfg.Watchdog == nil {
 		return
 	}
-	s.mux.Handle("GET "+PathWatchdog, answer(s, func(context.Context) (WatchdogStatus, error) { return s.watchdog(), nil }))
+	s.mux.Handle("GET "+PathWatchdog, answer(func(context.Context) (WatchdogStatus, error) { return s.watchdog(), nil }))
 	s.mux.HandleFunc("POST "+PathWatchdogPause, s.order(func(o PauseRequest) error {
 		return s.cfg.Watchdog.Pause(o.Unit, time.Duration(o.Seconds*float64(time.Second)), o.By)
 	}))
@@ -104,7 +92,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 		q.Limit = n
 	}
 	q.Unit = form.Get("unit")
-	answer(s, func(ctx context.Context) ([]event.Event, error) { return s.cfg.Events(ctx, q) }).ServeHTTP(w, r)
+	answer(func(ctx context.Context) ([]event.Event, error) { return s.cfg.Events(ctx, q) }).ServeHTTP(w, r)
 }
 
 // order reads a PauseRequest, and answers with the watchdog's resulting status.
@@ -158,11 +146,7 @@ func (c *Client) Time(ctx context.Context) (time.Time, error) {
 
 // Watchdog returns the state of that master's watchdog.
 func (c *Client) Watchdog(ctx context.Context) (*WatchdogStatus, error) {
-	var s WatchdogStatus
-	if err := c.get(ctx, PathWatchdog, &s); err != nil {
-		return nil, err
-	}
-	return &s, nil
+	return fetch[WatchdogStatus](ctx, c, http.MethodGet, PathWatchdog, nil)
 }
 
 // PauseWatchdog pauses it, and returns its resulting state.
@@ -180,9 +164,5 @@ func (c *Client) order(ctx context.Context, path string, o PauseRequest) (*Watch
 	if err != nil {
 		return nil, fmt.Errorf("send an order to %s: %w", path, err)
 	}
-	var s WatchdogStatus
-	if err := c.do(ctx, http.MethodPost, path, bytes.NewReader(body), &s); err != nil {
-		return nil, err
-	}
-	return &s, nil
+	return fetch[WatchdogStatus](ctx, c, http.MethodPost, path, bytes.NewReader(body))
 }

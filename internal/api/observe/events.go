@@ -11,13 +11,9 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
 )
-
-// eventsTimeout is how long one agent may take to send its events.
-const eventsTimeout = 3 * time.Second
 
 // EventReport is what `hactl events -o json` prints.
 type EventReport struct {
@@ -53,7 +49,7 @@ func (r *EventReader) Next(ctx context.Context) (EventReport, error) {
 	names := cluster.MasterNames()
 	r.gatherer.Ask = func(ctx context.Context, name string, q event.Query) ([]event.Event, error) {
 		m, _ := cluster.MasterByName(name)
-		events, err := askEvents(ctx, l, cluster, m, q)
+		events, err := api.AskEvents(ctx, cluster, l, m, q)
 		if local, here := locals[name]; err != nil && here {
 			if read, err := event.Read(local.EventsFile(), q); err == nil {
 				return read, nil
@@ -63,17 +59,6 @@ func (r *EventReader) Next(ctx context.Context) (EventReport, error) {
 	}
 	events, unreachable := r.gatherer.Gather(ctx, names)
 	return EventReport{events, unreachable}, nil
-}
-
-func askEvents(ctx context.Context, l layout.Layout, cluster *config.Cluster, m config.Master, q event.Query) ([]event.Event, error) {
-	client, err := api.ClientOf(l, cluster, m)
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	ctx, cancel := context.WithTimeout(ctx, eventsTimeout)
-	defer cancel()
-	return client.Events(ctx, q)
 }
 
 // Follow calls show with the events in last, and then with new ones every second until ctx ends. It
