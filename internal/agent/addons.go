@@ -84,7 +84,8 @@ func (p *addonParts) campaign(ctx context.Context, changed <-chan struct{}) erro
 		Store: p.store, Kubeconfig: p.Layout.Kubeconfig("super-admin"), Changed: changed, Entered: p.entered, Repaired: p.repaired, Logger: p.Logger,
 		Overloaded: func() bool { return pressure.Busy() != nil },
 	}
-	err = elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
+	// After lease.ErrStuck, as when the agent was frozen, the process may stay: Lead sends no more requests.
+	return elector.Run(ctx, func(ctx context.Context, term *lease.Term) error {
 		err := a.Lead(ctx, term)
 		switch {
 		case ctx.Err() != nil:
@@ -95,8 +96,6 @@ func (p *addonParts) campaign(ctx context.Context, changed <-chan struct{}) erro
 		}
 		return err
 	})
-	// After lease.ErrStuck, as when the agent was frozen, the process may stay: Lead sends no more requests.
-	return err
 }
 
 func (p *addonParts) entered(name string, s addons.Status) {

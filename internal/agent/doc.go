@@ -2,7 +2,7 @@
 // lists them, shared.go creates what all may use (part.Env), and wire.go passes each what it needs of
 // others. api.go and status.go serve what they report.
 //
-// The small parts are files here: addons.go, upgrade.go, drills.go, configwatch.go and notify.go. The others
+// The small parts are files here: addons.go, upgrade.go, configwatch.go and notify.go. The others
 // are grouped by subject:
 //
 //	repair      the watchdog, quarantine and reboot

@@ -1,11 +1,14 @@
 package agent
 
 import (
+	"path/filepath"
+
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
 	"github.com/hactl/hactl/internal/agent/nodefailover"
+	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/spare"
@@ -14,7 +17,11 @@ import (
 	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/drill"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restart"
+	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
 // wire creates the parts that others take an input from. A part can only get another part as an
@@ -56,11 +63,13 @@ func wire(s *shared) (*Agent, error) {
 	}
 	troubles, group := &kubetasks.Troubles{}, &supervise.Group{Logger: s.Logger}
 	nodes := &kubetasks.Nodes{Env: env, Troubles: troubles}
+	// Either of two independent signs says that another master's agent is alive.
+	agentAlive := func(name string) bool { return clocks.Answers(name) || gossip.Alive(name) }
 	a := &Agent{
 		shared: s, group: group, gossip: gossip, rendezvous: rendezvous, clocks: clocks, rejoiner: rejoiner, upkeep: upkeep,
 		maintenance: maintenance, watchdog: watchdog, ledger: book, troubles: troubles, nodes: nodes,
 
-		missing:    spare.NewMissing(env, rendezvous.ConfigHash, peers.Liveness{Gossip: gossip, Clocks: clocks}.Alive),
+		missing:    spare.NewMissing(env, rendezvous.ConfigHash, agentAlive),
 		quarantine: repair.NewQuarantine(env, watchdog, rejoiner.Follows),
 		rotations:  &keys.Rotations{Env: env, Certificates: s.certificates, Safety: safety, Publish: nodes.Publish},
 		addons:     &addonParts{Env: env, store: addonStore},
@@ -77,4 +86,24 @@ func wire(s *shared) (*Agent, error) {
 		a.failover, err = nodefailover.New(env)
 	}
 	return a, err
+}
+
+// newDrills returns what causes failures on this master on purpose, and repairs them.
+func newDrills(env part.Env) *drill.Target {
+	h := drill.Host{
+		File: filepath.Join(env.Layout.State(), layout.DrillName), Units: env.Manager, Own: master.Agent,
+		Balancer: env.Balancer,
+		Machine:  drill.Shared{Units: env.Manager, Own: master.Agent},
+		Record:   env.Record, Logger: env.Logger,
+	}
+	if m, own := env.Manager.(staticpod.Host); own {
+		machine := &drill.Machine{Systemd: m.Manager, Dir: env.Layout.State()}
+		for _, p := range env.Cluster.Ports(env.Self) {
+			if p.Address == env.Self.Address && p.Port != env.Cluster.Agent.Port {
+				machine.Ports = append(machine.Ports, p.Port)
+			}
+		}
+		h.Machine = machine
+	}
+	return drill.NewTarget(h)
 }

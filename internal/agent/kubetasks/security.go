@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/protect"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/status"
@@ -30,6 +30,9 @@ type Security struct {
 func (s Security) Run(ctx context.Context) error {
 	effective := master.SecurityOf(s.Layout, s.Cluster)
 	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster, effective))
+	setPolicy := asAdmin(s.Layout, func(ctx context.Context, api *apiclient.Client) error {
+		return protect.Set(ctx, api, effective.ConfigMaps == config.Strict)
+	})
 	repeat(ctx, protectEvery, maxBackoff, func(ctx context.Context) error {
 		if !etcdconn.HasLeader(ctx, s.Etcd.Own()) {
 			return errors.New("etcd has no leader")
@@ -37,12 +40,7 @@ func (s Security) Run(ctx context.Context) error {
 		if !s.Etcd.IsLeader(ctx) { // the masters' configurations differ while a changed one is being copied
 			return nil
 		}
-		api, err := kube.API(s.Layout.Kubeconfig("super-admin"))
-		if err != nil {
-			return err
-		}
-		defer api.Close()
-		return protect.Set(ctx, api, effective.ConfigMaps == config.Strict)
+		return setPolicy(ctx)
 	}, func(err error) { s.Logger.Warn("the policy for ConfigMaps could not be checked", "err", err) })
 	return nil
 }

@@ -45,7 +45,7 @@ func (s *Shipper) Run(ctx context.Context) {
 		behind, err := s.round(ctx, at)
 		stop := ctx.Err() != nil
 		if !maps.Equal(at, saved) && (stop || time.Since(savedAt) >= saveEvery) {
-			failed := s.save(at)
+			failed := jsonfile.Compact.Write(s.Positions, at)
 			if failed == nil {
 				saved, savedAt = maps.Clone(at), time.Now()
 			}
@@ -91,8 +91,4 @@ func (s *Shipper) load() map[string]string {
 		return map[string]string{}
 	}
 	return at
-}
-
-func (s *Shipper) save(at map[string]string) error {
-	return jsonfile.Compact.Write(s.Positions, at)
 }

@@ -160,8 +160,7 @@ func (r *Rejoiner) noteLeader(serves bool) {
 	if serves {
 		r.leaderlessSince.Store(nil)
 	} else if r.leaderlessSince.Load() == nil {
-		now := time.Now().UTC().Truncate(time.Second)
-		r.leaderlessSince.Store(&now)
+		r.leaderlessSince.Store(new(time.Now().UTC().Truncate(time.Second)))
 	}
 }
 

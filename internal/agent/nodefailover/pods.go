@@ -7,11 +7,14 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
 	corev1 "k8s.io/api/core/v1"
+	discoveryv1 "k8s.io/api/discovery/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/fencer"
@@ -134,4 +137,32 @@ func (in *incident) report(left leftPods) {
 			in.Record(event.Event{Source: "agent", Unit: "node/" + in.name, Action: "keep", Reason: string(why), Detail: "left to Kubernetes: " + strings.Join(left[why], ", ")})
 		}
 	}
+}
+
+// namespace reads what decides about a namespace's endpoints once, and only if it is needed.
+type namespace struct {
+	last func() (map[types.UID]bool, error)
+	pods func() ([]corev1.Pod, error)
+}
+
+func (in *incident) namespace(ctx context.Context, name string, silent func(node string) bool) namespace {
+	return namespace{
+		last: sync.OnceValues(func() (map[types.UID]bool, error) {
+			all, err := apiclient.List[discoveryv1.EndpointSlice](ctx, in.api, apiclient.EndpointSlices.In(name), nil)
+			return failover.LastEndpoints(all, silent), err
+		}),
+		pods: sync.OnceValues(func() ([]corev1.Pod, error) {
+			return apiclient.List[corev1.Pod](ctx, in.api, apiclient.Pods.In(name), nil)
+		}),
+	}
+}
+
+// staysReady reports whether a pod is a Service's last endpoint, and is not to yield to a standby.
+func (ns namespace) staysReady(p *corev1.Pod, silent func(node string) bool) (bool, error) {
+	last, err := ns.last()
+	if err != nil || !last[p.UID] || p.Annotations[failover.FailOverAnnotation] != "true" {
+		return last[p.UID], err
+	}
+	pods, err := ns.pods()
+	return !failover.HasStandby(p, pods, silent), err
 }

@@ -110,7 +110,7 @@ func (c *Controller) Run(ctx context.Context) error {
 
 // follow keeps the list of nodes. While the API is away, the last one stays.
 func (c *Controller) follow(ctx context.Context) {
-	for ok := true; ok; ok = sleep.For(ctx, time.Second) {
+	for range sleep.Rounds(ctx, time.Second) {
 		api, err := c.connect()
 		if err != nil {
 			continue // other parts report a missing kubeconfig

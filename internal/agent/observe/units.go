@@ -73,12 +73,10 @@ type eventLimit map[string]*unitLimit
 
 // unitLimit is the state of one unit.
 type unitLimit struct {
-	began   time.Time // start of the window
-	passed  int       // events kept within it
-	left    int       // events dropped since the last one that was kept
-	held    event.Event
-	heldAt  time.Time // when held, the last dropped event, came
-	waiting bool      // held will be written once the unit is quiet
+	began  time.Time   // start of the window
+	passed int         // events kept within it
+	left   int         // events dropped since the last one that was kept
+	held   event.Event // the last of those, which will be written once the unit is quiet
 }
 
 // filter returns the events that are kept, all of which happened at the time now, and held events
@@ -87,34 +85,32 @@ func (t eventLimit) filter(events []event.Event, now time.Time) []event.Event {
 	var out []event.Event
 	for _, e := range events {
 		k := t[e.Unit]
-		if k == nil || now.Sub(k.began) >= limitWindow {
-			left := 0
-			if k != nil {
-				left = k.left
-			}
-			k = &unitLimit{began: now, left: left}
+		if k == nil {
+			k = &unitLimit{began: now}
 			t[e.Unit] = k
+		} else if now.Sub(k.began) >= limitWindow {
+			k.began, k.passed = now, 0
 		}
 		e.Time = now
 		k.passed++
 		if k.passed > maxEvents {
-			k.left, k.held, k.heldAt, k.waiting = k.left+1, e, now, true
+			k.left, k.held = k.left+1, e
 			continue
 		}
-		out = append(out, k.withDropped(e, k.left))
-		k.left, k.waiting = 0, false
+		out = append(out, withDropped(e, k.left))
+		k.left = 0
 	}
 	for _, unit := range slices.Sorted(maps.Keys(t)) {
-		if k := t[unit]; k.waiting && now.Sub(k.heldAt) >= quietTime {
-			out = append(out, k.withDropped(k.held, k.left-1))
-			k.left, k.waiting = 0, false
+		if k := t[unit]; k.left > 0 && now.Sub(k.held.Time) >= quietTime {
+			out = append(out, withDropped(k.held, k.left-1))
+			k.left = 0
 		}
 	}
 	return out
 }
 
 // withDropped returns e with the number of events that were dropped before it.
-func (k *unitLimit) withDropped(e event.Event, left int) event.Event {
+func withDropped(e event.Event, left int) event.Event {
 	if left > 0 {
 		e.Detail += fmt.Sprintf("; %d earlier events were dropped", left)
 	}

@@ -2,6 +2,7 @@ package peers
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -113,5 +114,5 @@ func (c *Clocks) Check(context.Context) error {
 		return nil
 	}
 	slices.Sort(far)
-	return fmt.Errorf("%s", strings.Join(far, ", "))
+	return errors.New(strings.Join(far, ", "))
 }

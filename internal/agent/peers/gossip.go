@@ -111,16 +111,10 @@ func (g *Gossip) Report(context.Context) ([]status.Peer, error) {
 	return peers, nil
 }
 
-// Liveness combines two independent signs that another master's agent is alive.
-type Liveness struct {
-	Gossip *Gossip
-	Clocks *Clocks
-}
-
-// Alive reports whether the named master's agent answers, or gossip has not declared it dead or left.
-func (l Liveness) Alive(name string) bool {
-	peers, _ := l.Gossip.Peers()
-	return l.Clocks.Answers(name) || slices.ContainsFunc(peers, func(p gossip.Peer) bool {
+// Alive reports whether gossip has not declared the named master dead or left.
+func (g *Gossip) Alive(name string) bool {
+	peers, _ := g.Peers()
+	return slices.ContainsFunc(peers, func(p gossip.Peer) bool {
 		return p.Name == name && (p.State == gossip.Alive || p.State == gossip.Suspect)
 	})
 }

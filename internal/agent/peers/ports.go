@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/inject"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/internal/pki"
@@ -24,8 +25,7 @@ import (
 type Ports struct {
 	part.Env
 
-	mu     sync.Mutex
-	closed []status.Blocked
+	closed latest.Value[[]status.Blocked]
 }
 
 // The pause between two checks of all ports if they were open, and the pause if one was closed,
@@ -49,7 +49,7 @@ func (p *Ports) Run(ctx context.Context) error {
 	var before []status.Blocked
 	for {
 		now := tryAll(ctx, p.portsOfOthers())
-		p.set(closedTwice(before, now))
+		p.closed.Set(closedTwice(before, now))
 		before = now
 		wait := inject.Timer(portsEvery)
 		if len(now) > 0 {
@@ -115,15 +115,8 @@ func closedTwice(before, now []status.Blocked) []status.Blocked {
 	})
 }
 
-func (p *Ports) set(closed []status.Blocked) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.closed = closed
-}
-
 // Blocked returns the ports that were closed in the last two checks.
 func (p *Ports) Blocked() []status.Blocked {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Clone(p.closed)
+	closed, _ := p.closed.Get()
+	return slices.Clone(closed)
 }

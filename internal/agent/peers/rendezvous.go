@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hactl/hactl/internal/agent/part"
@@ -47,12 +48,12 @@ type Rendezvous struct {
 	updated chan struct{} // has an element when a spec has come
 	foreign string        // the machines with another cluster's keys that were reported last
 
-	mu     sync.Mutex
-	spec   *token.Spec // the last one; nil: none has come
-	closed string      // why the rendezvous is closed; empty: it is open
-	known  bool        // closed is valid
-	stamp  string      // identifies the versions of the files from which last was made
-	last   rendezvous.Card
+	spec  atomic.Pointer[token.Spec]        // the last one; nil: none has come
+	state atomic.Pointer[status.Rendezvous] // nil: not known yet
+
+	mu    sync.Mutex
+	stamp string // identifies the versions of the files from which last was made
+	last  rendezvous.Card
 }
 
 // NewRendezvous returns this master's Rendezvous.
@@ -66,14 +67,7 @@ func NewRendezvous(env part.Env) (*Rendezvous, error) {
 }
 
 // Report reports whether the rendezvous is open; nil: not known yet.
-func (m *Rendezvous) Report() *status.Rendezvous {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !m.known {
-		return nil
-	}
-	return &status.Rendezvous{Open: m.closed == "", Why: m.closed}
-}
+func (m *Rendezvous) Report() *status.Rendezvous { return m.state.Load() }
 
 // Run keeps the rendezvous open whenever possible, until ctx ends.
 func (m *Rendezvous) Run(ctx context.Context) error {
@@ -98,11 +92,8 @@ func (m *Rendezvous) Run(ctx context.Context) error {
 
 // receive handles a spec from etcd.
 func (m *Rendezvous) receive(o token.Spec) {
-	m.mu.Lock()
-	same := m.spec != nil && *m.spec == o
-	m.spec = &o
-	m.mu.Unlock()
-	if !same {
+	before := m.spec.Swap(&o)
+	if before == nil || *before != o {
 		m.Logger.Info("received the current token from etcd", "revoked", o.Revoked(), "by", o.By, "at", o.At)
 	}
 	latest.Wake(m.updated)
@@ -126,12 +117,9 @@ func (m *Rendezvous) setClosed(err error) {
 	if err != nil {
 		why = err.Error()
 	}
-	m.mu.Lock()
-	updated := why != m.closed
-	m.closed, m.known = why, true
-	m.mu.Unlock()
+	before := m.state.Swap(&status.Rendezvous{Open: why == "", Why: why})
 	switch {
-	case !updated || why == "":
+	case why == "" || before != nil && before.Why == why:
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrInvalid):
 		m.Logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
 	default:
@@ -151,10 +139,7 @@ func (m *Rendezvous) file() string { return m.Layout.Under(m.Cluster.Token.File)
 
 // token updates the file according to the last spec, and returns the token if it is valid now.
 func (m *Rendezvous) token() (string, error) {
-	m.mu.Lock()
-	order := m.spec
-	m.mu.Unlock()
-	if order != nil {
+	if order := m.spec.Load(); order != nil {
 		if err := m.apply(*order); err != nil {
 			return "", err
 		}

@@ -113,8 +113,7 @@ func (s *supervisor) Restart(ctx context.Context, unit string, force bool) error
 
 // Processes implements watchdog.Supervisor.
 func (s *supervisor) Processes(ctx context.Context) (map[string]watchdog.Process, error) {
-	now := time.Now()
-	s.asked.Store(&now)
+	s.asked.Store(new(time.Now()))
 	states, err := s.Units(ctx)
 	if err != nil {
 		return nil, err

@@ -76,7 +76,7 @@ func (t *Telemetry) guard(s builtin.Store, place config.Storage) func(context.Co
 // of such a time matter most.
 func (t *Telemetry) follow(ctx context.Context, tasks []task) {
 	stops := map[string]func(){}
-	for ok := true; ok; ok = sleep.For(ctx, checkEvery) {
+	for range sleep.Rounds(ctx, checkEvery) {
 		read, cancel := context.WithTimeout(ctx, checkEvery)
 		all, err := t.Addons(read)
 		cancel()
