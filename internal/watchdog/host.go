@@ -1,6 +1,7 @@
 package watchdog
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -36,12 +37,7 @@ const (
 // are those that make the host a master. A pause or a sick dependency does not quarantine the host,
 // because a person wanted the pause, and the dependency is not the host's fault. Next is pure.
 func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, now time.Time) Mark {
-	if p.After <= 0 {
-		p.After = MarkAfter
-	}
-	if p.Until <= 0 {
-		p.Until = MarkUntil
-	}
+	p.After, p.Until = cmp.Or(p.After, MarkAfter), cmp.Or(p.Until, MarkUntil)
 	why, well := "", true
 	m.FailedAt = time.Time{}
 	for _, u := range units {

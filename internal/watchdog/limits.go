@@ -3,9 +3,6 @@ package watchdog
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -50,7 +47,9 @@ func usageOf(pid int) Usage {
 	if err != nil {
 		return u
 	}
-	u.Memory = ownMemory(pid)
+	if s, err := p.NewStatus(); err == nil {
+		u.Memory = s.RssAnon + s.VmSwap
+	}
 	if n, err := p.FileDescriptorsLen(); err == nil {
 		u.Files = n
 	}
@@ -60,39 +59,11 @@ func usageOf(pid int) Usage {
 	return u
 }
 
-// ownMemory returns RssAnon and VmSwap of /proc/PID/status, in bytes.
-func ownMemory(pid int) uint64 {
-	b, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "status"))
-	if err != nil {
-		return 0
-	}
-	var sum uint64
-	for line := range strings.Lines(string(b)) {
-		key, value, _ := strings.Cut(line, ":")
-		if key != "RssAnon" && key != "VmSwap" {
-			continue
-		}
-		kib, err := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
-		if err == nil {
-			sum += kib << 10
-		}
-	}
-	return sum
-}
-
 // goroutines asks the unit how many goroutines it has, if there is a limit; 0: unknown.
 func (t *target) goroutines(ctx context.Context, timeout time.Duration) int {
 	if t.Goroutines == nil || t.Limits.Goroutines == 0 {
 		return 0
 	}
-	answer := make(chan int, 1)
-	err := t.sampler.probe(ctx, timeout, func(ctx context.Context) error {
-		n, err := t.Goroutines(ctx)
-		answer <- n
-		return err
-	})
-	if err != nil {
-		return 0
-	}
-	return <-answer
+	n, _ := probeValue(ctx, t.sampler, timeout, t.Goroutines)
+	return n
 }

@@ -65,11 +65,3 @@ func (m *metrics) used(unit string, u Usage) {
 		m.usage.WithLabelValues(unit, "goroutines").Set(float64(u.Goroutines))
 	}
 }
-
-func (m *metrics) dependency(name string, sick bool) {
-	v := 0.0
-	if sick {
-		v = 1
-	}
-	m.sick.WithLabelValues(name).Set(v)
-}

@@ -51,3 +51,17 @@ func (p *prober) probe(ctx context.Context, timeout time.Duration, check health.
 		return fmt.Errorf("no answer within %v: %w", timeout, ctx.Err())
 	}
 }
+
+// probeValue is like probe, for a call that returns a value. With an error, it returns the zero value.
+func probeValue[T any](ctx context.Context, p *prober, timeout time.Duration, call func(context.Context) (T, error)) (value T, err error) {
+	answer := make(chan T, 1)
+	err = p.probe(ctx, timeout, func(ctx context.Context) error {
+		v, err := call(ctx)
+		answer <- v
+		return err
+	})
+	if err != nil {
+		return value, err
+	}
+	return <-answer, nil
+}

@@ -346,7 +346,7 @@ func (w *Watchdog) dependencies(ctx context.Context, names []string) map[string]
 	for _, name := range names {
 		wg.Go(func() {
 			err := w.deps[name].probe(ctx, w.cfg.Policy.Timeout, w.cfg.Dependencies[name])
-			w.metrics.dependency(name, err != nil)
+			w.metrics.sick.WithLabelValues(name).Set(health.Bool(err != nil))
 			mu.Lock()
 			defer mu.Unlock()
 			sick[name] = ""
@@ -396,16 +396,7 @@ func (w *Watchdog) probe(ctx context.Context, t *target, timeout time.Duration) 
 
 // processes asks the supervisor. If that hangs, it has failed.
 func (w *Watchdog) processes(ctx context.Context) (map[string]Process, error) {
-	answer := make(chan map[string]Process, 1)
-	err := w.procs.probe(ctx, w.cfg.Policy.Timeout, func(ctx context.Context) error {
-		m, err := w.cfg.Supervisor.Processes(ctx)
-		answer <- m
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	return <-answer, nil
+	return probeValue(ctx, &w.procs, w.cfg.Policy.Timeout, w.cfg.Supervisor.Processes)
 }
 
 // judge handles an observation of t, from the round that began at began. It reports whether t
