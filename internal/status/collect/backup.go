@@ -7,10 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -19,8 +16,7 @@ import (
 // without a quorum. The newest record counts. It returns nil if no backups are configured, or
 // nobody answers.
 func (c *Collector) backups(ctx context.Context) *status.Backups {
-	conf, err := c.etcdTLS()
-	if err != nil || len(c.cfg.Cluster.Etcd.Backup.To) == 0 {
+	if len(c.cfg.Cluster.Etcd.Backup.To) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.call)
@@ -31,9 +27,7 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 	last := int64(-1)
 	for _, url := range c.cfg.Cluster.EtcdClientURLs() {
 		wg.Go(func() {
-			client, err := etcdclient.New(etcdclient.Config{
-				Endpoints: []string{url}, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
-			})
+			client, err := c.dialEtcd(url)
 			if err != nil {
 				return // use the members that answer
 			}
@@ -51,11 +45,6 @@ func (c *Collector) backups(ctx context.Context) *status.Backups {
 		return nil
 	}
 	return BackupsOf(c.cfg.Cluster.Etcd.Backup, newest)
-}
-
-// failFast makes calls to a member that is down fail without waiting for it.
-func failFast(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	return invoke(ctx, method, req, reply, conn, append(opts, grpc.WaitForReady(false))...)
 }
 
 // BackupsOf converts the masters' record for the report.

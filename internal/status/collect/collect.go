@@ -10,7 +10,6 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -191,12 +190,4 @@ func fill(r *status.Report, i int, m config.Master, t masterFacts) {
 		}
 	}
 	r.Unknown = append(r.Unknown, unknowns(m.Name, t.unknown)...)
-}
-
-// etcdTLS returns the TLS configuration for etcd.
-func (c *Collector) etcdTLS() (*tls.Config, error) {
-	if c.cfg.EtcdTLS != nil {
-		return c.cfg.EtcdTLS, nil
-	}
-	return pki.ClientTLS(pki.FilesIn(filepath.Join(c.cfg.Layout.PKI(), "etcd"), "healthcheck-client"))
 }

@@ -2,11 +2,18 @@ package collect
 
 import (
 	"context"
+	"crypto/tls"
+	"path/filepath"
 	"strings"
 	"sync"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
+
+	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -63,4 +70,28 @@ func (c *Collector) etcd(ctx context.Context) (status.Etcd, []status.Singleton) 
 // untrusted reports whether a call failed because of certificates, which says nothing about etcd.
 func untrusted(text string) bool {
 	return strings.Contains(text, "certificate") || strings.Contains(text, "tls:") || strings.Contains(text, "x509:")
+}
+
+// dialEtcd returns a client that asks one of the endpoints, once. The caller closes it.
+func (c *Collector) dialEtcd(endpoints ...string) (*clientv3.Client, error) {
+	conf, err := c.etcdTLS()
+	if err != nil {
+		return nil, err
+	}
+	return etcdclient.New(etcdclient.Config{
+		Endpoints: endpoints, TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
+	})
+}
+
+// failFast makes calls to a member that is down fail without waiting for it.
+func failFast(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+	return invoke(ctx, method, req, reply, conn, append(opts, grpc.WaitForReady(false))...)
+}
+
+// etcdTLS returns the TLS configuration for etcd.
+func (c *Collector) etcdTLS() (*tls.Config, error) {
+	if c.cfg.EtcdTLS != nil {
+		return c.cfg.EtcdTLS, nil
+	}
+	return pki.ClientTLS(pki.FilesIn(filepath.Join(c.cfg.Layout.PKI(), "etcd"), "healthcheck-client"))
 }

@@ -2,7 +2,6 @@ package collect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -109,9 +108,6 @@ func Processes(m units.Manager) func(context.Context) ([]status.Process, error) 
 	}
 }
 
-// errNoSource is the reason for a section that has no source.
-var errNoSource = errors.New("not reported")
-
 // missing lists the sections that a node's report lacks, with the reasons.
 func missing(n *status.Node) map[string]string {
 	lacks := maps.Clone(n.Errors)
@@ -122,24 +118,18 @@ func missing(n *status.Node) map[string]string {
 		SectionProcesses: n.Processes != nil, SectionBalancer: n.Balancer != nil, SectionCertificates: n.Certificates != nil,
 	} {
 		if _, said := lacks[section]; !there && !said {
-			lacks[section] = errNoSource.Error()
+			lacks[section] = "not reported" // it has no source
 		}
 	}
 	return lacks
 }
 
-// sectionWords are the sections' names in the report's Unknown.
-var sectionWords = map[string]string{
-	SectionProcesses: "processes", SectionBalancer: "balancer's backends", SectionCertificates: "certificates",
-	SectionPeers: "gossip", SectionWatchdog: "watchdog",
-}
-
 func unknowns(master string, lacks map[string]string) []status.Unknown {
 	var all []status.Unknown
 	for _, section := range slices.Sorted(maps.Keys(lacks)) {
-		what, ok := sectionWords[section]
-		if !ok {
-			what = section
+		what := section
+		if section == SectionBalancer {
+			what = "balancer's backends"
 		}
 		all = append(all, status.Unknown{Object: master, What: what, Why: lacks[section]})
 	}

@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -117,28 +118,18 @@ func followed(e status.Etcd) bool {
 // list of members, gets its master's name.
 func member(c *config.Cluster, m etcdadmin.MemberStatus, byID map[string]string) status.Member {
 	out := status.Member{
-		Name: m.Name, ID: m.IDText, Role: string(m.Role), Endpoint: m.Endpoint, Reachable: m.Reachable, Error: shorten(m.Error),
+		Name: cmp.Or(m.Name, masterAt(c, m)), ID: m.IDText, Role: string(m.Role), Endpoint: m.Endpoint, Reachable: m.Reachable, Error: shorten(m.Error),
 		Term: m.Term, Index: m.Index, Applied: m.Applied, DBSize: m.DBSize, DBInUse: m.DBInUse, Version: m.Version,
 		Latency: status.In(m.Latency), Alarms: m.Alarms,
 	}
-	if out.Name == "" && m.Endpoint != "" {
-		for _, master := range c.Masters {
-			if master.EtcdClientURL() == m.Endpoint {
-				out.Name = master.Name
-			}
-		}
-	}
-	if i := slices.IndexFunc(c.Masters, func(master config.Master) bool { return master.Name == m.Name }); i >= 0 && len(m.PeerURLs) > 0 {
+	if master, ok := c.MasterByName(m.Name); ok && len(m.PeerURLs) > 0 {
 		out.PeerURL = m.PeerURLs[0]
-		if want := c.Masters[i].EtcdPeerURL(); !slices.Contains(m.PeerURLs, want) {
+		if want := master.EtcdPeerURL(); !slices.Contains(m.PeerURLs, want) {
 			out.MovedTo = want
 		}
 	}
 	if m.LeaderID != "" {
-		out.Leader = byID[m.LeaderID]
-		if out.Leader == "" {
-			out.Leader = m.LeaderID
-		}
+		out.Leader = cmp.Or(byID[m.LeaderID], m.LeaderID)
 	}
 	return out
 }
@@ -238,4 +229,25 @@ func listed(c *config.Cluster, infos []etcdlock.Info, known string) []status.Sin
 		all = append(all, extra)
 	}
 	return all
+}
+
+// splitVIP moves the lease of the virtual IP from r's singletons to r.VIP, if c has such an address.
+func splitVIP(r *status.Report, c *config.Cluster) {
+	if c.FrontDoor.VIP == "" {
+		return
+	}
+	v := &status.VIP{Singleton: status.Singleton{Name: config.VIPSingleton}}
+	if i := slices.IndexFunc(r.Singletons, func(s status.Singleton) bool { return s.Name == v.Name }); i >= 0 {
+		v.Singleton, v.Extra = r.Singletons[i], false
+		r.Singletons = slices.Delete(r.Singletons, i, i+1)
+	} else if r.Etcd.Quorum == status.Yes { // no master has ever been a candidate
+		v.Known, v.Waiting = status.Linearizable, []string{}
+	}
+	if r.Etcd.Quorum == status.No { // the record is still there, but its holder has given the address up
+		v.Holder = ""
+	}
+	for _, a := range c.FrontDoor.VIPs() {
+		v.Addresses = append(v.Addresses, a.String())
+	}
+	r.VIP = v
 }

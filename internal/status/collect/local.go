@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -132,10 +133,8 @@ func Locals(c *config.Cluster, l layout.Layout) map[string]layout.Layout {
 			return nil // there is a configuration, but nothing of a master
 		}
 	}
-	for _, m := range c.Masters {
-		if m.Name == name {
-			return map[string]layout.Layout{name: l}
-		}
+	if _, ok := c.MasterByName(name); ok {
+		return map[string]layout.Layout{name: l}
 	}
 	return nil
 }
@@ -155,4 +154,19 @@ func nameIn(file string) (string, error) {
 		return "", err
 	}
 	return cert.Subject.CommonName, nil
+}
+
+// Outside is the record of a machine that is not a member of its cluster.
+type Outside struct {
+	Why     string   `json:"why"`               // empty: it is a member
+	Stopped []string `json:"stopped,omitempty"` // the units that were stopped for that reason
+}
+
+// OutsideFile is the path of the record.
+func OutsideFile(l layout.Layout) string { return filepath.Join(l.State(), layout.OutsideName) }
+
+// ReadOutside returns the record. A machine without one is a member, or does not know.
+func ReadOutside(l layout.Layout) Outside {
+	o, _ := jsonfile.Read[Outside](OutsideFile(l)) // treat a damaged record as missing: the agent will write it again
+	return o
 }

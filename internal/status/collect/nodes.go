@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/bounded"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -113,4 +114,18 @@ func Skew(t, sent time.Time, rtt time.Duration) time.Duration {
 	// Round removes the monotonic clock, because two wall clocks are compared.
 	d := t.Round(0).Sub(sent.Round(0).Add(rtt / 2))
 	return max(0, d-rtt/2) + min(0, d+rtt/2)
+}
+
+// restoreOn returns the unfinished restore of a master on this machine; nil: there is none. Other
+// masters cannot tell, because a restore stops their agents.
+func (c *Collector) restoreOn(master string) *status.Restore {
+	l, local := c.cfg.Locals[master]
+	if !local {
+		return nil
+	}
+	change, pending := checkpoint.Pending(l)
+	if !pending {
+		return nil
+	}
+	return &status.Restore{Stage: string(change.Stage), Backup: change.Backup, Began: change.Began, CanUndo: change.Back != ""}
 }

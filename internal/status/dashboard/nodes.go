@@ -4,11 +4,9 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
-	"github.com/hactl/hactl/internal/status/event"
 )
 
 const (
@@ -35,25 +33,6 @@ func (l nodeList) renewed(ctx context.Context, r *status.Report, ask func(contex
 		return nodeList{all: l.all, why: err.Error()}
 	}
 	return nodeList{all: all, asked: time.Now()}
-}
-
-func isNodeEvent(e event.Event) bool {
-	ofFailover := status.DescribeStage(e.Action) != "" || slices.Contains([]string{"back", "warn", "hold"}, e.Action)
-	return ofFailover && (e.Unit == "nodes" || strings.HasPrefix(e.Unit, "node/"))
-}
-
-// nodeEvent is describeEvent for what nodeFailover does to a node.
-func nodeEvent(e event.Event) (text, sign string, tone status.Tone) {
-	name := "node " + strings.TrimPrefix(e.Unit, "node/")
-	switch words := status.DescribeStage(e.Action); {
-	case words != "":
-		return name + " is " + words, "⊘", status.ToneBad
-	case e.Action == "hold":
-		return "hactl does nothing more about nodes: " + e.Reason, "!", status.ToneBad
-	case e.Action == "back":
-		return name + " is back", "●", status.ToneGood
-	}
-	return name + ": " + e.Reason, "△", status.ToneWarning
 }
 
 // nodesView is the section on the nodes.

@@ -186,8 +186,6 @@ func TestRecorderWritesInOrder(t *testing.T) {
 			t.Errorf("event %d has the time of the one before: following by time would miss it", i)
 		}
 	}
-	var none *Recorder
-	none.Record(at(1))
 }
 
 func FuzzParse(f *testing.F) {

@@ -14,8 +14,7 @@ import (
 // queued is how many events can wait for a slow disk before further ones are lost.
 const queued = 1024
 
-// Recorder accepts events without waiting for the disk, and writes them in the background. A nil
-// Recorder discards them.
+// Recorder accepts events without waiting for the disk, and writes them in the background.
 type Recorder struct {
 	path   string
 	master string
@@ -37,9 +36,6 @@ func NewRecorder(path, master string, log *slog.Logger) *Recorder {
 // Record accepts an event and returns immediately. It sets Master, and Time if that is zero; no two
 // events of one Recorder have the same time.
 func (r *Recorder) Record(e Event) {
-	if r == nil {
-		return
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if e.Time.IsZero() {
@@ -94,9 +90,4 @@ func (r *Recorder) flush() error {
 }
 
 // Read returns events from the Recorder's file, like the function Read.
-func (r *Recorder) Read(q Query) ([]Event, error) {
-	if r == nil {
-		return []Event{}, nil
-	}
-	return Read(r.path, q)
-}
+func (r *Recorder) Read(q Query) ([]Event, error) { return Read(r.path, q) }

@@ -4,17 +4,16 @@ import (
 	"context"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/downtime"
 )
 
 // addons returns those that are not disabled, from any member's local data; nil if nobody answers, which the
 // questions to etcd report.
 func (c *Collector) addons(ctx context.Context) []status.Addon {
-	client, err := c.anyMember()
+	client, err := c.dialEtcd(c.cfg.Cluster.EtcdClientURLs()...)
 	if err != nil {
 		return nil
 	}
@@ -37,13 +36,15 @@ func (c *Collector) addons(ctx context.Context) []status.Addon {
 	return shown
 }
 
-// anyMember returns a client that asks one member, once. The caller closes it.
-func (c *Collector) anyMember() (*clientv3.Client, error) {
-	conf, err := c.etcdTLS()
+// maintenance returns the machines in maintenance, from any member's local data; nil if nobody answers.
+func (c *Collector) maintenance(ctx context.Context) []status.Maintenance {
+	client, err := c.dialEtcd(c.cfg.Cluster.EtcdClientURLs()...)
 	if err != nil {
-		return nil, err
+		return nil
 	}
-	return etcdclient.New(etcdclient.Config{
-		Endpoints: c.cfg.Cluster.EtcdClientURLs(), TLS: conf, Attempts: 1, DialOptions: []grpc.DialOption{grpc.WithChainUnaryInterceptor(failFast)},
-	})
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, c.call)
+	defer cancel()
+	all, _ := downtime.Read(ctx, client, clientv3.WithSerializable()) // the questions to etcd report the error
+	return all.Machines()
 }

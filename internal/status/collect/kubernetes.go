@@ -2,14 +2,61 @@ package collect
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/workload"
 	"github.com/hactl/hactl/internal/status"
 )
+
+// kubernetesVersion asks the API server at address which version it runs; empty: it does not say.
+// Unlike the health checks, that needs credentials.
+func (c *Collector) kubernetesVersion(ctx context.Context, address string) string {
+	client, err := c.asAdmin(address)
+	if err != nil {
+		return ""
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, c.call)
+	defer cancel()
+	var v struct{ GitVersion string }
+	if err := client.Do(ctx, http.MethodGet, "/version", nil, &v); err != nil {
+		return "" // the health checks report what is wrong with it
+	}
+	return v.GitVersion
+}
+
+// asAdmin returns the administrator's client for the API server at address. The caller closes it.
+func (c *Collector) asAdmin(address string) (*apiclient.Client, error) {
+	return kube.APIAt(c.cfg.Layout.Kubeconfig("admin"), "https://"+address)
+}
+
+// KubeNodes asks an API server that is ready in r for the cluster's nodes. They are not part of a
+// report, because there may be thousands.
+func (c *Collector) KubeNodes(ctx context.Context, r *status.Report) ([]status.KubeNode, error) {
+	i := slices.IndexFunc(r.APIServers, func(a status.APIServer) bool { return a.Ready == status.Yes })
+	if i < 0 {
+		return nil, errors.New("no API server is ready")
+	}
+	client, err := c.asAdmin(r.APIServers[i].Address)
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	rows, err := client.Table(ctx, apiclient.Nodes)
+	var nodes []status.KubeNode
+	for _, row := range rows {
+		cell := func(column string) string { return strings.TrimPrefix(row[column], "<none>") }
+		nodes = append(nodes, status.KubeNode{Name: cell("Name"), Address: cell("Internal-IP"), Roles: cell("Roles"), Version: cell("Version"), State: cell("Status")})
+	}
+	return nodes, err
+}
 
 // workloadsEvery is for how long repeated reports have the same workloads.
 const workloadsEvery = 10 * time.Second
