@@ -110,13 +110,9 @@ func addonsLine(r *Report) string {
 }
 
 func addonRows(b *strings.Builder, r *Report) {
-	if len(r.Addons) == 0 {
-		return
-	}
 	rows := [][]string{{"ADD-ON", "STATE", "READY", "MESSAGE"}}
 	for _, a := range r.Addons {
 		rows = append(rows, []string{a.Name, a.Words(), fmt.Sprintf("%d/%d", a.Ready, a.Objects), cmp.Or(a.Message, "-")})
 	}
-	b.WriteByte('\n')
-	columns(b, rows)
+	optionalSection(b, rows)
 }

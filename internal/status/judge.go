@@ -91,16 +91,12 @@ func (j *judge) add(level Level, code, object, hint, format string, args ...any)
 	})
 }
 
-func weight(l Level) int {
-	switch l {
-	case LevelDown:
-		return 2
-	case LevelDegraded:
-		return 1
-	default:
-		return 0
-	}
+// has reports whether there is a reason with the code already.
+func (j *judge) has(code string) bool {
+	return slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == code })
 }
+
+func weight(l Level) int { return slices.Index([]Level{Warning, LevelDegraded, LevelDown}, l) }
 
 // nothing is the only reason if no part of the cluster answered: all others would follow from it,
 // or are unknown.
@@ -122,10 +118,9 @@ func (j *judge) nothing() {
 
 // lostMasters finds the masters on which no part answers.
 func (j *judge) lostMasters() {
-	for i := range j.r.Masters {
-		m := &j.r.Masters[i]
+	for _, m := range j.r.Masters {
 		switch {
-		case !j.silent(m):
+		case !j.silent(&m):
 			continue
 		case j.isSurplus(m.Name):
 			j.add(Warning, CodeSpareMissing, m.Name, j.hint.start(m.Name, m.Agent.Error),

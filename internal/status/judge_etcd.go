@@ -2,7 +2,6 @@ package status
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -40,7 +39,7 @@ func (j *judge) etcd() {
 	}
 	j.membership()
 	j.spare()
-	j.etcdVersions()
+	j.differ(CodeEtcdVersions, "etcd", "etcd members run different versions", etcdVersions(j.r))
 }
 
 // clusters reports separate clusters: a master that was only cut off was recovered or restored,
@@ -214,13 +213,12 @@ func (j *judge) membership() {
 		return
 	}
 	for _, m := range j.r.Masters {
-		if m.Outside == "" && !j.isMember(m.Name) && !j.inAnother(m.Name) && !j.isSurplus(m.Name) && standsBy(&m) == nil && !j.explainNoMember(&m) {
+		if m.Outside == "" && !j.r.isMember(m.Name) && !j.inAnother(m.Name) && !j.isSurplus(m.Name) && standsBy(&m) == nil && !j.explainNoMember(&m) {
 			j.add(LevelDegraded, CodeEtcdMemberMissing, m.Name, j.hint.anywhere("etcd member list"), "master %s has no etcd member", m.Name)
 		}
 	}
-	for i := range j.r.Etcd.Members {
-		e := &j.r.Etcd.Members[i]
-		if e.Name != "" && !slices.ContainsFunc(j.r.Masters, func(m Master) bool { return m.Name == e.Name }) {
+	for _, e := range j.r.Etcd.Members {
+		if e.Name != "" && !j.r.isMaster(e.Name) {
 			j.add(LevelDegraded, CodeEtcdMemberForeign, "etcd/"+e.Name, j.hint.anywhere("etcd member list"),
 				"etcd member %s (%s) belongs to no master", e.Name, e.ID)
 		}
@@ -231,8 +229,8 @@ func (j *judge) membership() {
 // off from the others, and does not help them.
 func (e *Etcd) Spare() int {
 	led := 0
-	for i := range e.Members {
-		if m := &e.Members[i]; m.Role != RoleLearner && m.Reachable && m.Leader != "" {
+	for _, m := range e.Members {
+		if m.Role != RoleLearner && m.Reachable && m.Leader != "" {
 			led++
 		}
 	}
@@ -255,28 +253,6 @@ func (j *judge) quorumWarning() string {
 		return ""
 	}
 	return "; no fault tolerance is left: losing one more costs etcd its quorum, and stops the Kubernetes API"
-}
-
-func (j *judge) etcdVersions() {
-	versions := map[string][]string{}
-	for i := range j.r.Etcd.Members {
-		if m := &j.r.Etcd.Members[i]; m.Version != "" {
-			versions[m.Version] = append(versions[m.Version], memberName(m))
-		}
-	}
-	j.differ(CodeEtcdVersions, "etcd", "etcd members run different versions", versions)
-}
-
-// differ adds a warning if there is more than one version.
-func (j *judge) differ(code, object, text string, versions map[string][]string) {
-	if len(versions) < 2 {
-		return
-	}
-	var list []string
-	for _, v := range slices.Sorted(maps.Keys(versions)) {
-		list = append(list, fmt.Sprintf("%s (%s)", v, strings.Join(versions[v], ", ")))
-	}
-	j.add(Warning, code, object, "", "%s: %s", text, strings.Join(list, ", "))
 }
 
 // countVoters counts the voters that answer, and all voters. Members with an unknown role count

@@ -22,7 +22,7 @@ func (j *judge) histories() {
 				hint += "; to discard them: " + j.hint.keep(leader)
 			}
 			j.add(LevelDegraded, CodeEtcdDiverged, m.Name, hint, "the etcd member of %s keeps its data, and needs operator action: %s", m.Name, m.OwnEtcd.Diverged)
-		case j.r.Etcd.Membership == Yes && j.isMember(m.Name):
+		case j.r.Etcd.Membership == Yes && j.r.isMember(m.Name):
 			j.explainNoMember(m)
 		}
 	}

@@ -12,12 +12,8 @@ import (
 )
 
 func (j *judge) masters() {
-	versions := map[string][]string{}
 	for i := range j.r.Masters {
 		m := &j.r.Masters[i]
-		if m.Agent.Version != "" {
-			versions[m.Agent.Version] = append(versions[m.Agent.Version], m.Name)
-		}
 		if m.Outside != "" {
 			continue // nothing should be running there
 		}
@@ -30,7 +26,7 @@ func (j *judge) masters() {
 		j.watchdog(m)
 	}
 	j.blocked()
-	j.differ(CodeAgentVersions, "masters", "masters run different versions of hactl", versions)
+	j.differ(CodeAgentVersions, "masters", "masters run different versions of hactl", agentVersions(j.r))
 }
 
 func (j *judge) agent(m *Master) {
@@ -159,8 +155,7 @@ func (j *judge) gossip(m *Master) {
 	if !m.Agent.Reachable || m.Peers == nil {
 		return
 	}
-	for i := range j.r.Masters {
-		other := &j.r.Masters[i]
+	for _, other := range j.r.Masters {
 		if other.Name == m.Name || !other.Agent.Reachable || other.Outside != "" {
 			continue
 		}
@@ -226,7 +221,7 @@ func (j *judge) watchdog(m *Master) {
 		hint := j.hint.on(m.Name, "df -h")
 		switch n.Code {
 		case CodeDiskLow:
-			if j.r.Dev && slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+			if j.r.Dev && j.has(n.Code) {
 				continue // the masters of hactl dev share this machine's disk
 			}
 		case CodeClockSkew:
@@ -239,7 +234,7 @@ func (j *judge) watchdog(m *Master) {
 				hint = j.hint.process(m.Name, "hactl-agent")
 			}
 		case CodeLegacySecurity:
-			if !slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+			if !j.has(n.Code) {
 				j.add(Warning, n.Code, n.Name, "once every master runs this release, write strict (or legacy) in cluster.yaml; docs/security.md says what changes", "%s", n.Text)
 			}
 			continue
@@ -258,7 +253,7 @@ func (j *judge) watchdog(m *Master) {
 			j.add(Warning, n.Code, n.Name, j.hint.anywhere("upgrade status"), "%s", n.Text)
 			continue
 		case CodeUpgradeNotFinal:
-			if !slices.ContainsFunc(j.reasons, func(x Reason) bool { return x.Code == n.Code }) {
+			if !j.has(n.Code) {
 				j.add(Warning, n.Code, n.Name, j.hint.anywhere("upgrade finalize"), "%s", n.Text)
 			}
 			continue

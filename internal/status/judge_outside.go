@@ -6,8 +6,7 @@ import "slices"
 // replaced while they were off. If the configuration names such a machine, the cluster lacks a
 // master; others are only known by gossip.
 func (j *judge) outsiders() {
-	for i := range j.r.Masters {
-		m := &j.r.Masters[i]
+	for _, m := range j.r.Masters {
 		if m.Outside != "" {
 			j.lost[m.Name] = true
 			level := LevelDegraded
@@ -19,10 +18,10 @@ func (j *judge) outsiders() {
 		}
 	}
 	var seen []string
-	for i := range j.r.Masters {
-		for _, p := range j.r.Masters[i].Peers {
+	for _, m := range j.r.Masters {
+		for _, p := range m.Peers {
 			here := p.State == "alive" || p.State == "suspect"
-			if !here || !j.outside(p.Name) || slices.Contains(seen, p.Name) || j.isMaster(p.Name) {
+			if !here || !j.outside(p.Name) || slices.Contains(seen, p.Name) || j.r.isMaster(p.Name) {
 				continue
 			}
 			seen = append(seen, p.Name)
@@ -33,12 +32,12 @@ func (j *judge) outsiders() {
 }
 
 // outside reports whether etcd itself says that the machine called name has no member.
-func (j *judge) outside(name string) bool { return j.r.Etcd.Membership == Yes && !j.isMember(name) }
+func (j *judge) outside(name string) bool { return j.r.Etcd.Membership == Yes && !j.r.isMember(name) }
 
-func (j *judge) isMember(name string) bool {
-	return slices.ContainsFunc(j.r.Etcd.Members, func(e Member) bool { return e.Name == name })
+func (r *Report) isMember(name string) bool {
+	return slices.ContainsFunc(r.Etcd.Members, func(e Member) bool { return e.Name == name })
 }
 
-func (j *judge) isMaster(name string) bool {
-	return slices.ContainsFunc(j.r.Masters, func(m Master) bool { return m.Name == name })
+func (r *Report) isMaster(name string) bool {
+	return slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == name })
 }

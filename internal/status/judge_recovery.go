@@ -24,8 +24,7 @@ func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 			voters[m.Name] = true
 		}
 	}
-	for i := range j.r.Masters {
-		m := &j.r.Masters[i]
+	for _, m := range j.r.Masters {
 		switch o := m.OwnEtcd; {
 		case !voters[m.Name]:
 		case o == nil && j.lost[m.Name]:

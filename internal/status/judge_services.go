@@ -1,9 +1,6 @@
 package status
 
-import (
-	"slices"
-	"strings"
-)
+import "strings"
 
 // Names of the notices about Services.
 const (
@@ -18,7 +15,7 @@ const (
 func (j *judge) services(master string, n WatchNotice) {
 	switch {
 	case n.Code == CodeServicesUnreachable:
-	case slices.ContainsFunc(j.reasons, func(r Reason) bool { return r.Code == n.Code }): // all agents see the same objects
+	case j.has(n.Code): // all agents see the same objects
 		return
 	case n.Code == CodePodAccess:
 		node, _, _ := strings.Cut(n.Text, ", ")

@@ -19,9 +19,8 @@ type Spare struct {
 
 // spares reports the state of machines that have no member because all member slots are taken.
 func (j *judge) spares() {
-	for i := range j.r.Masters {
-		m := &j.r.Masters[i]
-		s := standsBy(m)
+	for _, m := range j.r.Masters {
+		s := standsBy(&m)
 		if s == nil {
 			continue
 		}
@@ -62,13 +61,13 @@ func (r *Report) IsSpare(master string) bool {
 // are taken.
 func (j *judge) isSurplus(name string) bool {
 	places, members := 0, 0
-	for i := range j.r.Masters {
-		if m := &j.r.Masters[i]; !m.Spare {
+	for _, m := range j.r.Masters {
+		if !m.Spare {
 			places++
 		}
-		if j.isMember(j.r.Masters[i].Name) {
+		if j.r.isMember(m.Name) {
 			members++
 		}
 	}
-	return places < len(j.r.Masters) && members >= places && j.isMaster(name) && j.outside(name)
+	return places < len(j.r.Masters) && members >= places && j.r.isMaster(name) && j.outside(name)
 }

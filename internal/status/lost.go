@@ -1,9 +1,6 @@
 package status
 
-import (
-	"fmt"
-	"slices"
-)
+import "fmt"
 
 // Lost lists the machines on which nothing answers: masters and spares of the configuration, and
 // others that etcd still counts as members. r has been judged.
@@ -14,8 +11,7 @@ func (r *Report) Lost() (names []string) {
 		}
 	}
 	for _, e := range r.Etcd.Members {
-		configured := slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == e.Name })
-		if e.Name != "" && !configured && !e.Reachable {
+		if e.Name != "" && !r.isMaster(e.Name) && !e.Reachable {
 			names = append(names, e.Name)
 		}
 	}
@@ -24,12 +20,10 @@ func (r *Report) Lost() (names []string) {
 
 // RemovalHint says how the cluster continues without a machine that is permanently lost.
 func (r *Report) RemovalHint(name string) string {
-	member := slices.ContainsFunc(r.Etcd.Members, func(e Member) bool { return e.Name == name })
-	configured := slices.ContainsFunc(r.Masters, func(m Master) bool { return m.Name == name })
 	switch {
-	case !member:
+	case !r.isMember(name):
 		return fmt.Sprintf("if %s is permanently lost: remove it from cluster.yaml on the others", name)
-	case !configured:
+	case !r.isMaster(name):
 		return fmt.Sprintf("if %[1]s is permanently lost: hactl etcd member remove %[1]s", name)
 	default:
 		return fmt.Sprintf("if %[1]s is permanently lost: hactl etcd member remove %[1]s, then remove it from cluster.yaml on the others", name)

@@ -52,34 +52,37 @@ func Render(w io.Writer, r *Report, format string) error {
 	return err
 }
 
-// columns writes rows in aligned columns. The first row is the header.
-func columns(b *strings.Builder, rows [][]string) {
+// section writes an empty line, and rows in aligned columns. The first row is the header.
+func section(b *strings.Builder, rows [][]string) {
+	b.WriteByte('\n')
 	_ = plain.Table(b, rows) // a strings.Builder does not fail
+}
+
+// optionalSection is like section, but writes nothing if there is only the header.
+func optionalSection(b *strings.Builder, rows [][]string) {
+	if len(rows) > 1 {
+		section(b, rows)
+	}
 }
 
 // table is the short format: the health, a line for each master, the singletons, and then what
 // is wrong or unknown.
 func table(b *strings.Builder, r *Report) {
 	headline(b, r)
-	b.WriteByte('\n')
 	heading := []string{"MASTER", "ADDRESS"}
 	for _, part := range cellParts {
 		heading = append(heading, strings.ToUpper(part))
 	}
 	rows := [][]string{append(heading, "HOLDS")}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		row := []string{m.Name, m.Address}
-		for _, c := range Cells(r, m) {
+		for _, c := range Cells(r, &m) {
 			row = append(row, c.Word)
 		}
 		rows = append(rows, append(row, holdsWord(r, m.Name)))
 	}
-	columns(b, rows)
-	if len(r.Singletons) > 0 {
-		b.WriteByte('\n')
-		singletonRows(b, r)
-	}
+	section(b, rows)
+	singletonRows(b, r)
 	reasons(b, r)
 	unknowns(b, r)
 }
@@ -96,7 +99,7 @@ func headline(b *strings.Builder, r *Report) {
 		fmt.Fprintf(b, "\n%s", plain.Text(line))
 	}
 	if f := r.FrontDoor; f != nil {
-		fmt.Fprintf(b, "\ncontrol-plane endpoint %s: %s", plain.Text(f.Address), servingWord(f.Serving))
+		fmt.Fprintf(b, "\ncontrol-plane endpoint %s: %s", plain.Text(f.Address), servingCell(f.Serving).Word)
 		if f.Why != "" && f.Serving != Yes {
 			fmt.Fprintf(b, " (%s)", plain.Text(f.Why))
 		}
@@ -177,12 +180,9 @@ func singletonRows(b *strings.Builder, r *Report) {
 			rows = append(rows, []string{s.Name, "unknown", "-", "-", "-"})
 			continue
 		}
-		holder, token, since := "nobody", "-", "-"
+		holder, token, began := "nobody", "-", "-"
 		if s.Holder != "" {
-			holder, token = s.Holder, fmt.Sprint(s.Token)
-		}
-		if s.Holder != "" && !s.Since.IsZero() {
-			since = age(r.Time.Sub(s.Since)) + " ago"
+			holder, token, began = s.Holder, fmt.Sprint(s.Token), since(r.Time, s.Since)
 		}
 		if s.Paused {
 			holder += " (paused)"
@@ -194,9 +194,9 @@ func singletonRows(b *strings.Builder, r *Report) {
 		if s.Known == Stale {
 			holder, waiting = holder+" (last known)", "-"
 		}
-		rows = append(rows, []string{s.Name, holder, token, since, waiting})
+		rows = append(rows, []string{s.Name, holder, token, began, waiting})
 	}
-	columns(b, rows)
+	optionalSection(b, rows)
 }
 
 func reasons(b *strings.Builder, r *Report) {

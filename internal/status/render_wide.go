@@ -10,15 +10,10 @@ import (
 // wide is the table, followed by everything else that is known, in sections.
 func wide(b *strings.Builder, r *Report) {
 	table(b, r)
-	b.WriteByte('\n')
 	memberRows(b, r)
-	b.WriteByte('\n')
 	apiServerRows(b, r)
-	b.WriteByte('\n')
 	backendRows(b, r)
-	b.WriteByte('\n')
 	processRows(b, r)
-	b.WriteByte('\n')
 	certificateRows(b, r)
 	watchdogRows(b, r)
 	agentRows(b, r)
@@ -30,9 +25,8 @@ func wide(b *strings.Builder, r *Report) {
 
 func spareRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"SPARE", "READY", "LOST MASTER", "FOR", "WHY NOT"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
-		s := standsBy(m)
+	for _, m := range r.Masters {
+		s := standsBy(&m)
 		if s == nil {
 			continue
 		}
@@ -45,10 +39,7 @@ func spareRows(b *strings.Builder, r *Report) {
 		}
 		rows = append(rows, []string{m.Name, ready, cmp.Or(s.Lost, "-"), lost, cmp.Or(s.Why, s.Against, "-")})
 	}
-	if len(rows) > 1 {
-		b.WriteByte('\n')
-		columns(b, rows)
-	}
+	optionalSection(b, rows)
 }
 
 func backupRows(b *strings.Builder, r *Report) {
@@ -63,14 +54,12 @@ func backupRows(b *strings.Builder, r *Report) {
 		}
 		rows = append(rows, row)
 	}
-	b.WriteByte('\n')
-	columns(b, rows)
+	section(b, rows)
 }
 
 func rendezvousRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"RENDEZVOUS", "OPEN", "WHY NOT"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		switch v := m.Rendezvous; {
 		case v == nil:
 		case v.Open:
@@ -79,17 +68,13 @@ func rendezvousRows(b *strings.Builder, r *Report) {
 			rows = append(rows, []string{m.Name, "no", v.Why})
 		}
 	}
-	if len(rows) > 1 {
-		b.WriteByte('\n')
-		columns(b, rows)
-	}
+	optionalSection(b, rows)
 }
 
 func memberRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"ETCD MEMBER", "ID", "ROLE", "TERM", "INDEX", "APPLIED", "DB", "IN USE", "VERSION", "ALARMS", "LATENCY", "ERROR"}}
-	for i := range r.Etcd.Members {
-		m := &r.Etcd.Members[i]
-		row := []string{memberName(m), cmp.Or(m.ID, "-"), cmp.Or(m.Role, "unknown")}
+	for _, m := range r.Etcd.Members {
+		row := []string{memberName(&m), cmp.Or(m.ID, "-"), cmp.Or(m.Role, "unknown")}
 		if m.Reachable {
 			row = append(row, fmt.Sprint(m.Term), fmt.Sprint(m.Index), fmt.Sprint(m.Applied), sizeOf(m.DBSize), sizeOf(m.DBInUse),
 				cmp.Or(m.Version, "-"), cmp.Or(strings.Join(m.Alarms, ","), "-"), latency(m.Latency))
@@ -98,7 +83,7 @@ func memberRows(b *strings.Builder, r *Report) {
 		}
 		rows = append(rows, append(row, m.Error))
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func apiServerRows(b *strings.Builder, r *Report) {
@@ -106,7 +91,7 @@ func apiServerRows(b *strings.Builder, r *Report) {
 	for _, a := range r.APIServers {
 		rows = append(rows, []string{a.Master, a.Address, word(a.Ready), word(a.Live), latency(a.Latency), a.Why})
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func backendRows(b *strings.Builder, r *Report) {
@@ -125,13 +110,12 @@ func backendRows(b *strings.Builder, r *Report) {
 			rows = append(rows, append(row, cmp.Or(k.Name, k.Address), k.State, fmt.Sprint(k.Connections), cmp.Or(k.Why, x.Why)))
 		}
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func processRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"MASTER", "PROCESS", "STATE", "PID", "SINCE", "RESTARTS", "LAST EXIT", "STATUS"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		for _, p := range m.Processes {
 			pid := "-"
 			if p.MainPID > 0 {
@@ -143,13 +127,12 @@ func processRows(b *strings.Builder, r *Report) {
 			rows = append(rows, []string{m.Name, "unknown", "-", "-", "-", "-", "-", ""})
 		}
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func certificateRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"MASTER", "CERTIFICATE", "SUBJECT", "EXPIRES", "LEFT", "ERROR"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		for _, c := range m.Certificates {
 			expires, left := "-", "-"
 			if c.Error == "" {
@@ -161,13 +144,12 @@ func certificateRows(b *strings.Builder, r *Report) {
 			rows = append(rows, []string{m.Name, "unknown", "-", "-", "-", ""})
 		}
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func watchdogRows(b *strings.Builder, r *Report) {
 	rows := [][]string{{"WATCHDOG", "TARGET", "STATE", "HELD", "REASON"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		if m.Watchdog == nil {
 			continue
 		}
@@ -183,17 +165,12 @@ func watchdogRows(b *strings.Builder, r *Report) {
 			rows = append(rows, []string{m.Name, t.Name, state, held, cmp.Or(t.Reason, "-")})
 		}
 	}
-	if len(rows) > 1 {
-		b.WriteByte('\n')
-		columns(b, rows)
-	}
+	optionalSection(b, rows)
 }
 
 func agentRows(b *strings.Builder, r *Report) {
-	b.WriteByte('\n')
 	rows := [][]string{{"AGENT", "VERSION", "LATENCY", "CLOCK", "SEES", "ERROR"}}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		if !m.Agent.Reachable {
 			rows = append(rows, []string{m.Name, "-", "-", "-", "-", m.Agent.Error})
 			continue
@@ -205,7 +182,7 @@ func agentRows(b *strings.Builder, r *Report) {
 		rows = append(rows, []string{m.Name, cmp.Or(m.Agent.Version, "-"), latency(m.Agent.Latency),
 			fmt.Sprintf("%+v", m.Agent.Skew.Duration().Round(time.Millisecond)), cmp.Or(strings.Join(sees, ", "), "-"), ""})
 	}
-	columns(b, rows)
+	section(b, rows)
 }
 
 func word(a Answer) string { return cmp.Or(string(a), string(Unclear)) }

@@ -126,7 +126,7 @@ func balancerWord(r *Report, master string) Cell {
 		return unclear
 	}
 	b := &r.Balancers[i]
-	c := Cell{Word: servingWord(b.Serving), Tone: toneOf(b.Serving)}
+	c := servingCell(b.Serving)
 	if b.Backends == nil {
 		return c
 	}
@@ -146,25 +146,14 @@ func balancerWord(r *Report, master string) Cell {
 	return of
 }
 
-func servingWord(a Answer) string {
+func servingCell(a Answer) Cell {
 	switch a {
 	case Yes:
-		return "serving"
+		return good("serving")
 	case No:
-		return "not serving"
+		return bad("not serving")
 	default:
-		return "unknown"
-	}
-}
-
-func toneOf(a Answer) Tone {
-	switch a {
-	case Yes:
-		return ToneGood
-	case No:
-		return ToneBad
-	default:
-		return ToneUnknown
+		return unclear
 	}
 }
 

@@ -22,8 +22,7 @@ func (r *Report) Since(x Reason) time.Time {
 			}
 		}
 	}
-	for i := range r.Masters {
-		m := &r.Masters[i]
+	for _, m := range r.Masters {
 		if m.Watchdog != nil {
 			for _, n := range m.Watchdog.Notices {
 				if n.Code == x.Code && (x.Object == n.Name || x.Object == m.Name+"/"+n.Name) {

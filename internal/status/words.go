@@ -29,8 +29,8 @@ func (h hints) devCommand(verb string, args ...string) string {
 // machine, where --root selects one.
 func (h hints) hactl(master, words string) string {
 	command := "hactl " + words
-	for i := range h.masters {
-		if m := &h.masters[i]; m.Name == master && m.Root != "" {
+	for _, m := range h.masters {
+		if m.Name == master && m.Root != "" {
 			command += " --root " + plain.Word(m.Root)
 		}
 	}
@@ -59,9 +59,9 @@ func (h hints) process(master, unit string) string {
 // paused returns the process of a unit that `hactl dev pause` has frozen, if there is one: the
 // unit's own, or the program that podmaster runs.
 func (h hints) paused(master, unit string) string {
-	for i := range h.masters {
-		for _, process := range h.masters[i].Paused {
-			if h.masters[i].Name == master && (process == unit || "podmaster@"+process == unit) {
+	for _, m := range h.masters {
+		for _, process := range m.Paused {
+			if m.Name == master && (process == unit || "podmaster@"+process == unit) {
 				return process
 			}
 		}

@@ -11,20 +11,37 @@ import (
 // versionsLine says which versions run, and where if the masters differ. It is empty unless an API
 // server has reported its version.
 func versionsLine(r *Report) string {
-	kubernetes, etcd, hactl := versions{}, versions{}, versions{}
+	kubernetes := versions{}
 	for _, a := range r.APIServers {
 		kubernetes.add(a.Version, a.Master)
-	}
-	for i := range r.Etcd.Members {
-		etcd.add(r.Etcd.Members[i].Version, memberName(&r.Etcd.Members[i]))
-	}
-	for i := range r.Masters {
-		hactl.add(r.Masters[i].Agent.Version, r.Masters[i].Name)
 	}
 	if len(kubernetes) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("versions: Kubernetes %s; etcd %s; hactl %s", kubernetes, etcd, hactl)
+	return fmt.Sprintf("versions: Kubernetes %s; etcd %s; hactl %s", kubernetes, etcdVersions(r), agentVersions(r))
+}
+
+func etcdVersions(r *Report) versions {
+	v := versions{}
+	for _, m := range r.Etcd.Members {
+		v.add(m.Version, memberName(&m))
+	}
+	return v
+}
+
+func agentVersions(r *Report) versions {
+	v := versions{}
+	for _, m := range r.Masters {
+		v.add(m.Agent.Version, m.Name)
+	}
+	return v
+}
+
+// differ adds a warning if there is more than one version.
+func (j *judge) differ(code, object, text string, v versions) {
+	if len(v) > 1 {
+		j.add(Warning, code, object, "", "%s: %s", text, v)
+	}
 }
 
 // versions has the masters by the version that they run.
