@@ -44,48 +44,37 @@ var mutants = map[string]struct {
 			h.WorkedAt = time.Time{}
 		}
 	})},
-	"a process at work is never seen as stopped": {"defragmentation-stopped", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			if h.Work != "" {
-				return Action{None, AtWork, h.Work}
-			}
-			return decide(p, h, now)
+	"a process at work is never seen as stopped": {"defragmentation-stopped", deciding(func(p Policy, h History, now time.Time) Action {
+		if h.Work != "" {
+			return Action{None, AtWork, h.Work}
 		}
-	}},
+		return Decide(p, h, now)
+	})},
 	"failures before the sickness count": {"sick-etcd-then-hung", func(w *Watchdog) {
-		observe := w.observe
 		w.observe = func(h History, p Policy, g time.Duration, o Observation) History {
 			fails := h.Fails
-			h = observe(h, p, g, o)
+			h = h.Observe(p, g, o)
 			if o.Sick != "" {
 				h.Fails = fails
 			}
 			return h
 		}
 	}},
-	"a sick dependency excuses a stopped process": {"stopped-process", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			if h.Sick != "" {
-				h.Stops = 0
-			}
-			return decide(p, h, now)
+	"a sick dependency excuses a stopped process": {"stopped-process", deciding(func(p Policy, h History, now time.Time) Action {
+		if h.Sick != "" {
+			h.Stops = 0
 		}
-	}},
+		return Decide(p, h, now)
+	})},
 	"state T is ignored": {"stopped-process", func(w *Watchdog) { w.stopped = func(int) Reason { return "" } }},
-	"one moment in state T is enough": {"stopped-for-a-moment", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			h.Stops *= p.Fall
-			return decide(p, h, now)
-		}
-	}},
+	"one moment in state T is enough": {"stopped-for-a-moment", deciding(func(p Policy, h History, now time.Time) Action {
+		h.Stops *= p.Fall
+		return Decide(p, h, now)
+	})},
 	"moments in state T add up": {"stopped-for-a-moment", func(w *Watchdog) {
-		observe := w.observe
 		w.observe = func(h History, p Policy, g time.Duration, o Observation) History {
 			stops := h.Stops
-			h = observe(h, p, g, o)
+			h = h.Observe(p, g, o)
 			h.Stops = max(h.Stops, stops)
 			return h
 		}
@@ -118,16 +107,13 @@ var mutants = map[string]struct {
 	"one measurement is a leak":           {"leak", func(w *Watchdog) { w.cfg.Policy.LeakHold = 1 }},
 	"measurements add up over a good one": {"leak", observing(func(_ *History, o *Observation) { o.Sampled = o.Sampled && o.Over != "" })},
 	"a leak is ignored":                   {"leak", observing(func(_ *History, o *Observation) { o.Over = "" })},
-	"a leak is restarted by force": {"leak", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			a := decide(p, h, now)
-			if a.Reason == Leak {
-				a.Reason = NoAnswer
-			}
-			return a
+	"a leak is restarted by force": {"leak", deciding(func(p Policy, h History, now time.Time) Action {
+		a := Decide(p, h, now)
+		if a.Reason == Leak {
+			a.Reason = NoAnswer
 		}
-	}},
+		return a
+	})},
 	"requests that pile up while etcd is sick are a leak": {"leak-sick-etcd", observing(func(_ *History, o *Observation) { o.Sick = "" })},
 	"a leak grows while the host is frozen":               {"leak-asleep", observing(func(_ *History, o *Observation) { o.Late = false })},
 	"a leak needs no permit":                              {"leak-not-permitted", func(w *Watchdog) { w.cfg.Permit = nil }},
@@ -144,48 +130,46 @@ var mutants = map[string]struct {
 			return a
 		}
 	}},
-	"pause is ignored":                    {"paused", func(w *Watchdog) { w.decide = unpaused }},
+	"pause is ignored":                    {"paused", deciding(unpaused)},
 	"no permit is asked for":              {"not-permitted", func(w *Watchdog) { w.cfg.Permit = nil }},
 	"two restarts at once":                {"one-at-a-time", observing(nil)},
-	"a process that ended is restarted":   {"ended-process", func(w *Watchdog) { w.decide = alwaysThere }},
+	"a process that ended is restarted":   {"ended-process", deciding(alwaysThere)},
 	"ends are not counted":                {"crash-loop", observing(func(_ *History, o *Observation) { o.Again = 0 })},
 	"a single answer ends a crash loop":   {"crash-loop", func(w *Watchdog) { w.cfg.Policy.Grace = 1 }},
 	"ends before a stop count":            {"crash-loop", observing(func(_ *History, o *Observation) { o.Off = false })},
 	"an end caused by a sick etcd counts": {"crash-sick-etcd", observing(func(_ *History, o *Observation) { o.Excused = false })},
-	"a busy machine excuses a crash loop": {"crash-busy", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			if h.Failing && h.Sick != "" {
-				return Action{Hold, Dependency, h.Sick}
-			}
-			return decide(p, h, now)
+	"a busy machine excuses a crash loop": {"crash-busy", deciding(func(p Policy, h History, now time.Time) Action {
+		if h.Failing && h.Sick != "" {
+			return Action{Hold, Dependency, h.Sick}
 		}
-	}},
-	"a crash loop excuses a hang": {"crash-sick-etcd", func(w *Watchdog) {
-		decide := w.decide
-		w.decide = func(p Policy, h History, now time.Time) Action {
-			if h.crashing(p, now) {
-				return crash(h)
-			}
-			return decide(p, h, now)
+		return Decide(p, h, now)
+	})},
+	"a crash loop excuses a hang": {"crash-sick-etcd", deciding(func(p Policy, h History, now time.Time) Action {
+		if h.crashing(p, now) {
+			return crash(h)
 		}
-	}},
+		return Decide(p, h, now)
+	})},
 	"a late round counts":                    {"watchdog-asleep", observing(func(_ *History, o *Observation) { o.Late = false })},
 	"a silent supervisor means no processes": {"silent-supervisor", observing(func(_ *History, o *Observation) { o.Blind = false })},
+}
+
+// deciding puts decide in the place of Decide.
+func deciding(decide func(Policy, History, time.Time) Action) mutate {
+	return func(w *Watchdog) { w.decide = decide }
 }
 
 // observing calls change before the observation of each round. If change is nil, the watchdog
 // forgets that a restart is under way.
 func observing(change func(*History, *Observation)) mutate {
 	return func(w *Watchdog) {
-		observe := w.observe
 		w.observe = func(h History, p Policy, g time.Duration, o Observation) History {
 			if change == nil {
 				w.busy = "" // called with the mutex held
 			} else {
 				change(&h, &o)
 			}
-			return observe(h, p, g, o)
+			return h.Observe(p, g, o)
 		}
 	}
 }
@@ -228,9 +212,8 @@ func TestMutantsAreCaught(t *testing.T) {
 func TestMutantThatWaitsForThePermitIsCaught(t *testing.T) {
 	s := scenarios(t)["permit-hangs"]
 	got := s.play(t, func(w *Watchdog) {
-		decide := w.decide
 		w.decide = func(p Policy, h History, now time.Time) Action {
-			a := decide(p, h, now)
+			a := Decide(p, h, now)
 			if a.Kind == Restart {
 				_, _ = w.permit(context.Background(), RestartRequest{Unit: "kube-apiserver"})
 			}

@@ -1,11 +1,11 @@
 package watchdog
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -62,15 +62,14 @@ func parseScenario(name string) (scenario, error) {
 		return scenario{}, err
 	}
 	s := scenario{policy: Policy{Every: time.Second, Timeout: 500 * time.Millisecond}}
-	sc := bufio.NewScanner(bytes.NewReader(b))
-	for n := 1; sc.Scan(); n++ {
-		line, _, _ := strings.Cut(sc.Text(), "#")
+	for i, line := range strings.Split(string(b), "\n") {
+		line, _, _ = strings.Cut(line, "#")
 		if rest, ok := strings.CutPrefix(line, "=> "); ok {
 			s.want = append(s.want, strings.TrimSpace(rest))
 			continue
 		}
 		if err := s.line(strings.Fields(line)); err != nil {
-			return s, fmt.Errorf("%s:%d: %w", name, n, err)
+			return s, fmt.Errorf("%s:%d: %w", name, i+1, err)
 		}
 	}
 	return s, nil
@@ -97,37 +96,23 @@ func (s *scenario) line(f []string) error {
 	if f[0] == "target" {
 		t.Unit, args = f[1], f[2:]
 	}
+	p := &s.policy
+	numbers := map[string]*int{"policy fall": &p.Fall, "policy rise": &p.Rise, "policy budget": &p.Budget}
+	times := map[string]*time.Duration{
+		"policy timeout": &p.Timeout, "policy work": &p.Work, "policy leak-hold": &p.LeakHold, "policy grace": &p.Grace,
+		"policy window": &p.Window, "policy backoff": &p.Backoff.Base, "policy backoff-max": &p.Backoff.Max, "target grace": &t.Grace,
+	}
 	for _, a := range args {
 		k, v, _ := strings.Cut(a, "=")
-		d, derr := time.ParseDuration(v)
-		n, nerr := strconv.Atoi(v)
 		var err error
-		switch f[0] + " " + k {
-		case "policy fall":
-			s.policy.Fall, err = n, nerr
-		case "policy rise":
-			s.policy.Rise, err = n, nerr
-		case "policy timeout":
-			s.policy.Timeout, err = d, derr
-		case "policy work":
-			s.policy.Work, err = d, derr
-		case "policy leak-hold":
-			s.policy.LeakHold, err = d, derr
-		case "policy budget":
-			s.policy.Budget, err = n, nerr
-		case "policy grace":
-			s.policy.Grace, err = d, derr
-		case "policy window":
-			s.policy.Window, err = d, derr
-		case "policy backoff":
-			s.policy.Backoff.Base, err = d, derr
-		case "policy backoff-max":
-			s.policy.Backoff.Max, err = d, derr
-		case "target grace":
-			t.Grace, err = d, derr
-		case "target fatal":
+		switch key := f[0] + " " + k; {
+		case numbers[key] != nil:
+			*numbers[key], err = strconv.Atoi(v)
+		case times[key] != nil:
+			*times[key], err = time.ParseDuration(v)
+		case key == "target fatal":
 			t.Fatal = append(t.Fatal, v)
-		case "target needs":
+		case key == "target needs":
 			t.Needs = append(t.Needs, v)
 			if !slices.Contains(s.deps, v) {
 				s.deps = append(s.deps, v)
@@ -164,17 +149,20 @@ type world struct {
 	end     chan struct{} // closed at the end, so that stuck calls return
 }
 
+func newWorld(procs map[string]Process) *world {
+	return &world{
+		procs: procs, stopped: map[int]Reason{}, much: map[int]bool{}, says: map[string]string{},
+		restart: map[string][]string{}, nextPID: 1000, end: make(chan struct{}),
+	}
+}
+
 func (w *world) Processes(ctx context.Context) (map[string]Process, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.silent {
 		return nil, errors.New("silent")
 	}
-	out := map[string]Process{}
-	for k, v := range w.procs {
-		out[k] = v
-	}
-	return out, nil
+	return maps.Clone(w.procs), nil
 }
 
 func (w *world) Restart(ctx context.Context, unit string, force bool) error {
@@ -283,12 +271,9 @@ func (w *world) apply(dog *Watchdog, e event) error {
 	case "process off":
 		w.procs[arg(0)] = Process{Off: true}
 	case "process ended":
-		n := 1
-		if arg(2) != "" {
-			var err error
-			if n, err = strconv.Atoi(arg(2)); err != nil {
-				return err
-			}
+		n, err := strconv.Atoi(cmp.Or(arg(2), "1"))
+		if err != nil {
+			return err
 		}
 		w.procs[arg(0)] = Process{Again: w.procs[arg(0)].Again + n}
 	case "process stopped":
@@ -314,12 +299,9 @@ func (w *world) apply(dog *Watchdog, e event) error {
 		w.asleep = d
 		return err
 	case "pause ", "pause for":
-		d := time.Duration(0)
-		if arg(2) != "" {
-			var err error
-			if d, err = time.ParseDuration(arg(2)); err != nil {
-				return err
-			}
+		d, err := time.ParseDuration(cmp.Or(arg(2), "0"))
+		if err != nil {
+			return err
 		}
 		return dog.Pause(strings.TrimPrefix(arg(0), "-"), d, "me")
 	case "resume ":
@@ -343,13 +325,13 @@ func (s scenario) play(t *testing.T, change mutate) (got []string) {
 	state := filepath.Join(t.TempDir(), "state.json")
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
-		w := &world{
-			procs: map[string]Process{}, stopped: map[int]Reason{}, much: map[int]bool{}, says: map[string]string{},
-			restart: map[string][]string{}, nextPID: 1000, end: make(chan struct{}),
-		}
-		record := func(d Decision) {
-			if d.Action.Reason != Healthy && d.Action.Reason != NotRunning {
-				got = append(got, fmt.Sprintf("t=%ds %s %s", int(d.At.Sub(began).Seconds()), rename(d), detail(d.Action)))
+		w := newWorld(map[string]Process{})
+		record := func(decisions []Decision) {
+			for _, d := range decisions {
+				if d.Action.Reason != Healthy && d.Action.Reason != NotRunning {
+					_, detail, _ := strings.Cut(d.Action.String(), " ")
+					got = append(got, fmt.Sprintf("t=%ds %s %s %s", int(d.At.Sub(began).Seconds()), string(d.Action.Kind), d.Unit, detail))
+				}
 			}
 		}
 		dog, stop := s.dog(t, w, state, change)
@@ -359,9 +341,7 @@ func (s scenario) play(t *testing.T, change mutate) (got []string) {
 			switch e.verb {
 			case "end":
 			case "reborn":
-				for _, d := range stop() {
-					record(d)
-				}
+				record(stop())
 				dog, stop = s.dog(t, w, state, change)
 			default:
 				if err := w.apply(dog, e); err != nil {
@@ -370,18 +350,9 @@ func (s scenario) play(t *testing.T, change mutate) (got []string) {
 			}
 		}
 		close(w.end)
-		for _, d := range stop() {
-			record(d)
-		}
+		record(stop())
 	})
 	return got
-}
-
-func rename(d Decision) string { return string(d.Action.Kind) + " " + d.Unit }
-
-func detail(a Action) string {
-	_, rest, _ := strings.Cut(a.String(), " ")
-	return rest
 }
 
 // dog starts a watchdog. stop stops it and returns its decisions.
@@ -398,10 +369,7 @@ func (s scenario) dog(t *testing.T, w *world, state string, change mutate) (dog 
 	for _, n := range s.notices {
 		cfg.Notices = append(cfg.Notices, Notice{Name: n, Reason: DiskLow, Check: w.check(n)})
 	}
-	dog, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dog = newDog(t, cfg)
 	dog.stopped, dog.usage = w.isStopped, w.uses
 	began := time.Now()
 	dog.tick = func(ctx context.Context, _ time.Duration) bool { // every whole second, without jitter
@@ -415,12 +383,9 @@ func (s scenario) dog(t *testing.T, w *world, state string, change mutate) (dog 
 	if change != nil {
 		change(dog)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); _ = dog.Run(ctx) }()
+	end := start(t, dog)
 	return dog, func() []Decision {
-		cancel()
-		<-done
+		end()
 		status, _ := dog.Status()
 		return status.Decisions
 	}

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,11 +15,34 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// newDog returns a watchdog that finds no process stopped: the pids of the tests are made up.
+func newDog(t *testing.T, cfg Config) *Watchdog {
+	t.Helper()
+	dog := must.Get(New(cfg))(t)
+	dog.stopped = func(int) Reason { return "" }
+	return dog
+}
+
+// start runs dog until stop is called.
+func start(t *testing.T, dog *Watchdog) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { defer close(done); _ = dog.Run(ctx) }()
+	return func() {
+		cancel()
+		<-done
+	}
+}
 
 func TestNewRefuses(t *testing.T) {
 	ok := func() Config { return Config{Supervisor: &world{}, Targets: []Target{{Unit: "a"}}} }
@@ -70,15 +91,9 @@ func TestPolicyOfTheConfiguration(t *testing.T) {
 // With the defaults and with jitter, a hung API server is found and restarted within 10 s.
 func TestDefaultsFindAHungProcessInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{procs: map[string]Process{"a": {PID: 1}}, says: map[string]string{}, restart: map[string][]string{}, end: make(chan struct{})}
-		dog, err := New(Config{Supervisor: w, Targets: []Target{{Unit: "a", Probe: w.check("a")}}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		dog.stopped = func(int) Reason { return "" }
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); _ = dog.Run(ctx) }()
+		w := newWorld(map[string]Process{"a": {PID: 1}})
+		dog := newDog(t, Config{Supervisor: w, Targets: []Target{{Unit: "a", Probe: w.check("a")}}})
+		stop := start(t, dog)
 		<-time.After(time.Minute)
 		w.mu.Lock()
 		w.says["a"] = "timeout"
@@ -94,27 +109,21 @@ func TestDefaultsFindAHungProcessInTime(t *testing.T) {
 		if took := time.Since(began); took > 8*time.Second {
 			t.Errorf("took %v", took)
 		}
-		cancel()
-		<-done
+		stop()
 	})
 }
 
 func TestOverloadSlowsTheRoundsButHidesNoStoppedProcess(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{procs: map[string]Process{"a": {PID: 1}}, says: map[string]string{}, restart: map[string][]string{}, end: make(chan struct{})}
+		w := newWorld(map[string]Process{"a": {PID: 1}})
 		var probes atomic.Int32
 		var stopped atomic.Bool
-		dog, err := New(Config{
+		dog := newDog(t, Config{
 			Supervisor: w, Overload: "cpu", Dependencies: map[string]health.Check{"cpu": func(context.Context) error { return errBad }},
 			Targets: []Target{{Unit: "a", Needs: []string{"cpu"}, Probe: func(context.Context) error { probes.Add(1); return errBad }}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		dog.stopped = func(int) Reason { return map[bool]Reason{true: Stopped}[stopped.Load()] }
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); _ = dog.Run(ctx) }()
+		stop := start(t, dog)
 		<-time.After(2 * time.Minute)
 		if s, _ := dog.Status(); probes.Load() > 31 || s.Units[0].Action.Reason != Dependency {
 			t.Errorf("%d probes in two minutes; %v", probes.Load(), s.Units[0].Action)
@@ -124,8 +133,7 @@ func TestOverloadSlowsTheRoundsButHidesNoStoppedProcess(t *testing.T) {
 		if s, _ := dog.Status(); len(s.Units[0].Restarts) != 1 {
 			t.Errorf("a stopped process is not restarted: %v", s.Units[0].Action)
 		}
-		cancel()
-		<-done
+		stop()
 	})
 }
 
@@ -133,18 +141,12 @@ func TestOverloadSlowsTheRoundsButHidesNoStoppedProcess(t *testing.T) {
 // is healthy, they are checked only now and then.
 func TestDependenciesAreAskedWhenTheyMatter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &world{
-			procs: map[string]Process{"a": {PID: 1}}, says: map[string]string{}, restart: map[string][]string{}, end: make(chan struct{}),
-		}
+		w := newWorld(map[string]Process{"a": {PID: 1}})
 		asked := atomic.Int32{}
-		dog, err := New(Config{
+		dog := newDog(t, Config{
 			Supervisor: w, Policy: Policy{Grace: time.Nanosecond}, Targets: []Target{{Unit: "a", Probe: w.check("a"), Needs: []string{"etcd"}}},
 			Dependencies: map[string]health.Check{"etcd": func(context.Context) error { asked.Add(1); return errBad }},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		dog.stopped = func(int) Reason { return "" }
 		round := func(says string) Action {
 			w.says["a"] = says
 			dog.round(t.Context(), false)
@@ -180,7 +182,7 @@ func TestOnlyTheDependenciesOfAUnitInTroubleAreAsked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, supervisor := &world{says: map[string]string{"a": "error", "b": "ok"}}, &unreliable{}
 		var asked atomic.Int32
-		dog, err := New(Config{
+		dog := newDog(t, Config{
 			Supervisor: supervisor,
 			Targets:    []Target{{Unit: "a", Probe: w.check("a"), Needs: []string{"etcd"}}, {Unit: "b", Probe: w.check("b"), Needs: []string{"api"}}},
 			Dependencies: map[string]health.Check{
@@ -188,10 +190,6 @@ func TestOnlyTheDependenciesOfAUnitInTroubleAreAsked(t *testing.T) {
 				"api":  func(context.Context) error { asked.Add(1); return errBad },
 			},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		dog.stopped = func(int) Reason { return "" }
 		for _, supervisor.err = range []error{nil, nil, nil, errBad, errBad, nil} { // the first round asks all
 			dog.round(t.Context(), false)
 		}
@@ -210,17 +208,13 @@ func TestOnlyTheDependenciesOfAUnitInTroubleAreAsked(t *testing.T) {
 func TestASickDependencyExcusesALeakAfterABlindSpell(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, supervisor := &world{says: map[string]string{"a": "ok", "cpu": "ok"}}, &unreliable{}
-		dog, err := New(Config{
+		dog := newDog(t, Config{
 			Supervisor: supervisor, Policy: Policy{Sample: time.Second, LeakHold: 2 * time.Second}, Dependencies: map[string]health.Check{"cpu": w.check("cpu")},
 			Targets: []Target{{
 				Unit: "a", Probe: w.check("a"), Needs: []string{"cpu"},
 				Limits: Limits{Goroutines: 1}, Goroutines: func(context.Context) (int, error) { return 2, nil },
 			}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		dog.stopped = func(int) Reason { return "" }
 		dog.round(t.Context(), false)
 		<-time.After(2 * time.Second)
 		w.says["cpu"] = "error"
@@ -236,14 +230,10 @@ func TestADecisionNamesItsOwnCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, supervisor := &world{says: map[string]string{}}, &unreliable{}
 		var last Decision
-		dog, err := New(Config{
+		dog := newDog(t, Config{
 			Supervisor: supervisor, Decided: func(d Decision) { last = d }, Policy: Policy{Sample: time.Second, LeakHold: 2 * time.Second},
 			Targets: []Target{{Unit: "a", Probe: w.check("a"), Limits: Limits{Goroutines: 1}, Goroutines: func(context.Context) (int, error) { return 2, nil }}},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		dog.stopped = func(int) Reason { return "" }
 		if err := dog.Pause("a", time.Hour, "ada"); err != nil {
 			t.Fatal(err)
 		}
@@ -264,22 +254,15 @@ func TestADecisionNamesItsOwnCause(t *testing.T) {
 func TestStatusTellsAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		reg := prometheus.NewRegistry()
-		w := &world{
-			procs: map[string]Process{"a": {PID: 1}}, says: map[string]string{"etcd": "sick", "a": "error"},
-			restart: map[string][]string{}, end: make(chan struct{}),
-		}
-		dog, err := New(Config{
+		w := newWorld(map[string]Process{"a": {PID: 1}})
+		w.says = map[string]string{"etcd": "sick", "a": "error"}
+		dog := newDog(t, Config{
 			Supervisor: w, Registerer: reg, Policy: Policy{Grace: time.Nanosecond},
 			Targets:      []Target{{Unit: "a", Probe: w.check("a"), Needs: []string{"etcd"}}, {Unit: "b"}},
 			Dependencies: map[string]health.Check{"etcd": w.check("etcd")},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
 		_, changed := dog.Status()
-		ctx, cancel := context.WithCancel(t.Context())
-		done := make(chan struct{})
-		go func() { defer close(done); _ = dog.Run(ctx) }()
+		stop := start(t, dog)
 		<-changed
 		synctest.Wait()
 		s, changed := dog.Status()
@@ -294,8 +277,7 @@ func TestStatusTellsAll(t *testing.T) {
 		if s, _ := dog.Status(); !s.Paused {
 			t.Error("not paused")
 		}
-		cancel()
-		<-done
+		stop()
 		want := map[string]float64{
 			"hactl_watchdog_probes_total": 2, "hactl_watchdog_decisions_total": 1, "hactl_watchdog_dependency_sick": 1,
 		}
@@ -320,10 +302,7 @@ func TestStatusTellsAll(t *testing.T) {
 }
 
 func TestDecisionsAreBounded(t *testing.T) {
-	dog, err := New(Config{Supervisor: &world{}, Targets: []Target{{Unit: "a"}}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	dog := newDog(t, Config{Supervisor: &world{}, Targets: []Target{{Unit: "a"}}})
 	for i := range 3 * maxDecisions {
 		dog.announce(dog.targets[0], Action{Restart, NoAnswer, fmt.Sprint(i)}, noon)
 	}
@@ -336,13 +315,10 @@ func TestDecisionsAreBounded(t *testing.T) {
 func TestLatePermitIsGivenBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		released := false
-		dog, err := New(Config{Supervisor: &world{}, Permit: func(context.Context, RestartRequest) (func(), error) {
+		dog := newDog(t, Config{Supervisor: &world{}, Permit: func(context.Context, RestartRequest) (func(), error) {
 			<-time.After(time.Minute)
 			return func() { released = true }, nil
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
 		if _, err := dog.permit(t.Context(), RestartRequest{Unit: "a"}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("permit = %v, want a deadline", err)
 		}
@@ -358,13 +334,10 @@ func TestPermitIsHeldUntilTheResult(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{procs: map[string]Process{}, says: map[string]string{}, restart: map[string][]string{"a": {"takes", "7s"}}}
 		held := time.Duration(0)
-		dog, err := New(Config{Supervisor: w, Targets: []Target{{Unit: "a"}}, Permit: func(context.Context, RestartRequest) (func(), error) {
+		dog := newDog(t, Config{Supervisor: w, Targets: []Target{{Unit: "a"}}, Permit: func(context.Context, RestartRequest) (func(), error) {
 			began := time.Now()
 			return func() { held = time.Since(began) }, nil
 		}})
-		if err != nil {
-			t.Fatal(err)
-		}
 		dog.restart(t.Context(), dog.targets[0])
 		if held != 7*time.Second {
 			t.Errorf("held for %v, want as long as the restart took, 7s", held)
@@ -374,16 +347,13 @@ func TestPermitIsHeldUntilTheResult(t *testing.T) {
 
 func TestStateFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sub", "watchdog.json")
-	newDog := func() *Watchdog {
+	loaded := func() *Watchdog {
 		t.Helper()
-		dog, err := New(Config{Supervisor: &world{}, Targets: []Target{{Unit: "a"}}, StateFile: path})
-		if err != nil {
-			t.Fatal(err)
-		}
+		dog := newDog(t, Config{Supervisor: &world{}, Targets: []Target{{Unit: "a"}}, StateFile: path})
 		dog.load()
 		return dog
 	}
-	dog := newDog()
+	dog := loaded()
 	now := time.Now()
 	dog.targets[0].history.Restarts = []time.Time{now.Add(-time.Minute), now}
 	if err := dog.Pause("", 0, "me"); err != nil { // writes the state file
@@ -392,7 +362,7 @@ func TestStateFile(t *testing.T) {
 	if err := dog.Pause("b", 0, "me"); !errors.Is(err, ErrNoTarget) {
 		t.Errorf("pause of what is not watched = %v", err)
 	}
-	s, _ := newDog().Status()
+	s, _ := loaded().Status()
 	if !s.Paused || len(s.Units[0].Restarts) != 2 || !s.Units[0].Restarts[1].Equal(now) {
 		t.Errorf("after save and load: %+v", s)
 	}
@@ -400,7 +370,7 @@ func TestStateFile(t *testing.T) {
 		if err := os.WriteFile(path, []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if s, _ := newDog().Status(); s.Paused || len(s.Units[0].Restarts) != 0 {
+		if s, _ := loaded().Status(); s.Paused || len(s.Units[0].Restarts) != 0 {
 			t.Errorf("from %q: %+v, want a fresh start", bad, s)
 		}
 	}
@@ -421,39 +391,6 @@ func FuzzReadKept(f *testing.F) {
 			}
 		}
 	})
-}
-
-func TestHTTPProbe(t *testing.T) {
-	answers := map[string]func(http.ResponseWriter){
-		"/ok": func(w http.ResponseWriter) { fmt.Fprint(w, "ok") },
-		"/failed": func(w http.ResponseWriter) {
-			w.WriteHeader(500)
-			fmt.Fprint(w, "[+]ping ok\n[-]informer-sync failed: reason withheld\nlivez check failed")
-		},
-		"/starts":  func(w http.ResponseWriter) { http.Error(w, "[+]ping ok\n[-]poststarthook/a failed", 500) },
-		"/stuck":   func(w http.ResponseWriter) { http.Error(w, "[-]log failed\n[-]poststarthook/a failed", 500) },
-		"/refused": func(w http.ResponseWriter) { w.WriteHeader(401); fmt.Fprint(w, "Unauthorized\nmore") },
-	}
-	srv := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answers[r.URL.Path](w) }))
-	defer srv.Close()
-	for path, want := range map[string]string{
-		"/ok": "", "/failed": "500 Internal Server Error: [-]informer-sync failed: reason withheld", "/refused": "401 Unauthorized: Unauthorized",
-		"/starts": "busy: starting: [-]poststarthook/a failed", "/stuck": "[-]poststarthook/a failed",
-	} {
-		err := HTTP(srv.Client(), srv.URL+path)(t.Context())
-		if working := (*Working)(nil); errors.As(err, &working) != (path == "/starts") {
-			t.Errorf("%s: %v: only a server that starts is at work", path, err)
-		}
-		if (err == nil) != (want == "") || (err != nil && !strings.HasSuffix(err.Error(), want)) {
-			t.Errorf("%s: %v, want %q", path, err, want)
-		}
-	}
-	if err := HTTP(&http.Client{}, srv.URL+"/ok")(t.Context()); err == nil || !strings.Contains(err.Error(), "certificate") {
-		t.Errorf("an unknown authority: %v, want refused", err)
-	}
-	if err := HTTP(srv.Client(), "://")(t.Context()); err == nil {
-		t.Error("a bad URL was probed")
-	}
 }
 
 func TestStoppedProcess(t *testing.T) {

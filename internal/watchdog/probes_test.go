@@ -3,9 +3,11 @@ package watchdog
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 )
@@ -47,5 +49,38 @@ func TestOrWorking(t *testing.T) {
 				t.Errorf("%v", err)
 			}
 		})
+	}
+}
+
+func TestHTTPProbe(t *testing.T) {
+	answers := map[string]func(http.ResponseWriter){
+		"/ok": func(w http.ResponseWriter) { fmt.Fprint(w, "ok") },
+		"/failed": func(w http.ResponseWriter) {
+			w.WriteHeader(500)
+			fmt.Fprint(w, "[+]ping ok\n[-]informer-sync failed: reason withheld\nlivez check failed")
+		},
+		"/starts":  func(w http.ResponseWriter) { http.Error(w, "[+]ping ok\n[-]poststarthook/a failed", 500) },
+		"/stuck":   func(w http.ResponseWriter) { http.Error(w, "[-]log failed\n[-]poststarthook/a failed", 500) },
+		"/refused": func(w http.ResponseWriter) { w.WriteHeader(401); fmt.Fprint(w, "Unauthorized\nmore") },
+	}
+	srv := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { answers[r.URL.Path](w) }))
+	defer srv.Close()
+	for path, want := range map[string]string{
+		"/ok": "", "/failed": "500 Internal Server Error: [-]informer-sync failed: reason withheld", "/refused": "401 Unauthorized: Unauthorized",
+		"/starts": "busy: starting: [-]poststarthook/a failed", "/stuck": "[-]poststarthook/a failed",
+	} {
+		err := HTTP(srv.Client(), srv.URL+path)(t.Context())
+		if working := (*Working)(nil); errors.As(err, &working) != (path == "/starts") {
+			t.Errorf("%s: %v: only a server that starts is at work", path, err)
+		}
+		if (err == nil) != (want == "") || (err != nil && !strings.HasSuffix(err.Error(), want)) {
+			t.Errorf("%s: %v, want %q", path, err, want)
+		}
+	}
+	if err := HTTP(&http.Client{}, srv.URL+"/ok")(t.Context()); err == nil || !strings.Contains(err.Error(), "certificate") {
+		t.Errorf("an unknown authority: %v, want refused", err)
+	}
+	if err := HTTP(srv.Client(), "://")(t.Context()); err == nil {
+		t.Error("a bad URL was probed")
 	}
 }
