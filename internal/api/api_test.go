@@ -17,13 +17,17 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func node(context.Context) (*status.Node, error) {
 	return &status.Node{Name: "m1", Version: "v9", Processes: []status.Process{{Name: "hactl-lb", Active: "active", MainPID: 7}}}, nil
@@ -70,14 +74,44 @@ func startTLS(t *testing.T, ca *authority, cfg Config) string {
 	return start(t, cfg)
 }
 
-func client(t *testing.T, addr string, files pki.Files, serverName string) *Client {
+// startLocal runs a server on a socket, and returns its client.
+func startLocal(t *testing.T, cfg Config) *Client {
 	t.Helper()
-	c, err := NewClient(ClientConfig{Address: addr, TLS: clientConf(t, files, serverName)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln, c := socket(t)
+	cfg.Local, cfg.Node = ln, node
+	start(t, cfg)
+	return c
+}
+
+// socket returns a listener on a new socket, and a client of it.
+func socket(t *testing.T) (net.Listener, *Client) {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "s")
+	return must.Get(ListenUnix(path))(t), connect(t, ClientConfig{Socket: path})
+}
+
+func connect(t *testing.T, cfg ClientConfig) *Client {
+	t.Helper()
+	c := must.Get(NewClient(cfg))(t)
 	t.Cleanup(c.Close)
 	return c
+}
+
+func client(t *testing.T, addr string, files pki.Files, serverName string) *Client {
+	t.Helper()
+	return connect(t, ClientConfig{Address: addr, TLS: clientConf(t, files, serverName)})
+}
+
+// send makes a request for which Client has no method, and returns the status code and the answer.
+func send(t *testing.T, c *Client, method, path, body string) (int, string, error) {
+	t.Helper()
+	resp, err := c.http.Do(must.Get(http.NewRequestWithContext(t.Context(), method, "http://agent"+path, strings.NewReader(body)))(t))
+	if err != nil {
+		return 0, "", err
+	}
+	defer resp.Body.Close()
+	answer, err := io.ReadAll(resp.Body)
+	return resp.StatusCode, string(answer), err
 }
 
 func TestAMasterIsAnswered(t *testing.T) {
@@ -143,20 +177,9 @@ func TestWhoIsRefused(t *testing.T) {
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
-			cl, err := NewClient(ClientConfig{Address: addr, TLS: c.conf})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer cl.Close()
-			_, err = cl.Node(t.Context())
-			var e *Error
-			switch {
-			case err == nil || !strings.Contains(err.Error(), c.want):
-				t.Errorf("Node: %v, want %q in it", err, c.want)
-			case c.code > 0 && (!errors.As(err, &e) || e.Code != c.code):
-				t.Errorf("Node: %v, want code %d", err, c.code)
-			case c.code == 0 && errors.As(err, &e):
-				t.Errorf("Node: %v, want a failed handshake", err)
+			_, err := connect(t, ClientConfig{Address: addr, TLS: c.conf}).Node(t.Context())
+			if err == nil || !strings.Contains(err.Error(), c.want) || codeOf(err) != c.code {
+				t.Errorf("Node: %v, want code %d and %q in it", err, c.code, c.want)
 			}
 		})
 	}
@@ -169,7 +192,8 @@ func TestAnyEtcdClientCanAskForTheGeneration(t *testing.T) {
 		return etcddata.ReportedGeneration{Generation: etcddata.Generation{Number: 2, ClusterID: "b"}, Masters: map[string]string{"m1": "10.0.0.1"}}, nil
 	}})
 	c := client(t, addr, ca.leaf(t, t.TempDir(), "healthcheck-client"), "m1")
-	if g, err := c.Generation(t.Context()); err != nil || g.Number != 2 || g.ClusterID != "b" || !g.Names("m1", "10.0.0.1") || g.Names("m1", "10.0.0.9") || g.Names("m2", "") {
+	var g etcddata.ReportedGeneration
+	if err := c.get(t.Context(), PathGeneration, &g); err != nil || g.Number != 2 || g.ClusterID != "b" || !g.Names("m1", "10.0.0.1") || g.Names("m1", "10.0.0.9") || g.Names("m2", "") {
 		t.Errorf("Generation = %+v, %v", g, err)
 	}
 	if _, err := c.Node(t.Context()); err == nil {
@@ -252,26 +276,14 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 }
 
 func TestLocalSocket(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "agent.sock")
-	ln, err := ListenUnix(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	start(t, Config{
-		Local: ln, Node: node,
+	c := startLocal(t, Config{
 		Health:   health.Endpoints{Ready: map[string]health.Check{"gossip": func(context.Context) error { return errors.New("alone") }}, Gatherer: prometheus.NewRegistry()},
 		Handlers: map[string]http.Handler{"GET /ui/": http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ui") })},
 	})
-	c, err := NewClient(ClientConfig{Socket: path})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
 	if n, err := c.Node(t.Context()); err != nil || n.Name != "m1" {
 		t.Errorf("Node = %+v, %v", n, err)
 	}
-	var e *Error
-	if _, err := c.Watchdog(t.Context()); !errors.As(err, &e) || e.Code != 404 {
+	if _, err := c.Watchdog(t.Context()); codeOf(err) != 404 {
 		t.Errorf("Watchdog without one: %v, want 404", err)
 	}
 	for _, r := range []struct {
@@ -289,21 +301,12 @@ func TestLocalSocket(t *testing.T) {
 		{"GET", "/v1/node/../../etc/passwd", "", 404},
 		{"GET", "/ui/%2e%2e/%2e%2e/etc/passwd", "ui", 200}, // custom handlers must check this themselves
 	} {
-		req, err := http.NewRequestWithContext(t.Context(), r.method, "http://agent"+r.path, nil)
-		if err != nil {
-			t.Fatal(err)
+		code, body, err := send(t, c, r.method, r.path, "")
+		if err != nil && r.code == 404 && strings.Contains(err.Error(), "do not redirect") {
+			continue // the path was cleaned, and the client does not follow redirects
 		}
-		resp, err := c.http.Do(req)
-		if err != nil {
-			if r.code == 404 && strings.Contains(err.Error(), "do not redirect") {
-				continue // the path was cleaned, and the client does not follow redirects
-			}
-			t.Fatal(err)
-		}
-		body, _ := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
-		if resp.StatusCode != r.code || !strings.Contains(string(body), r.body) {
-			t.Errorf("%s %s: %d %q, want %d with %q", r.method, r.path, resp.StatusCode, body, r.code, r.body)
+		if err != nil || code != r.code || !strings.Contains(body, r.body) {
+			t.Errorf("%s %s: %d %q, %v, want %d with %q", r.method, r.path, code, body, err, r.code, r.body)
 		}
 	}
 }
@@ -372,14 +375,10 @@ func TestLayout(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err := NewClient(ClientConfig{Address: addr, TLS: conf})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := connect(t, ClientConfig{Address: addr, TLS: conf})
 		if n, err := c.Node(t.Context()); err != nil || n.Name != "m1" {
 			t.Errorf("%s: %+v, %v", name, n, err)
 		}
-		c.Close()
 	}
 }
 
@@ -393,10 +392,4 @@ func TestSourceErrors(t *testing.T) {
 	if !errors.As(err, &e) || e.Code != 500 || !strings.Contains(e.Text, "read the table") {
 		t.Errorf("Node = %v", err)
 	}
-}
-
-// Generation returns the generation that the master's member is in.
-func (c *Client) Generation(ctx context.Context) (etcddata.ReportedGeneration, error) {
-	var t etcddata.ReportedGeneration
-	return t, c.get(ctx, PathGeneration, &t)
 }

@@ -35,24 +35,14 @@ func TestHungSource(t *testing.T) {
 
 // slowly runs a server on pipes in a synctest bubble, sends the given data, and returns
 // everything that came back until the server closed the connection.
-func slowly(t *testing.T, send string) string {
+func slowly(t *testing.T, data string) string {
 	ln := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
-	s, err := New(Config{Local: ln, Node: node})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
+	start(t, Config{Local: ln, Node: node})
 	mine, theirs := net.Pipe()
 	ln.conns <- theirs
-	go func() { _, _ = io.WriteString(mine, send) }()
+	go func() { _, _ = io.WriteString(mine, data) }()
 	got, _ := io.ReadAll(mine)
 	_ = mine.Close()
-	cancel()
-	if err := <-done; err != nil {
-		t.Errorf("Run = %v", err)
-	}
 	return string(got)
 }
 
@@ -124,39 +114,21 @@ func TestBadAnswers(t *testing.T) {
 		"redirect": {func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "http://evil/", http.StatusFound) }, "do not redirect"},
 		"bare 503": {func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(503); _, _ = io.WriteString(w, "busy") }, "503: busy"},
 	} {
-		path := filepath.Join(t.TempDir(), "s")
-		ln, err := ListenUnix(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln, cl := socket(t)
 		srv := &http.Server{Handler: c.h}
 		done := make(chan error, 1)
 		go func() { done <- srv.Serve(ln) }()
-		cl, err := NewClient(ClientConfig{Socket: path})
-		if err != nil {
-			t.Fatal(err)
-		}
 		if _, err := cl.Node(t.Context()); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", name, err, c.want)
 		}
-		cl.Close()
 		_ = srv.Close()
 		<-done
 	}
 }
 
 func TestClientGivesUpInTime(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "s")
-	ln, err := ListenUnix(path) // nobody accepts
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln, c := socket(t) // nobody accepts
 	defer ln.Close()
-	c, err := NewClient(ClientConfig{Socket: path})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := c.Node(ctx); !errors.Is(err, context.Canceled) {

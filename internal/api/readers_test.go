@@ -64,11 +64,7 @@ func visitFault(t *testing.T, noCA, noOrganization bool) string {
 		}
 		conf := clientConf(t, ca.leaf(t, t.TempDir(), "somebody", v.organization), "m1")
 		conf.RootCAs.AddCert(masters.cert)
-		c, err := NewClient(ClientConfig{Address: addr, TLS: conf})
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer c.Close()
+		c := connect(t, ClientConfig{Address: addr, TLS: conf})
 		for path, want := range map[string]int{PathNode: v.node, "/shown": v.shown} {
 			if got := codeOf(c.get(t.Context(), path, &struct{}{})); got != want {
 				return fmt.Sprintf("%s gets %d of %s, want %d", v.name, got, path, want)
@@ -105,11 +101,7 @@ func TestWithoutReadersTheirCAIsForeign(t *testing.T) {
 	addr := startTLS(t, masters, Config{Node: func(context.Context) (*status.Node, error) { return nil, errors.New("reached") }})
 	conf := clientConf(t, readers.leaf(t, t.TempDir(), "prometheus", pki.OrgReaders), "m1")
 	conf.RootCAs.AddCert(masters.cert)
-	c, err := NewClient(ClientConfig{Address: addr, TLS: conf})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
+	c := connect(t, ClientConfig{Address: addr, TLS: conf})
 	if _, err := c.Node(t.Context()); err == nil || codeOf(err) != 0 {
 		t.Errorf("Node = %v, want a failed handshake", err)
 	}

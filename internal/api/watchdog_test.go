@@ -2,11 +2,7 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
-	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -39,22 +35,12 @@ func (d *dog) Resume(unit, by string) error {
 }
 
 func TestWatchdogCommands(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "a.sock")
-	ln, err := ListenUnix(path)
-	if err != nil {
-		t.Fatal(err)
-	}
 	d := &dog{}
 	asked := event.Query{}
-	start(t, Config{Local: ln, Node: node, Master: "m1", Watchdog: d, Events: func(_ context.Context, q event.Query) ([]event.Event, error) {
+	c := startLocal(t, Config{Master: "m1", Watchdog: d, Events: func(_ context.Context, q event.Query) ([]event.Event, error) {
 		asked = q
 		return []event.Event{{Master: "m1", Unit: "u"}}, nil
 	}})
-	c, err := NewClient(ClientConfig{Socket: path})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer c.Close()
 	if s, err := c.Watchdog(t.Context()); err != nil || s.Master != "m1" || s.Units[0].PID != 7 || s.Paused {
 		t.Errorf("Watchdog = %+v, %v", s, err)
 	}
@@ -67,11 +53,10 @@ func TestWatchdogCommands(t *testing.T) {
 	if got := strings.Join(d.orders, "; "); got != "pause u 1.5s me; resume  me" {
 		t.Errorf("orders: %s", got)
 	}
-	var e *Error
-	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Unit: "nobody"}); !errors.As(err, &e) || e.Code != 404 {
+	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Unit: "nobody"}); codeOf(err) != 404 {
 		t.Errorf("an unknown unit: %v, want 404", err)
 	}
-	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Seconds: -1}); !errors.As(err, &e) || e.Code != 400 {
+	if _, err := c.PauseWatchdog(t.Context(), PauseRequest{Seconds: -1}); codeOf(err) != 400 {
 		t.Errorf("a negative time: %v, want 400", err)
 	}
 	at := time.Date(2026, 11, 22, 12, 0, 0, 5, time.UTC)
@@ -94,18 +79,8 @@ func TestWatchdogCommands(t *testing.T) {
 		{"GET", PathWatchdogPause, "", 405},
 		{"DELETE", PathEvents, "", 405},
 	} {
-		req, err := http.NewRequestWithContext(t.Context(), r.method, "http://agent"+r.path, strings.NewReader(r.body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		resp, err := c.http.Do(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, _ := io.ReadAll(resp.Body)
-		_ = resp.Body.Close()
-		if resp.StatusCode != r.code {
-			t.Errorf("%s %s %s: %d %s, want %d", r.method, r.path, r.body, resp.StatusCode, body, r.code)
+		if code, body, err := send(t, c, r.method, r.path, r.body); err != nil || code != r.code {
+			t.Errorf("%s %s %s: %d %s, %v, want %d", r.method, r.path, r.body, code, body, err, r.code)
 		}
 	}
 	if len(d.orders) != 2 {
