@@ -12,19 +12,12 @@ import (
 // Information about the last backup is needed most when the quorum is lost.
 func TestBackupsWithoutAQuorum(t *testing.T) {
 	c := etcdtest.StartProcesses(t, 3, etcdtest.Options{TLS: true})
-	var addrs []string
-	for _, m := range c.Members {
-		addrs = append(addrs, m.Address)
-	}
-	conf := cluster(addrs...)
-	col, err := New(Config{Cluster: conf, EtcdTLS: c.TLS(), Node: dead})
-	if err != nil {
-		t.Fatal(err)
-	}
+	col := collectorOf(t, c)
 	col.call = patience
 	if b := col.backups(t.Context()); b != nil {
 		t.Errorf("none are to be made, and there is %+v", b)
 	}
+	conf := col.cfg.Cluster
 	conf.Etcd.Backup.To, conf.Etcd.Backup.Every = []string{"dir:///b", "s3://b"}, time.Hour
 	book, err := ledger.New(c.Client(), make([]byte, 32), "prod")
 	if err != nil {

@@ -20,14 +20,7 @@ import (
 // with a frozen member, without a quorum, and gone.
 func TestEtcd(t *testing.T) {
 	c := etcdtest.StartProcesses(t, 3, etcdtest.Options{TLS: true, Quota: 1 << 30})
-	var addrs []string
-	for _, m := range c.Members {
-		addrs = append(addrs, m.Address)
-	}
-	col, err := New(Config{Cluster: cluster(addrs...), EtcdTLS: c.TLS(), Node: dead})
-	if err != nil {
-		t.Fatal(err)
-	}
+	col := collectorOf(t, c)
 	// see waits until f accepts the collected state.
 	see := func(what string, f func(e status.Etcd) error) {
 		t.Helper()

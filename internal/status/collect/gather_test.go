@@ -3,6 +3,8 @@ package collect
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -28,13 +30,8 @@ func TestGather(t *testing.T) {
 		want := map[string]string{
 			SectionBalancer: "connection refused", SectionCertificates: "no answer in time", SectionPeers: "no answer in time",
 		}
-		for section, why := range want {
-			if n.Errors[section] != why {
-				t.Errorf("Errors[%s] = %q, want %q", section, n.Errors[section], why)
-			}
-		}
-		if len(n.Errors) != len(want) {
-			t.Errorf("Errors = %v", n.Errors)
+		if !maps.Equal(n.Errors, want) {
+			t.Errorf("Errors = %q, want %q", n.Errors, want)
 		}
 	})
 }
@@ -62,13 +59,8 @@ func TestMissing(t *testing.T) {
 		{Object: "m1", What: "certificates", Why: "not reported"},
 		{Object: "m1", What: "watchdog", Why: "y"},
 	}
-	if len(u) != len(want) {
-		t.Fatalf("unknown: %v", u)
-	}
-	for i := range want {
-		if u[i] != want[i] {
-			t.Errorf("unknown[%d] = %v, want %v", i, u[i], want[i])
-		}
+	if !slices.Equal(u, want) {
+		t.Errorf("unknown: %v, want %v", u, want)
 	}
 }
 

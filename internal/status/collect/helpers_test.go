@@ -8,15 +8,23 @@ import (
 	"net"
 	"net/http"
 	"path/filepath"
-	"strconv"
 	"testing"
 	"time"
+
+	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
+
+func TestMain(m *testing.M) {
+	etcdtest.Main()
+	goleak.VerifyTestMain(m)
+}
 
 // patience is a deadline for everything that must answer, even on a slow, busy machine.
 const patience = 30 * time.Second
@@ -58,14 +66,13 @@ func serve(t *testing.T, l layout.Layout, address string, h http.HandlerFunc) (p
 		_ = srv.Close()
 		<-done
 	})
-	_, p, err := net.SplitHostPort(ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if port, err = strconv.Atoi(p); err != nil {
-		t.Fatal(err)
-	}
-	return port
+	return ln.Addr().(*net.TCPAddr).Port
+}
+
+// serveAt is serve on 127.0.0.1, and returns the server's address.
+func serveAt(t *testing.T, l layout.Layout, h http.HandlerFunc) string {
+	t.Helper()
+	return fmt.Sprintf("127.0.0.1:%d", serve(t, l, "127.0.0.1", h))
 }
 
 func ready(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, "ok") }
@@ -102,4 +109,14 @@ func wellEtcd(c *config.Cluster) func(context.Context) (status.Etcd, []status.Si
 		}
 		return e, []status.Singleton{}
 	}
+}
+
+// collectorOf returns a Collector for a real etcd, whose masters have no agents.
+func collectorOf(t *testing.T, c *etcdtest.Cluster) *Collector {
+	t.Helper()
+	var addrs []string
+	for _, m := range c.Members {
+		addrs = append(addrs, m.Address)
+	}
+	return must.Get(New(Config{Cluster: cluster(addrs...), EtcdTLS: c.TLS(), Node: dead}))(t)
 }

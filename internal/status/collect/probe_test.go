@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,19 +23,13 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = silent.Close() })
-	plain := &http.Server{Handler: http.HandlerFunc(ready)}
-	plainLn, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	done := make(chan error, 1)
-	go func() { done <- plain.Serve(plainLn) }()
-	t.Cleanup(func() { _ = plain.Close(); <-done })
+	plain := httptest.NewServer(http.HandlerFunc(ready))
+	t.Cleanup(plain.Close)
 
 	hang := make(chan struct{})
 	t.Cleanup(func() { close(hang) })
 
-	at := func(h http.HandlerFunc) string { return fmt.Sprintf("127.0.0.1:%d", serve(t, l, "127.0.0.1", h)) }
+	at := func(h http.HandlerFunc) string { return serveAt(t, l, h) }
 	cases := map[string]struct {
 		address string
 		ok      status.Answer
@@ -50,8 +45,8 @@ func TestProbe(t *testing.T) {
 		"redirects":        {at(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/x", http.StatusFound) }), status.No, "do not follow redirects", false},
 		"hangs":            {at(func(http.ResponseWriter, *http.Request) { <-hang }), status.No, "no answer in time", false},
 		"cuts":             {at(func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }), status.No, "connection cut", false},
-		"another cluster":  {fmt.Sprintf("127.0.0.1:%d", serve(t, other, "127.0.0.1", ready)), status.No, "unknown authority", false},
-		"plain HTTP":       {plainLn.Addr().String(), status.No, "HTTP response to HTTPS client", false},
+		"another cluster":  {serveAt(t, other, ready), status.No, "unknown authority", false},
+		"plain HTTP":       {plain.Listener.Addr().String(), status.No, "HTTP response to HTTPS client", false},
 		"accepts silently": {silent.Addr().String(), status.No, "no answer in time", false},
 		"nobody there":     {"127.0.0.1:1", status.No, "connection refused", false},
 		"no address":       {"not an address", status.Unclear, "", false},
@@ -82,12 +77,12 @@ func TestThrough(t *testing.T) {
 		ok    status.Answer
 	}{{0, 1, status.Yes}, {1, 2, status.Yes}, {2, 3, status.Yes}, {9, 3, status.No}} {
 		var asked atomic.Int32
-		port := serve(t, l, "127.0.0.1", func(w http.ResponseWriter, r *http.Request) {
+		address := serveAt(t, l, func(w http.ResponseWriter, r *http.Request) {
 			if asked.Add(1) <= c.sick {
 				w.WriteHeader(500)
 			}
 		})
-		got := newProber(ca, patience).viaBalancer(t.Context(), fmt.Sprintf("127.0.0.1:%d", port))
+		got := newProber(ca, patience).viaBalancer(t.Context(), address)
 		if got.ok != c.ok || asked.Load() != c.asked || got.took <= 0 {
 			t.Errorf("%d sick answers: %+v after %d questions, want %s after %d", c.sick, got, asked.Load(), c.ok, c.asked)
 		}
@@ -114,14 +109,14 @@ func TestProbeWithoutCA(t *testing.T) {
 func TestAPIServer(t *testing.T) {
 	l := root(t)
 	p := newProber(filepath.Join(l.PKI(), "ca.crt"), patience)
-	port := serve(t, l, "127.0.0.1", func(w http.ResponseWriter, r *http.Request) {
+	address := serveAt(t, l, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.String() == "/livez?exclude=etcd" {
 			ready(w, r)
 			return
 		}
 		w.WriteHeader(500)
 	})
-	a := p.apiServer(t.Context(), "m1", fmt.Sprintf("127.0.0.1:%d", port))
+	a := p.apiServer(t.Context(), "m1", address)
 	if a.Master != "m1" || a.Ready != status.No || a.Live != status.Yes || a.Why != "HTTP 500" || a.Latency <= 0 {
 		t.Errorf("%+v", a)
 	}

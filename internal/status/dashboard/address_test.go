@@ -40,7 +40,6 @@ func TestAddressIsShown(t *testing.T) {
 }
 
 func TestTheAddressMovesInTheTimeline(t *testing.T) {
-	now := report(t, "healthy").Time
 	d := timeline([]event.Event{
 		{Time: now.Add(-time.Hour), Master: "m1", Unit: "hactl-etcd", Action: "leads"},
 		{Time: now.Add(-30 * time.Minute), Master: "m1", Unit: config.VIPUnit, Action: "yields", Reason: "waiting"},
@@ -56,7 +55,6 @@ func TestTheAddressMovesInTheTimeline(t *testing.T) {
 
 // A holder that was frozen learns late that another has the address. Nothing was without one then.
 func TestALateYieldIsNoGap(t *testing.T) {
-	now := report(t, "healthy").Time
 	at := func(ago time.Duration, master, action string) event.Event {
 		return event.Event{Time: now.Add(-ago * time.Minute), Master: master, Unit: config.VIPUnit, Action: action}
 	}

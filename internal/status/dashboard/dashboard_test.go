@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
@@ -26,6 +27,21 @@ func get(t *testing.T, d *Dashboard, host, path string) (int, string) {
 		t.Errorf("%s has no policy", path)
 	}
 	return w.Code, w.Body.String()
+}
+
+// shows returns the page at path. It must contain each of wants, and nothing of evil as markup.
+func shows(t *testing.T, d *Dashboard, path string, wants ...string) string {
+	t.Helper()
+	_, text := get(t, d, "localhost", path)
+	for _, want := range wants {
+		if !strings.Contains(text, want) {
+			t.Errorf("the page lacks %q", want)
+		}
+	}
+	if strings.Contains(text, "<script>alert") || strings.Contains(text, "<img src=x") {
+		t.Errorf("text was not escaped:\n%s", text)
+	}
+	return text
 }
 
 // Requests at the same time query the cluster only once, and events are remembered.
@@ -57,14 +73,10 @@ func TestAskedOncePerSecond(t *testing.T) {
 			t.Errorf("the cluster was asked %d times at once", reports)
 		}
 		time.Sleep(2 * fresh)
-		_, text := get(t, d, "127.0.0.1:1", "/?span=24h")
+		shows(t, d, "/?span=24h", "the first", "the second", "No response from m3: what happens there now is not known",
+			`<line class="dark" x1="0%"`, `href="?span=24h" aria-current="true"`)
 		if reports != 2 {
 			t.Errorf("asked %d times after two seconds, want 2", reports)
-		}
-		for _, want := range []string{"the first", "the second", "No response from m3: what happens there now is not known", `<line class="dark" x1="0%"`, `href="?span=24h" aria-current="true"`} {
-			if !strings.Contains(text, want) {
-				t.Errorf("no %q in the page", want)
-			}
 		}
 	})
 }
@@ -90,9 +102,7 @@ func TestOnlyByItsOwnName(t *testing.T) {
 	if code, _ := get(t, d, "localhost", "/doc.go"); code != http.StatusNotFound {
 		t.Errorf("another file: %d", code)
 	}
-	if _, text := get(t, d, "localhost", "/"); !strings.Contains(text, "The masters&#39; events could not be read: no rights") {
-		t.Error("the page does not say that it has no events")
-	}
+	shows(t, d, "/", "The masters&#39; events could not be read: no rights")
 }
 
 const evil = `<script>alert(1)</script>"'><img src=x onerror=alert(1)>`
@@ -119,10 +129,7 @@ func hostile(t *testing.T) *Dashboard {
 
 // Names, errors and events can contain any text, so they must be escaped.
 func TestTextStaysText(t *testing.T) {
-	_, text := get(t, hostile(t), "localhost", "/")
-	if strings.Contains(text, "<script>alert") || strings.Contains(text, "<img src=x") {
-		t.Errorf("text was not escaped:\n%s", text)
-	}
+	text := shows(t, hostile(t), "/")
 	if n := strings.Count(text, "&lt;script&gt;"); n < 8 {
 		t.Errorf("it is shown %d times", n)
 	}
@@ -236,4 +243,15 @@ func TestWhatIsLeft(t *testing.T) {
 	if got := meaning(report(t, "no-quorum")); !strings.Contains(got, "As far as this page can see") {
 		t.Errorf("a minority takes its view for the truth: %q", got)
 	}
+}
+
+func TestAddonsAreShown(t *testing.T) {
+	d, r := hostile(t), report(t, "healthy")
+	d.latest = snapshot{report: r}
+	if _, text := get(t, d, "localhost", "/"); strings.Contains(text, "Add-ons") {
+		t.Error("a cluster without add-ons has their section")
+	}
+	r.Addons = []status.Addon{{Name: "dns", State: addons.Degraded, Objects: 6, Ready: 5, Message: evil}}
+	status.Judge(r)
+	shows(t, d, "/", "an add-on does not", `<td class="bad">degraded`, "5 of 6", "<code>hactl addon ls dns</code>")
 }

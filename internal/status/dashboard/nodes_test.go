@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -35,12 +34,7 @@ func TestNodesAreShown(t *testing.T) {
 		after := func(wait time.Duration, wants ...string) {
 			t.Helper()
 			time.Sleep(wait)
-			_, text := get(t, d, "localhost", "/")
-			for _, want := range wants {
-				if !strings.Contains(text, want) || strings.Contains(text, "<script>alert") {
-					t.Errorf("the page lacks %q, or has a node's markup", want)
-				}
-			}
+			shows(t, d, "/", wants...)
 		}
 		const none = `aria-label="nodes" hidden`
 		after(0, none)
@@ -60,12 +54,7 @@ func TestASilentNodeIsNotReady(t *testing.T) {
 	r.Failover = &status.Failover{Level: "fence", Nodes: 3, Silent: []status.SilentNode{{Name: "w2", Stage: "fence"}}}
 	status.Judge(r)
 	d.latest = snapshot{report: r, nodes: nodeList{all: workers(3)}}
-	_, text := get(t, d, "localhost", "/")
-	for _, want := range []string{"not every node does", "2 of 3 ready", `<table><tr><td><b>w2</b></td><td class="bad">given up`} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
+	shows(t, d, "/", "not every node does", "2 of 3 ready", `<table><tr><td><b>w2</b></td><td class="bad">given up`)
 	for action, want := range map[string]string{
 		"hold": "hactl does nothing more about nodes: no fence", "delete": "agent: delete node/w2: no fence",
 		"traffic": "node w2 is silent, and out of Services", "back": "node w2 is back", "warn": "node w2: no fence",

@@ -12,8 +12,10 @@ import (
 
 type entry = event.Event
 
+// now is the time of the reports in testdata, too.
+var now = time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
+
 func TestTimeline(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	d := timeline(night(now), []string{"m1", "m2", "m3"}, now.Add(-6*time.Hour), now)
 	var got []string
 	for _, l := range d.Lanes {
@@ -45,7 +47,6 @@ m3 backup (84 MiB)` {
 // Drains, backups, renewals and upgrades each have a sign of their own, which the key explains. The
 // restarts that belong to an upgrade do not hide it.
 func TestPlannedWork(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	events := []entry{
 		{Source: "command", By: "ada", Unit: "hactl", Action: "lb drain", Detail: "m2"},
 		{Source: "backup", Unit: "backup", Action: "save", Reason: "due", Result: "ok"},
@@ -91,7 +92,6 @@ func TestInWords(t *testing.T) {
 
 // The loss of a leader without a successor is listed, an orderly hand-over is not.
 func TestWhoGivesUp(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	told := func(before time.Duration, master, action, reason string) entry {
 		return entry{Time: now.Add(-before), Master: master, Source: "supervisor", Unit: "hactl-etcd", Action: action, Reason: reason, Detail: "term 7"}
 	}
@@ -114,7 +114,6 @@ func TestWhoGivesUp(t *testing.T) {
 
 // The timeline of a busy night stays readable, and says how much it leaves out.
 func TestBusyNight(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	var events []event.Event
 	for i := range 5000 {
 		events = append(events, event.Event{Time: now.Add(time.Duration(i-5000) * time.Second), Master: "m1", Unit: "u", Action: "ended", Reason: "exit 1"},
@@ -128,7 +127,6 @@ func TestBusyNight(t *testing.T) {
 
 // An API server that three balancers eject is shown once, in its own lane.
 func TestEjectedOnce(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	var events []event.Event
 	for i, what := range []string{"m1 eject", "m3 eject", "m1 admit", "m3 admit", "m1 eject"} {
 		master, action, _ := strings.Cut(what, " ")
@@ -142,7 +140,6 @@ func TestEjectedOnce(t *testing.T) {
 
 // The events show when the problem behind a reason began, if it has not ended since.
 func TestSinceWhen(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	var events []event.Event
 	for i, what := range []string{
 		"m1 backend:m2 eject", "m3 backend:m2 eject", "m1 backend:m3 eject", "m1 backend:m3 admit",
@@ -170,7 +167,6 @@ func TestSinceWhen(t *testing.T) {
 
 // For a silent master, only the time since its last sign of life is unknown.
 func TestDarkSinceItFellSilent(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	events := []event.Event{
 		{Time: now.Add(-45 * time.Minute), Master: "m2", Unit: "u", Action: "ended"},
 		{Time: now.Add(-15 * time.Minute), Master: "m1", Unit: "backend:m2", Action: "eject"},
@@ -186,7 +182,6 @@ func TestDarkSinceItFellSilent(t *testing.T) {
 
 // A master that fell silent while it led etcd is not shown as leading until now.
 func TestASilentLeaderIsUnknown(t *testing.T) {
-	now := time.Date(2026, 11, 22, 15, 0, 0, 0, time.UTC)
 	events := []event.Event{
 		{Time: now.Add(-45 * time.Minute), Master: "m2", Unit: "hactl-etcd", Action: "leads"},
 		{Time: now.Add(-15 * time.Minute), Master: "m1", Unit: "backend:m2", Action: "eject"},
