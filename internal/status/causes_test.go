@@ -30,9 +30,7 @@ func TestCausesComeBeforeEffects(t *testing.T) {
 			r.Masters[1].Processes[2].Active = "failed"
 		}, "degraded apiserver-not-ready m1/kube-apiserver; degraded process-not-active m2/hactl-lb"},
 	} {
-		r := healthy(3)
-		tt.change(r)
-		Judge(r)
+		r := judged(3, tt.change)
 		var got []string
 		n := 0
 		for _, c := range Causes(r.Reasons) {
@@ -59,9 +57,7 @@ func TestCausesComeBeforeEffects(t *testing.T) {
 // No fault hides another one: every reason is under exactly one cause, whatever is wrong.
 func TestCausesKeepEveryReason(t *testing.T) {
 	for _, c := range rules {
-		r := healthy(c.masters)
-		c.change(r)
-		Judge(r)
+		r := judged(c.masters, c.change)
 		n := 0
 		for _, x := range Causes(r.Reasons) {
 			if len(x.Reasons) == 0 {
@@ -170,9 +166,7 @@ func TestTexts(t *testing.T) {
 			r.Masters[0].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", Held: true, Reason: "hold (budget spent, 5 restarts within 10m0s)"}
 		}, CodeWatchdogHeld, "tries again later (5 restarts within 10m0s)", "on m1: journalctl -u kube-apiserver -n 50"},
 	} {
-		r := healthy(3)
-		tt.change(r)
-		Judge(r)
+		r := judged(3, tt.change)
 		i := slices.IndexFunc(r.Reasons, func(x Reason) bool { return x.Code == tt.code })
 		if i < 0 || !strings.Contains(r.Reasons[i].Text, tt.text) || r.Reasons[i].Hint != tt.hint {
 			t.Errorf("%s: %+v\nwant %s: %s, try %q", name, r.Reasons, tt.code, tt.text, tt.hint)
@@ -183,10 +177,7 @@ func TestTexts(t *testing.T) {
 // Commands for a cluster of hactl dev find it: without --root they would look for a real master.
 func TestHintsOfDevFindTheirMaster(t *testing.T) {
 	for _, c := range rules {
-		r := healthy(c.masters)
-		c.change(r)
-		inDev(r)
-		Judge(r)
+		r := judged(c.masters, c.change, inDev)
 		for _, x := range r.Reasons {
 			for command := range strings.SplitSeq(x.Hint, "; ") {
 				if strings.HasPrefix(command, "hactl ") && !strings.HasPrefix(command, "hactl dev ") && !strings.Contains(command, " --root /home/ada/") {
@@ -204,10 +195,7 @@ func TestReplacingAMemberOfDev(t *testing.T) {
 		"hactl etcd member replace m2 --root " + dir + "m2": func(r *Report) { r.Masters[1].Outside = "it was removed" },
 		"hactl recover --keep m2 --root " + dir + "m2":      func(r *Report) { r.Etcd.Clusters = [][]string{{"m1"}, {"m2", "m3"}} },
 	} {
-		r := healthy(3)
-		change(r)
-		inDev(r)
-		Judge(r)
+		r := judged(3, change, inDev)
 		if !slices.ContainsFunc(r.Reasons, func(x Reason) bool { return strings.Contains(x.Hint, want) }) {
 			t.Errorf("%+v\nwant: try %s", r.Reasons, want)
 		}

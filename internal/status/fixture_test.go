@@ -2,6 +2,7 @@ package status
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -63,6 +64,16 @@ func healthy(n int) *Report {
 	return r
 }
 
+// judged returns a cluster of n masters after the changes, with its verdict.
+func judged(n int, changes ...func(*Report)) *Report {
+	r := healthy(n)
+	for _, change := range changes {
+		change(r)
+	}
+	Judge(r)
+	return r
+}
+
 // standingBy changes a cluster of four: the last one is a spare, whose report is modified by
 // change.
 func standingBy(change func(*Spare)) func(*Report) {
@@ -80,6 +91,14 @@ func standingBy(change func(*Spare)) func(*Report) {
 		}
 		m.Spare, m.OwnEtcd = true, &OwnEtcd{Data: "none", Spare: &Spare{After: 3600}}
 		change(m.OwnEtcd.Spare)
+	}
+}
+
+// m2LostWithSpare is standingBy in a cluster whose second master no longer answers.
+func m2LostWithSpare(change func(*Spare)) func(*Report) {
+	return func(r *Report) {
+		standingBy(change)(r)
+		loseMaster(r, 1)
 	}
 }
 
@@ -149,15 +168,9 @@ func loseMaster(r *Report, i int) {
 	b.Serving, b.Why, b.Latency = No, "connection refused", 0
 	for s := range r.Singletons {
 		x := &r.Singletons[s]
-		waiting := []string{}
-		for _, w := range x.Waiting {
-			if w != r.Masters[i].Name {
-				waiting = append(waiting, w)
-			}
-		}
-		x.Waiting = waiting
-		if x.Holder == r.Masters[i].Name && len(waiting) > 0 {
-			x.Holder, x.Waiting, x.Since = waiting[0], waiting[1:], now.Add(-4*time.Second)
+		x.Waiting = slices.DeleteFunc(x.Waiting, func(w string) bool { return w == r.Masters[i].Name })
+		if x.Holder == r.Masters[i].Name && len(x.Waiting) > 0 {
+			x.Holder, x.Waiting, x.Since = x.Waiting[0], x.Waiting[1:], now.Add(-4*time.Second)
 		}
 	}
 	if r.Etcd.Leader == r.Masters[i].Name {
@@ -165,6 +178,14 @@ func loseMaster(r *Report, i int) {
 		r.Etcd.Leader = r.Masters[to].Name
 		r.Etcd.Members[to].Role = RoleLeader
 	}
+}
+
+// loseAll makes all masters unreachable.
+func loseAll(r *Report) {
+	for i := range r.Masters {
+		loseMaster(r, i)
+	}
+	endQuorum(r)
 }
 
 // endQuorum lets etcd answer without a leader, like after the loss of most members.
@@ -205,3 +226,14 @@ func inDev(r *Report) {
 }
 
 func withAddons(all ...Addon) func(*Report) { return func(r *Report) { r.Addons = all } }
+
+func withLostNodes(r *Report) {
+	r.Failover = &Failover{
+		Level: "fence", Nodes: 20, Limit: 7, Held: 9, Unwatched: 1,
+		Silent:   []SilentNode{{"w1", "fence", now.Add(-time.Hour)}},
+		Unfenced: []UnfencedNode{{"w7", "it has no watchdog device"}, {"w8", "it runs no fencer"}},
+	}
+	for i := range 5 {
+		r.Failover.Silent = append(r.Failover.Silent, SilentNode{fmt.Sprint("w", i+2), "traffic", now.Add(-4 * time.Second)})
+	}
+}

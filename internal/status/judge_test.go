@@ -181,22 +181,14 @@ var rules = []struct {
 		standingBy(func(*Spare) {})(r)
 		r.Masters[3].Certificates[0].NotAfter = now
 	}, Degraded, []string{"certificate-expired m4/certificates"}},
-	{"a lost master, and a spare", 4, func(r *Report) {
-		standingBy(func(s *Spare) { s.Lost, s.LostFor = "m2", 600 })(r)
-		loseMaster(r, 1)
-	}, Degraded, []string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
-	{"a lost master, and a spare that waits for a person", 4, func(r *Report) {
-		standingBy(func(s *Spare) { s.Lost, s.LostFor, s.After = "m2", 600, 0 })(r)
-		loseMaster(r, 1)
-	}, Degraded, []string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
-	{"a lost master whom nobody replaces", 4, func(r *Report) {
-		standingBy(func(s *Spare) { s.Lost, s.LostFor, s.Against = "m2", 7200, "no backup was restored as a test" })(r)
-		loseMaster(r, 1)
-	}, Degraded, []string{"master-unreachable m2", "etcd-no-spare etcd", "spare-held m4"}},
-	{"a spare that takes a place", 4, func(r *Report) {
-		standingBy(func(s *Spare) { s.Lost, s.LostFor, s.Takes = "m2", 7200, true })(r)
-		loseMaster(r, 1)
-	}, Degraded, []string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
+	{"a lost master, and a spare", 4, m2LostWithSpare(func(s *Spare) { s.Lost, s.LostFor = "m2", 600 }), Degraded,
+		[]string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
+	{"a lost master, and a spare that waits for a person", 4, m2LostWithSpare(func(s *Spare) { s.Lost, s.LostFor, s.After = "m2", 600, 0 }), Degraded,
+		[]string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
+	{"a lost master whom nobody replaces", 4, m2LostWithSpare(func(s *Spare) { s.Lost, s.LostFor, s.Against = "m2", 7200, "no backup was restored as a test" }), Degraded,
+		[]string{"master-unreachable m2", "etcd-no-spare etcd", "spare-held m4"}},
+	{"a spare that takes a place", 4, m2LostWithSpare(func(s *Spare) { s.Lost, s.LostFor, s.Takes = "m2", 7200, true }), Degraded,
+		[]string{"master-unreachable m2", "etcd-no-spare etcd", "spare-takes-over m4"}},
 	{"a master that was replaced by a spare", 4, replaced, Healthy, []string{"spare-missing m2"}},
 	{"and is switched on again", 4, func(r *Report) {
 		on := r.Masters[1]
@@ -232,37 +224,25 @@ var rules = []struct {
 	{"watchdog paused", 3, func(r *Report) { r.Masters[0].Watchdog.Paused = true }, Healthy, []string{"watchdog-paused m1/watchdog"}},
 	{"one unit paused", 3, func(r *Report) { r.Masters[0].Watchdog.Targets[0].Paused = true }, Healthy, []string{"watchdog-paused m1/kube-apiserver"}},
 	{"a host beyond help", 3, func(r *Report) { r.Masters[2].Watchdog = &Watchdog{Marked: "kube-apiserver: budget spent"} }, Degraded, []string{"master-marked m3"}},
-	{"disk nearly full", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "disk:/d", Code: CodeDiskLow, Text: "5 MiB of 100 are free at /d"}}}
-	}, Healthy, []string{"disk-low m2/disk:/d"}},
+	{"disk nearly full", 3, noticeOnM2("disk:/d", CodeDiskLow, "5 MiB of 100 are free at /d"), Healthy, []string{"disk-low m2/disk:/d"}},
 	{"the disk of a trial cluster nearly full", 3, func(r *Report) {
 		r.Dev = true
 		for i := range r.Masters {
 			r.Masters[i].Watchdog.Notices = []WatchNotice{{Name: fmt.Sprintf("disk:/dev/m%d", i+1), Code: CodeDiskLow, Text: "5 MiB of 100 are free"}}
 		}
 	}, Healthy, []string{"disk-low m1/disk:/dev/m1"}},
-	{"clocks differ by a notice", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "clock", Code: CodeClockSkew, Text: "m3 is 3s ahead"}}}
-	}, Healthy, []string{"clock-skew m2/clock"}},
-	{"etcd grows", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "etcd", Code: CodeEtcdGrowing, Text: "full in 3 days"}}}
-	}, Healthy, []string{"etcd-growing etcd"}},
+	{"clocks differ by a notice", 3, noticeOnM2("clock", CodeClockSkew, "m3 is 3s ahead"), Healthy, []string{"clock-skew m2/clock"}},
+	{"etcd grows", 3, noticeOnM2("etcd", CodeEtcdGrowing, "full in 3 days"), Healthy, []string{"etcd-growing etcd"}},
 	{"etcd is full", 3, func(r *Report) {
 		r.Etcd.Members[1].Alarms, r.Etcd.Members[1].DBSize = []string{"NOSPACE"}, 8<<30
 		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "etcd", Code: CodeEtcdUsage, Text: "mostly events"}}}
 	}, Down, []string{"etcd-alarm etcd", "etcd-usage etcd"}},
-	{"certificates that cannot be issued again", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "certificates", Code: CodeCertificateOverdue, Text: "apiserver.crt is due"}}}
-	}, Healthy, []string{"certificate-overdue m2/certificates"}},
-	{"a part of an agent that fails", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "backups", Code: CodeAgentPartFailing, Text: "panic: a bug"}}}
-	}, Healthy, []string{"agent-part-failing m2/backups"}},
-	{"logs that cannot be shipped", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "logging", Code: CodeTelemetry, Text: "cannot ship this master's logs"}}}
-	}, Healthy, []string{"telemetry m2/logging"}},
-	{"a change of a key that nobody finishes", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "service-accounts", Code: CodeKeyChange, Text: "both are good since yesterday"}}}
-	}, Healthy, []string{"key-change service-accounts"}},
+	{"certificates that cannot be issued again", 3, noticeOnM2("certificates", CodeCertificateOverdue, "apiserver.crt is due"), Healthy,
+		[]string{"certificate-overdue m2/certificates"}},
+	{"a part of an agent that fails", 3, noticeOnM2("backups", CodeAgentPartFailing, "panic: a bug"), Healthy, []string{"agent-part-failing m2/backups"}},
+	{"logs that cannot be shipped", 3, noticeOnM2("logging", CodeTelemetry, "cannot ship this master's logs"), Healthy, []string{"telemetry m2/logging"}},
+	{"a change of a key that nobody finishes", 3, noticeOnM2("service-accounts", CodeKeyChange, "both are good since yesterday"), Healthy,
+		[]string{"key-change service-accounts"}},
 	{"two masters without a way to Services, and an aggregated API that is down", 3, func(r *Report) {
 		for i := range 2 {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{
@@ -271,32 +251,16 @@ var rules = []struct {
 			}}
 		}
 	}, Healthy, []string{"apiservice-down apiservices", "services-unreachable m1", "services-unreachable m2"}},
-	{"nodes without hactl-pods, which every agent reports", 3, func(r *Report) {
-		for i := range r.Masters {
-			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: TaskPodAccess, Code: CodePodAccess, Text: "w1, w2"}}}
-		}
-	}, Healthy, []string{"pod-access hactl-pods"}},
-	{"legacy security settings, which every agent reports", 3, func(r *Report) {
-		for i := range r.Masters {
-			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "security", Code: CodeLegacySecurity, Text: "security.configMaps"}}}
-		}
-	}, Healthy, []string{"legacy-security security"}},
-	{"a dead webhook, which every agent reports", 3, func(r *Report) {
-		for i := range r.Masters {
-			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "role-bindings", Code: CodeAdmissionBlocked, Text: "webhook dead is in the way"}}}
-		}
-	}, Healthy, []string{"admission-blocked role-bindings"}},
-	{"serving certificates that cannot be approved", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubelets", Code: CodeServingCertificates, Text: "list the nodes: unexpected end of JSON input"}}}
-	}, Degraded, []string{"serving-certificates kubelets"}},
-	{"an upgrade that has stopped", 3, func(r *Report) {
-		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubernetes", Code: CodeUpgrade, Text: "m3 failed"}}}
-	}, Healthy, []string{"upgrade kubernetes"}},
-	{"an upgrade that awaits its second step", 3, func(r *Report) {
-		for i := range r.Masters {
-			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: "kubernetes", Code: CodeUpgradeNotFinal, Text: "it emulates v1.36.3"}}}
-		}
-	}, Healthy, []string{"upgrade-not-finalized kubernetes"}},
+	{"nodes without hactl-pods, which every agent reports", 3, noticeOnAll(TaskPodAccess, CodePodAccess, "w1, w2"), Healthy, []string{"pod-access hactl-pods"}},
+	{"legacy security settings, which every agent reports", 3, noticeOnAll("security", CodeLegacySecurity, "security.configMaps"), Healthy,
+		[]string{"legacy-security security"}},
+	{"a dead webhook, which every agent reports", 3, noticeOnAll("role-bindings", CodeAdmissionBlocked, "webhook dead is in the way"), Healthy,
+		[]string{"admission-blocked role-bindings"}},
+	{"serving certificates that cannot be approved", 3, noticeOnM2("kubelets", CodeServingCertificates, "list the nodes: unexpected end of JSON input"), Degraded,
+		[]string{"serving-certificates kubelets"}},
+	{"an upgrade that has stopped", 3, noticeOnM2("kubernetes", CodeUpgrade, "m3 failed"), Healthy, []string{"upgrade kubernetes"}},
+	{"an upgrade that awaits its second step", 3, noticeOnAll("kubernetes", CodeUpgradeNotFinal, "it emulates v1.36.3"), Healthy,
+		[]string{"upgrade-not-finalized kubernetes"}},
 	{"watchdog held", 3, func(r *Report) { r.Masters[0].Watchdog.Targets[0].Held = true }, Degraded, []string{"watchdog-held m1/kube-apiserver"}},
 
 	{"certificate 31 days", 3, func(r *Report) { expire(r, 31*24*time.Hour) }, Healthy, nil},
@@ -368,24 +332,17 @@ var rules = []struct {
 		r.Etcd.Members[2].Role = RoleLearner
 		r.Unknown = []Unknown{{"m1", "certificates", "permission denied"}}
 	}, Degraded, []string{"etcd-learner etcd/m3"}},
-	{"nothing answers", 3, func(r *Report) {
-		for i := range r.Masters {
-			loseMaster(r, i)
-		}
-		endQuorum(r)
-	}, Down, []string{"nothing-answers cluster"}},
+	{"nothing answers", 3, loseAll, Down, []string{"nothing-answers cluster"}},
 	{"nothing could be asked", 3, func(r *Report) {
+		loseAll(r)
 		for i := range r.Masters {
-			loseMaster(r, i)
 			r.APIServers[i].Ready, r.Balancers[i].Serving = Unclear, Unclear
 		}
-		endQuorum(r)
 		r.Etcd.Quorum = Unclear
 	}, Down, []string{"nothing-answers cluster"}},
 	{"nothing answers, but the supervisor here", 1, func(r *Report) {
 		p := r.Masters[0].Processes
-		loseMaster(r, 0)
-		endQuorum(r)
+		loseAll(r)
 		p[0].Active = "failed"
 		r.Masters[0].Processes, r.Masters[0].ProcessesFrom = p, "supervisor"
 	}, Down, []string{"nothing-answers cluster", "process-not-active m1/hactl-etcd"}},
@@ -418,6 +375,22 @@ func inMaintenance(state string) func(*Report) {
 	}
 }
 
+// noticeOnM2 lets the agent of m2 report a notice.
+func noticeOnM2(name, code, text string) func(*Report) {
+	return func(r *Report) {
+		r.Masters[1].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: name, Code: code, Text: text}}}
+	}
+}
+
+// noticeOnAll lets every agent report a notice.
+func noticeOnAll(name, code, text string) func(*Report) {
+	return func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{{Name: name, Code: code, Text: text}}}
+		}
+	}
+}
+
 func flap(r *Report, times int) {
 	p := &r.Masters[0].Processes[2]
 	p.Restarts, p.Since = times, now.Add(-FlapWindow+time.Second)
@@ -428,9 +401,7 @@ func expire(r *Report, left time.Duration) { r.Masters[0].Certificates[0].NotAft
 func TestRules(t *testing.T) {
 	for _, c := range rules {
 		t.Run(c.name, func(t *testing.T) {
-			r := healthy(c.masters)
-			c.change(r)
-			Judge(r)
+			r := judged(c.masters, c.change)
 			var got []string
 			for _, x := range r.Reasons {
 				got = append(got, x.Code+" "+x.Object)
@@ -464,11 +435,7 @@ func TestNobodyIsToldToUndrainAQuarantinedMaster(t *testing.T) {
 
 func TestJudgingTwiceChangesNothing(t *testing.T) {
 	for _, c := range rules {
-		once, twice := healthy(c.masters), healthy(c.masters)
-		c.change(once)
-		c.change(twice)
-		Judge(once)
-		Judge(twice)
+		once, twice := judged(c.masters, c.change), judged(c.masters, c.change)
 		Judge(twice)
 		if !reflect.DeepEqual(once, twice) {
 			t.Errorf("%s: %+v\n%+v", c.name, once.Reasons, twice.Reasons)
@@ -506,14 +473,6 @@ func TestLossIsMonotone(t *testing.T) {
 }
 
 func TestWhoAnswered(t *testing.T) {
-	dead := func() *Report {
-		r := healthy(3)
-		for i := range r.Masters {
-			loseMaster(r, i)
-		}
-		endQuorum(r)
-		return r
-	}
 	cases := map[string]struct {
 		change func(*Report)
 		want   bool
@@ -527,9 +486,7 @@ func TestWhoAnswered(t *testing.T) {
 		"the control-plane endpoint": {func(r *Report) { r.FrontDoor = &FrontDoor{Serving: Yes} }, true},
 	}
 	for name, c := range cases {
-		r := dead()
-		c.change(r)
-		Judge(r)
+		r := judged(3, loseAll, c.change)
 		if r.Answered != c.want {
 			t.Errorf("%s: answered %v, want %v", name, r.Answered, c.want)
 		}

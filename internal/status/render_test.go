@@ -30,10 +30,7 @@ var states = []struct {
 	{"leader-lost", 3, func(r *Report) { loseMaster(r, 0) }, ""},
 	{"no-quorum", 3, func(r *Report) { loseMaster(r, 1); loseMaster(r, 2); endQuorum(r) }, "json"},
 	{"nothing", 3, func(r *Report) {
-		for i := range r.Masters {
-			loseMaster(r, i)
-		}
-		endQuorum(r)
+		loseAll(r)
 		for i := range r.Singletons {
 			r.Singletons[i] = Singleton{Name: r.Singletons[i].Name}
 		}
@@ -112,26 +109,26 @@ var states = []struct {
 		}
 		r.Singletons = append(r.Singletons, extra("", time.Hour))
 	}, ""},
-	{"spare", 4, func(r *Report) {
-		standingBy(func(s *Spare) { s.Lost, s.LostFor, s.Against = "m2", 7200, "no backup was restored as a test" })(r)
-		loseMaster(r, 1)
-	}, "wide json"},
+	{"spare", 4, m2LostWithSpare(func(s *Spare) { s.Lost, s.LostFor, s.Against = "m2", 7200, "no backup was restored as a test" }), "wide json"},
 	{"skew", 3, func(r *Report) { r.Masters[1].Agent.Skew, r.Masters[2].Agent.Version = -1.25, "v0.2.0" }, ""},
 }
 
 func TestGolden(t *testing.T) {
 	for _, s := range states {
 		for _, format := range append([]string{FormatTable}, strings.Fields(s.formats)...) {
-			r := healthy(s.masters)
-			s.change(r)
-			Judge(r)
-			var got bytes.Buffer
-			if err := Render(&got, r, format); err != nil {
-				t.Fatal(err)
-			}
-			golden(t, s.name+"."+format, got.Bytes())
+			r := judged(s.masters, s.change)
+			golden(t, s.name+"."+format, rendered(t, r, format))
 		}
 	}
+}
+
+func rendered(t *testing.T, r *Report, format string) []byte {
+	t.Helper()
+	var b bytes.Buffer
+	if err := Render(&b, r, format); err != nil {
+		t.Fatal(err)
+	}
+	return b.Bytes()
 }
 
 func golden(t *testing.T, name string, got []byte) {
@@ -154,21 +151,12 @@ func golden(t *testing.T, name string, got []byte) {
 // The output can be parsed again, so scripts in Go can use the types.
 func TestJSONAndYAMLReadBack(t *testing.T) {
 	for _, s := range states {
-		r := healthy(s.masters)
-		s.change(r)
-		Judge(r)
-		var j, y bytes.Buffer
-		if err := Render(&j, r, FormatJSON); err != nil {
-			t.Fatal(err)
-		}
-		if err := Render(&y, r, FormatYAML); err != nil {
-			t.Fatal(err)
-		}
+		r := judged(s.masters, s.change)
 		var fromJSON, fromYAML Report
-		if err := json.Unmarshal(j.Bytes(), &fromJSON); err != nil {
+		if err := json.Unmarshal(rendered(t, r, FormatJSON), &fromJSON); err != nil {
 			t.Fatal(err)
 		}
-		if err := yaml.UnmarshalStrict(y.Bytes(), &fromYAML); err != nil {
+		if err := yaml.UnmarshalStrict(rendered(t, r, FormatYAML), &fromYAML); err != nil {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(&fromJSON, r) {
@@ -198,25 +186,16 @@ func TestForeignTextIsPrintable(t *testing.T) {
 	r.FrontDoor = &FrontDoor{Serving: No, Why: evil}
 	Judge(r)
 	for _, format := range []string{FormatTable, FormatWide} {
-		var b bytes.Buffer
-		if err := Render(&b, r, format); err != nil {
-			t.Fatal(err)
-		}
-		if strings.Contains(b.String(), "\x1b") || strings.Contains(b.String(), "\nprod is healthy") {
-			t.Errorf("%s: %q", format, b.String())
+		got := string(rendered(t, r, format))
+		if strings.Contains(got, "\x1b") || strings.Contains(got, "\nprod is healthy") {
+			t.Errorf("%s: %q", format, got)
 		}
 	}
 }
 
 func TestSame(t *testing.T) {
-	judged := func(change func(*Report)) *Report {
-		r := healthy(3)
-		change(r)
-		Judge(r)
-		return r
-	}
-	base := judged(func(*Report) {})
-	quiet := judged(func(r *Report) {
+	base := judged(3)
+	quiet := judged(3, func(r *Report) {
 		r.Time = now.Add(time.Second)
 		r.Etcd.Members[0].Index += 50
 		r.Etcd.Members[0].DBSize += 4096
@@ -241,7 +220,7 @@ func TestSame(t *testing.T) {
 		"watchdog": func(r *Report) { r.Masters[0].Watchdog.Targets[0].State = "failing" },
 		"joining":  func(r *Report) { r.Masters[0].Rendezvous = &Rendezvous{Open: true} },
 	} {
-		if Same(base, judged(change)) {
+		if Same(base, judged(3, change)) {
 			t.Errorf("a change of %s is the same", name)
 		}
 	}
@@ -260,5 +239,17 @@ func TestWords(t *testing.T) {
 		if got := sizeOf(n); got != want {
 			t.Errorf("sizeOf(%d) = %s, want %s", n, got, want)
 		}
+	}
+}
+
+func TestTheTableShowsTheVersions(t *testing.T) {
+	r := &Report{
+		APIServers: []APIServer{{Master: "m1", Version: "v1.36.3"}, {Master: "m2", Version: "v1.35.4"}, {Master: "m3", Version: "v1.36.3"}, {Master: "m4"}},
+		Etcd:       Etcd{Members: []Member{{Name: "m1", Version: "3.7.3"}, {Name: "m2", Version: "3.7.3"}}},
+	}
+	var b strings.Builder
+	const want = "\nversions: Kubernetes v1.35.4 (m2), v1.36.3 (m1, m3); etcd 3.7.3; hactl unknown\n"
+	if err := Render(&b, r, FormatTable); err != nil || !strings.Contains(b.String(), want) {
+		t.Errorf("%s%v", &b, err)
 	}
 }
