@@ -3,8 +3,6 @@ package agent
 import (
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,10 +20,8 @@ func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	write := func(text string) {
 		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(l.ConfigFile()), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(l.ConfigFile(), []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n"+text), 0o644); err != nil {
+		text = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n" + text
+		if err := atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}

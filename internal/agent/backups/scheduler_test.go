@@ -33,6 +33,13 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
+// newLedger returns an empty ledger, and a client of its etcd.
+func newLedger(t *testing.T) (*ledger.Ledger, *clientv3.Client) {
+	t.Helper()
+	client := etcdtest.Shared(t).Client()
+	return must.Get(ledger.New(client, make([]byte, 32), "prod"))(t), client
+}
+
 // A backup that another master makes is no failure. Only the reason says so, not the message.
 func TestABusyBackupIsNoFailure(t *testing.T) {
 	busy := exitcode.Errorf(exitcode.Refused, "%w", ledger.ErrBusy)
@@ -47,11 +54,7 @@ func TestABusyBackupIsNoFailure(t *testing.T) {
 
 // The metrics show what is in the ledger, and nothing until it has been read.
 func TestBackupMetrics(t *testing.T) {
-	client := etcdtest.Shared(t).Client()
-	book, err := ledger.New(client, make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book, client := newLedger(t)
 	registry := prometheus.NewRegistry()
 	b := &Scheduler{Ledger: book, Env: part.Env{Layout: layout.Layout{Root: t.TempDir()}, Record: func(event.Event) {}, Logger: logging.Discard(), Registerer: registry}, Plan: config.Backup{To: []string{"dir:///b", "s3://b", "s3://c"}}, Member: client, Lost: func(context.Context) []string { return nil }}
 	b.Plan.Every, b.Plan.Rehearse = time.Hour, config.RehearseNever
@@ -92,11 +95,7 @@ func TestBackupMetrics(t *testing.T) {
 // The agent beside etcd's leader lets the others go first. A failed test restore is remembered
 // and reported.
 func TestBackupsAreLookedAfter(t *testing.T) {
-	client := etcdtest.Shared(t).Client()
-	book, err := ledger.New(client, make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book, client := newLedger(t)
 	var ran []string
 	damaged := errors.New("the backup is damaged")
 	var told []event.Event
@@ -194,11 +193,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 // than the backup that it came from. Once it has made its own backups, it notices when they are
 // gone.
 func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
-	client := etcdtest.Shared(t).Client()
-	book, err := ledger.New(client, make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book, client := newLedger(t)
 	const first, second = "aaaaaaaa", "bbbbbbbb"
 	own, err := book.ID(t.Context())
 	if err != nil {

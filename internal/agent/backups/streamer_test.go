@@ -113,10 +113,7 @@ func TestAMissingEndFailsTheTestRestore(t *testing.T) {
 
 // A spare waits for a proven backup, so a damaged piece must not hide an intact one.
 func TestADamagedChainLeavesTheBackupProven(t *testing.T) {
-	book, err := ledger.New(etcdtest.Shared(t).Client(), make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book, _ := newLedger(t)
 	b := &Scheduler{Ledger: book, Plan: config.Backup{Continuous: true}, Env: part.Env{Record: func(event.Event) {}}, Hactl: func(_ context.Context, args ...string) ([]byte, error) {
 		if slices.Contains(args, "--to") {
 			return nil, errors.New("a piece is damaged")

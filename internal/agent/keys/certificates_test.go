@@ -2,8 +2,6 @@ package keys
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -19,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // newIssuer returns the certificates of m1 in a separate directory.
@@ -129,14 +128,7 @@ func TestCertificatesForANewAddressStay(t *testing.T) {
 	c.Ensure()
 	moved := config.Default()
 	moved.Name, moved.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.2"}}
-	text, err := config.Marshal(moved)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.MkdirAll(filepath.Dir(l.ConfigFile()), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := atomicfile.Write(l.ConfigFile(), text, 0o644); err != nil {
+	if err := atomicfile.MkdirWrite(l.ConfigFile(), must.Get(config.Marshal(moved))(t), 0o644, 0o755); err != nil {
 		t.Fatal(err)
 	}
 	host, err := master.New(moved, "m1", l, master.Binaries{})

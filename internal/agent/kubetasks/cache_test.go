@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestACacheIsComparedWithEtcd(t *testing.T) {
@@ -48,11 +49,7 @@ func TestTheCacheCheckKeepsItsClientUntilTheCredentialsChange(t *testing.T) {
 	c := &CacheCheck{Env: part.Env{Cluster: &config.Cluster{}, Self: config.Master{Address: "127.0.0.1"}, Layout: layout.Layout{Root: t.TempDir()}}}
 	for i, renewed := range []bool{true, false, true, false} {
 		if renewed {
-			text, err := k.Marshal()
-			if err == nil {
-				err = atomicfile.MkdirWrite(c.Layout.Kubeconfig("super-admin"), text, 0o600, 0o700)
-			}
-			if err != nil {
+			if err := atomicfile.MkdirWrite(c.Layout.Kubeconfig("super-admin"), must.Get(k.Marshal())(t), 0o600, 0o700); err != nil {
 				t.Fatal(err)
 			}
 		}

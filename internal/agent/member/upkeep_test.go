@@ -59,6 +59,22 @@ func fill(t *testing.T, cl *clientv3.Client, key func(i int) string) {
 	}
 }
 
+// fillAndFree fills a database with the history of one key, and waits until ks have freed space.
+func fillAndFree(t *testing.T, cl *clientv3.Client, ks []*Upkeep) {
+	t.Helper()
+	const key = "/registry/leases/kube-system/x"
+	fill(t, cl, func(int) string { return key })
+	testwait.For(t, "space again", 5*time.Minute, func() error {
+		for _, k := range ks {
+			if err := k.check(t.Context()); err != nil {
+				return err
+			}
+		}
+		_, err := cl.Put(t.Context(), key, "small")
+		return err
+	})
+}
+
 // fillWithData fills a database until at least so many of its bytes are in use. A full one can have
 // many free pages, depending on how its writes were batched.
 func fillWithData(t *testing.T, cl *clientv3.Client, least int64) {
@@ -88,17 +104,8 @@ func TestAgentsFreeSpace(t *testing.T) {
 	t.Parallel()
 	c := etcdtest.Start(t, 3, etcdtest.Options{Quota: 8 << 20})
 	cl := c.Client()
-	fill(t, cl, func(int) string { return "/registry/leases/kube-system/x" })
 	ks, events := keepers(t, c)
-	testwait.For(t, "space again", 5*time.Minute, func() error {
-		for _, k := range ks {
-			if err := k.check(t.Context()); err != nil {
-				return err
-			}
-		}
-		_, err := cl.Put(t.Context(), "/registry/leases/kube-system/x", "small")
-		return err
-	})
+	fillAndFree(t, cl, ks)
 	var did []string
 	for _, e := range *events {
 		did = append(did, e.Action)
@@ -124,14 +131,7 @@ func TestSpaceIsFreedAgain(t *testing.T) {
 	cl := c.Client()
 	ks, events := keepers(t, c)
 	for range 2 {
-		fill(t, cl, func(int) string { return "/registry/leases/kube-system/x" })
-		testwait.For(t, "space again", 5*time.Minute, func() error {
-			if err := ks[0].check(t.Context()); err != nil {
-				return err
-			}
-			_, err := cl.Put(t.Context(), "/registry/leases/kube-system/x", "small")
-			return err
-		})
+		fillAndFree(t, cl, ks)
 	}
 	if n := len(slices.DeleteFunc(slices.Clone(*events), func(e event.Event) bool { return e.Action != "compact" })); n != 2 {
 		t.Errorf("the history was dropped %d times: %+v", n, *events)

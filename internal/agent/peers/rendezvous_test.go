@@ -10,6 +10,7 @@ import (
 	"os"
 	"reflect"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,6 +28,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -63,45 +65,46 @@ func newRendezvousCluster(t *testing.T, text string) *rendezvousCluster {
 func (mc *rendezvousCluster) addMaster(i int, text string) {
 	mc.Helper()
 	l := layout.Layout{Root: mc.TempDir()}
-	must(mc.T, l.MkdirAll())
+	succeeds(mc.T, l.MkdirAll())
 	writeConfig(mc.T, l, mc.config)
-	var err error
 	if i == 0 {
-		mc.secrets, err = master.EnsureSecrets(l, mc.config)
+		mc.secrets = must.Get(master.EnsureSecrets(l, mc.config))(mc.T)
 	} else {
-		err = master.WriteSecrets(l, mc.config, mc.secrets)
+		succeeds(mc.T, master.WriteSecrets(l, mc.config, mc.secrets))
 	}
-	must(mc.T, err)
 	if text != "" {
-		must(mc.T, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
+		succeeds(mc.T, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
 	}
-	store, err := pki.New(pki.Config{Dir: l.PKI()})
-	must(mc.T, err)
-	key, err := store.ReadGossipKey()
-	must(mc.T, err)
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI()}))(mc.T)
+	key := must.Get(store.ReadGossipKey())(mc.T)
 	log := &meshtest.Log{}
 	m := &Rendezvous{
 		Env: part.Env{Layout: l, Cluster: mc.config, Self: mc.config.Masters[i], Registerer: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(log, nil))},
 		Now: func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
 	}
-	m.Machine, err = rendezvous.MachineID(l)
-	must(mc.T, err)
-	m.Tokens, err = token.New(mc.etcd.Client(), key, mc.config.Name)
-	must(mc.T, err)
+	m.Machine = must.Get(rendezvous.MachineID(l))(mc.T)
+	m.Tokens = must.Get(token.New(mc.etcd.Client(), key, mc.config.Name))(mc.T)
 	mc.orders = m.Tokens
 	mc.hosts, mc.layouts, mc.logs = append(mc.hosts, m), append(mc.layouts, l), append(mc.logs, log)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- m.Run(ctx) }()
-	mc.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			mc.Errorf("m%d: %v", i+1, err)
-		}
-	})
+	mc.start(m.Self.Name, m.Run)
 }
 
-func must(t *testing.T, err error) {
+// start runs a master's rendezvous until stop is called or the test ends.
+func (mc *rendezvousCluster) start(name string, run func(context.Context) error) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	done := make(chan error, 1)
+	go func() { done <- run(ctx) }()
+	stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			mc.Errorf("%s: %v", name, err)
+		}
+	})
+	mc.Cleanup(stop)
+	return stop
+}
+
+func succeeds(t *testing.T, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -110,19 +113,16 @@ func must(t *testing.T, err error) {
 
 func writeConfig(t *testing.T, l layout.Layout, c *config.Cluster) {
 	t.Helper()
-	text, err := config.Marshal(c)
-	must(t, err)
-	must(t, os.WriteFile(l.ConfigFile(), text, 0o644))
+	text := must.Get(config.Marshal(c))(t)
+	succeeds(t, os.WriteFile(l.ConfigFile(), text, 0o644))
 }
 
 // newcomer starts m3's rendezvous with a token, and returns a function that stops it.
 func (mc *rendezvousCluster) newcomer(text string) (*rendezvous.Node, func()) {
 	mc.Helper()
-	key, err := rendezvous.Key(text, mc.config.Name)
-	must(mc.T, err)
+	key := must.Get(rendezvous.Key(text, mc.config.Name))(mc.T)
 	self := mc.config.Masters[2]
-	canonical, err := config.Marshal(mc.config)
-	must(mc.T, err)
+	canonical := must.Get(config.Marshal(mc.config))(mc.T)
 	c := rendezvous.Config{
 		Name: self.Name, Cluster: mc.config.Name, Bind: mc.config.RendezvousAddress(self), Key: key,
 		Card: func() rendezvous.Card {
@@ -134,20 +134,8 @@ func (mc *rendezvousCluster) newcomer(text string) (*rendezvous.Node, func()) {
 	for _, m := range mc.config.Masters {
 		c.Seeds = append(c.Seeds, mc.config.RendezvousAddress(m))
 	}
-	node, err := rendezvous.New(c)
-	must(mc.T, err)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
-	stop := func() {
-		cancel()
-		if err := <-done; err != nil {
-			mc.Errorf("m3: %v", err)
-		}
-		done <- nil
-	}
-	mc.Cleanup(stop)
-	return node, stop
+	node := must.Get(rendezvous.New(c))(mc.T)
+	return node, mc.start(self.Name, node.Run)
 }
 
 // waitSecrets waits until a new machine gets the secrets from every master.
@@ -210,15 +198,22 @@ func (mc *rendezvousCluster) waitStatus(open bool, why string) {
 
 func (mc *rendezvousCluster) order(text string) {
 	mc.Helper()
-	must(mc.T, mc.orders.Put(mc.Context(), token.Spec{Token: text, At: time.Now(), By: "m1"}))
+	succeeds(mc.T, mc.orders.Put(mc.Context(), token.Spec{Token: text, At: time.Now(), By: "m1"}))
+}
+
+// admitted returns a cluster with a token, and m3 once that has got the secrets with it.
+func admitted(t *testing.T, text string) (*rendezvousCluster, *rendezvous.Node) {
+	t.Helper()
+	mc := newRendezvousCluster(t, text)
+	node, _ := mc.newcomer(text)
+	mc.waitSecrets(node)
+	return mc, node
 }
 
 func TestANewMachineFindsTheAgents(t *testing.T) {
 	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
-	mc := newRendezvousCluster(t, text)
-	node, _ := mc.newcomer(text)
-	mc.waitSecrets(node)
+	mc, node := admitted(t, text)
 	cards, _ := node.Cards()
 	for _, c := range cards {
 		if !c.Serving || c.Phase != rendezvous.Member {
@@ -269,7 +264,7 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 	stop()
 
 	// If somebody puts the old file back, the rendezvous does not open again.
-	must(t, os.WriteFile(mc.layouts[0].TokenFile(), []byte(fresh+"\n"), 0o600))
+	succeeds(t, os.WriteFile(mc.layouts[0].TokenFile(), []byte(fresh+"\n"), 0o600))
 	mc.waitFiles("")
 
 	mc.order(old) // the token in etcd is valid, whatever was there before
@@ -286,9 +281,7 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
 	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
-	mc := newRendezvousCluster(t, text)
-	node, _ := mc.newcomer(text)
-	mc.waitSecrets(node)
+	mc, _ := admitted(t, text)
 	l := mc.layouts[0]
 	if err := errors.Join(os.MkdirAll(l.ConfigDropIns(), 0o755), os.WriteFile(l.AdoptionDropIn(), []byte("{}"), 0o644)); err != nil {
 		t.Fatal(err)
@@ -301,9 +294,7 @@ func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
 func TestAnExpiredTokenClosesTheRendezvous(t *testing.T) {
 	t.Parallel()
 	text := pki.NewToken(time.Now().Add(time.Hour))
-	mc := newRendezvousCluster(t, text)
-	node, _ := mc.newcomer(text)
-	mc.waitSecrets(node)
+	mc, node := admitted(t, text)
 	mc.waitStatus(true, "")
 	mc.ahead.Store(int64(time.Hour))
 	if s, err := mc.hosts[0].secrets(t.Context(), text); !errors.Is(err, pki.ErrTokenExpired) || s != nil {
@@ -335,7 +326,7 @@ func TestAMasterWithoutATokenWaitsForOne(t *testing.T) {
 		})
 	}
 	for _, l := range mc.layouts {
-		must(t, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
+		succeeds(t, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
 	}
 	mc.waitSecrets(node)
 }
@@ -345,9 +336,7 @@ func TestAMasterWithoutATokenWaitsForOne(t *testing.T) {
 func TestWithoutEtcdNoSecrets(t *testing.T) {
 	t.Parallel()
 	text := pki.NewToken(time.Time{})
-	mc := newRendezvousCluster(t, text)
-	node, _ := mc.newcomer(text)
-	mc.waitSecrets(node)
+	mc, node := admitted(t, text)
 	mc.etcd.Members[0].Stop()
 	if _, err := node.ConfigOf(t.Context(), "m1"); err != nil {
 		t.Error(err)

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // If a machine's member does not belong to the cluster, only its agent keeps running, after the
@@ -121,15 +122,7 @@ func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *
 		{"the member itself", member, ours, etcddata.Used, 2 * time.Second, false, false, started},
 		{"its own member heard of the removal", "a", ours, etcddata.Removed, 2 * time.Second, false, true, stopped},
 	} {
-		in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
-		in.State, in.MemberID, in.ClusterID = tt.state, tt.member, tt.cluster
-		text, err := json.Marshal(in)
-		if err == nil {
-			err = os.WriteFile(filepath.Join(l.State(), "etcd-intent.json"), text, 0o600)
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		writeIntent(t, l.State(), tt.state, tt.member, tt.cluster)
 		copied = strings.Contains(tt.what, "copy")
 		if tt.restart {
 			restart()
@@ -141,6 +134,16 @@ func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *
 		}
 	}
 	return o, h, faults
+}
+
+// writeIntent writes the intent of m1 as it is given, whatever it was before.
+func writeIntent(t *testing.T, dir string, state etcddata.State, member, cluster string) {
+	t.Helper()
+	in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
+	in.State, in.MemberID, in.ClusterID = state, member, cluster
+	if err := os.WriteFile(filepath.Join(dir, "etcd-intent.json"), must.Get(json.Marshal(in))(t), 0o600); err != nil {
+		t.Fatal(err)
+	}
 }
 
 type hostWithSockets struct{ host }

@@ -2,7 +2,6 @@ package repair
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -55,15 +54,7 @@ func TestARemovedMachineIsNotMarked(t *testing.T) {
 		want  int
 	}{{"", 1}, {etcddata.Used, 1}, {etcddata.Removed, 0}} {
 		if c.state != "" {
-			in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
-			in.State, in.MemberID, in.ClusterID = c.state, "a", "b"
-			text, err := json.Marshal(in)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(filepath.Join(dir, "etcd-intent.json"), text, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			writeIntent(t, dir, c.state, "a", "b")
 		}
 		if got := unlessRemoved(dir, units); len(got) != c.want {
 			t.Errorf("%q: %d units count, want %d", c.state, len(got), c.want)
@@ -127,6 +118,19 @@ func newHost(t *testing.T, client *clientv3.Client, name string) (*host, *Quaran
 	}
 }
 
+// clock is the time of the hosts of a test.
+type clock struct{ now time.Time }
+
+// steps lets each of all take a step every second.
+func (c *clock) steps(ctx context.Context, seconds int, all ...*Quarantine) {
+	for range seconds {
+		c.now = c.now.Add(time.Second)
+		for _, m := range all {
+			m.step(ctx, c.now)
+		}
+	}
+}
+
 // candidate adds a candidate for a singleton.
 func candidate(t *testing.T, etcd *etcdtest.Cluster, singleton, name string) {
 	t.Helper()
@@ -158,20 +162,12 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	h1, m1 := newHost(t, client, "m1")
 	h2, m2 := newHost(t, client, "m2")
 	candidate(t, etcd, "kube-scheduler", "m2")
-	candidate(t, etcd, "other", "m1") // there is no other candidate for this one
-	now := time.Now().Add(-time.Hour) // Run, below, reads the real clock
-	steps := func(seconds int, all ...*Quarantine) {
-		for range seconds {
-			now = now.Add(time.Second)
-			for _, m := range all {
-				m.step(t.Context(), now)
-			}
-		}
-	}
+	candidate(t, etcd, "other", "m1")       // there is no other candidate for this one
+	c := &clock{time.Now().Add(-time.Hour)} // Run, below, reads the real clock
 	// Units take a while. By then, the status and the host's own balancer are right, even if the watch is late.
 	settled := func(q *Quarantine, quarantined bool) {
 		q.Marks = &etcdconn.Changes{Client: client}
-		q.Marks.Due(now) // it has just read them
+		q.Marks.Due(c.now) // it has just read them
 		h1.busy = func() {
 			if (q.Reason() != "") != quarantined || h1.drained["m1"] != quarantined {
 				t.Errorf("while a singleton moves, the status says %q, and the balancer has drained %v", q.Reason(), h1.drained)
@@ -180,11 +176,11 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	}
 	h1.ill = true
 	settled(m1, true)
-	steps(119, m1, m2)
+	c.steps(t.Context(), 119, m1, m2)
 	if len(h1.drained)+len(h2.drained) > 0 || len(h1.log) > 0 {
 		t.Errorf("before two minutes are over: drained %v %v, %v", h1.drained, h2.drained, h1.log)
 	}
-	steps(3, m1, m2)
+	c.steps(t.Context(), 3, m1, m2)
 	for _, h := range []*host{h1, h2} {
 		if got := slices.Collect(maps.Keys(h.drained)); !slices.Equal(got, []string{"m1"}) {
 			t.Errorf("drained: %v, want m1", got)
@@ -201,13 +197,13 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	if err := reborn.Run(ctx); err != nil { // reads its file
 		t.Fatal(err)
 	}
-	now = reborn.state.Mark.WellSince
-	steps(59, reborn, m2)
+	c.now = reborn.state.Mark.WellSince
+	c.steps(t.Context(), 59, reborn, m2)
 	if got := strings.Join(h1.log, ", "); got != "stop podmaster@kube-scheduler" || !h1.drained["m1"] || !h2.drained["m1"] {
 		t.Errorf("well for less than a minute: did %q, drained %v %v", got, h1.drained, h2.drained)
 	}
 	settled(reborn, false)
-	steps(1, reborn, m2)
+	c.steps(t.Context(), 1, reborn, m2)
 	if len(h1.drained)+len(h2.drained) > 0 {
 		t.Errorf("well for a minute: drained %v %v", h1.drained, h2.drained)
 	}
@@ -281,12 +277,7 @@ func TestMostMastersStayUnmarked(t *testing.T) {
 	h1, m1 := newHost(t, client, "m1")
 	h2, m2 := newHost(t, client, "m2")
 	h1.ill, h2.ill = true, true
-	now := time.Now()
-	for range 130 {
-		now = now.Add(time.Second)
-		m1.step(t.Context(), now)
-		m2.step(t.Context(), now)
-	}
+	(&clock{time.Now()}).steps(t.Context(), 130, m1, m2)
 	marks, err := client.Get(t.Context(), markPrefix, clientv3.WithPrefix())
 	if err != nil || len(marks.Kvs) != 1 {
 		t.Errorf("%d marks, %v; want one of three masters", len(marks.Kvs), err)
@@ -343,11 +334,7 @@ func TestASingleMasterIsNotMarked(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	h, m := newHost(t, etcd.Client(), "m1")
 	m.Masters, h.ill = func() int { return 1 }, true
-	now := time.Now()
-	for range 125 {
-		now = now.Add(time.Second)
-		m.step(t.Context(), now)
-	}
+	(&clock{time.Now()}).steps(t.Context(), 125, m)
 	if len(h.drained) > 0 || len(h.log) > 0 {
 		t.Errorf("drained %v, did %v", h.drained, h.log)
 	}
@@ -367,13 +354,8 @@ func TestReboot(t *testing.T) {
 	h.ill = true
 	reboots, refuse := 0, fmt.Errorf("no")
 	m.Reboot = func(context.Context) error { reboots++; return refuse }
-	now := time.Now()
-	steps := func(seconds int) {
-		for range seconds {
-			now = now.Add(time.Second)
-			m.step(t.Context(), now)
-		}
-	}
+	c := &clock{time.Now()}
+	steps := func(seconds int) { c.steps(t.Context(), seconds, m) }
 	if steps(120 + 299); reboots != 0 {
 		t.Errorf("%d reboots before it was marked for 5 minutes", reboots)
 	}

@@ -114,18 +114,24 @@ func (s *secretServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(s.secret)
 }
 
-func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+// ensureCAs makes the CAs that dir lacks, and returns the certificate of the cluster's.
+func ensureCAs(t *testing.T, dir string) []byte {
+	t.Helper()
+	store := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	return must.Get(os.ReadFile(filepath.Join(dir, "ca.crt")))(t)
+}
+
+func succeeds(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
 	}
+}
+
+func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
-	must(err)
-	_, err = store.EnsureCAs()
-	must(err)
+	ensureCAs(t, dir)
 	etcdFile := filepath.Join(dir, "etcd", "ca.crt")
 	for _, s := range []secret{readerSecret, collectorSecret} {
 		held := &secretServer{}
@@ -133,15 +139,15 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 		defer server.Close()
 		keep := func(writes int) {
 			t.Helper()
-			if must(s.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir)); held.writes != writes {
+			succeeds(t, s.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
+			if held.writes != writes {
 				t.Errorf("%s: %d writes, want %d", s.namespace, held.writes, writes)
 			}
 		}
 		keep(1)
 		keep(1)
 
-		pair, err := tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"])
-		must(err)
+		pair := must.Get(tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"]))(t)
 		etcd := x509.NewCertPool()
 		if !etcd.AppendCertsFromPEM(held.secret.Data["ca.crt"]) {
 			t.Errorf("%s has no CA", s.namespace)
@@ -150,9 +156,8 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 			t.Errorf("etcd would accept the certificate in %s", s.namespace)
 		}
 
-		ca, err := os.ReadFile(etcdFile)
-		must(err)
-		must(os.WriteFile(etcdFile, append(ca, ca...), 0o644)) // a rotation adds a CA
+		ca := must.Get(os.ReadFile(etcdFile))(t)
+		succeeds(t, os.WriteFile(etcdFile, append(ca, ca...), 0o644)) // a rotation adds a CA
 		keep(2)
 		if len(held.secret.Data["ca.crt"]) != 2*len(ca) {
 			t.Errorf("%s lacks the new CA", s.namespace)
@@ -162,38 +167,21 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 
 // An API server that trusts the Secret's CA accepts its certificate, whatever happens to the cluster's CA.
 func TestMetricsServerCanBeVerified(t *testing.T) {
-	must := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	newCA := func() (dir string, ca []byte) {
-		dir = t.TempDir()
-		store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
-		must(err)
-		_, err = store.EnsureCAs()
-		must(err)
-		ca, err = os.ReadFile(filepath.Join(dir, "ca.crt"))
-		must(err)
-		return dir, ca
-	}
 	held := &secretServer{}
 	server := httptest.NewServer(held)
 	defer server.Close()
 	verifies := func(ca []byte) error {
-		pair, err := tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"])
-		must(err)
+		pair := must.Get(tls.X509KeyPair(held.secret.Data["tls.crt"], held.secret.Data["tls.key"]))(t)
 		roots := x509.NewCertPool()
 		roots.AppendCertsFromPEM(ca)
-		_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: "metrics-server.kube-system.svc"})
+		_, err := pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: "metrics-server.kube-system.svc"})
 		return err
 	}
 	keep := func(when, dir string, issuer []byte) {
 		t.Helper()
 		before := held.writes
 		for range 2 {
-			must(metricsSecret.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
+			succeeds(t, metricsSecret.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
 		}
 		if held.writes != before+1 {
 			t.Errorf("%s: %d writes, want one", when, held.writes-before)
@@ -205,28 +193,24 @@ func TestMetricsServerCanBeVerified(t *testing.T) {
 			t.Errorf("%s: it is not from the current CA: %v", when, err)
 		}
 	}
-	oldDir, old := newCA()
-	nextDir, next := newCA()
+	oldDir, nextDir, otherDir := t.TempDir(), t.TempDir(), t.TempDir()
+	old, next := ensureCAs(t, oldDir), ensureCAs(t, nextDir)
 	keep("at first", oldDir, old)
 	for _, dir := range []string{oldDir, nextDir} {
-		must(os.WriteFile(filepath.Join(dir, "ca.crt"), slices.Concat(old, next), 0o644))
+		succeeds(t, os.WriteFile(filepath.Join(dir, "ca.crt"), slices.Concat(old, next), 0o644))
 	}
 	keep("with both CAs", oldDir, old)
 	keep("once the new CA signs", nextDir, next)
-	must(os.WriteFile(filepath.Join(nextDir, "ca.crt"), next, 0o644))
+	succeeds(t, os.WriteFile(filepath.Join(nextDir, "ca.crt"), next, 0o644))
 	keep("without the old CA", nextDir, next)
 	if verifies(old) == nil {
 		t.Error("the old CA still verifies it")
 	}
-	otherDir, other := newCA()
-	keep("after a restore with other keys", otherDir, other)
+	keep("after a restore with other keys", otherDir, ensureCAs(t, otherDir))
 
 	elsewhere := t.TempDir()
-	must(os.WriteFile(filepath.Join(elsewhere, "ca.crt"), old, 0o644))
-	store, err := pki.New(pki.Config{Dir: elsewhere, Cluster: "prod"})
-	must(err)
-	_, err = store.EnsureCAs()
-	must(err)
+	succeeds(t, os.WriteFile(filepath.Join(elsewhere, "ca.crt"), old, 0o644))
+	ensureCAs(t, elsewhere)
 	held.secret.Data = nil
 	keep("without the CA's key", elsewhere, nil)
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // planted is a master with secrets, which are also in its log.
@@ -40,13 +41,7 @@ func planted(t *testing.T) (h Host, secrets map[string]string) {
 	if _, err := kube.EnsureEncryption(l); err != nil {
 		t.Fatal(err)
 	}
-	read := func(path string) string {
-		text, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
+	read := func(path string) string { return string(must.Get(os.ReadFile(path))(t)) }
 	after := func(text, mark string) string {
 		_, rest, found := strings.Cut(text, mark)
 		if !found {
