@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/health"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
 )
@@ -31,10 +29,6 @@ func NodeUnits() []string { return []string{runtimeUnit, kubeletUnit} }
 // stateReader is a units.Manager that knows other units than its own.
 type stateReader interface {
 	State(ctx context.Context, unit string) (units.State, error)
-}
-
-func runtimeAnswers(l layout.Layout) health.Check {
-	return func(ctx context.Context) error { return cri.Ping(ctx, l.Under(cri.Sockets()[0])) }
 }
 
 func nodeTargets(runtime health.Check, kubeletURL string) []watchdog.Target {

@@ -132,7 +132,7 @@ func (o *Outsider) stopRunning(ctx context.Context, known collect.Outside) {
 		return
 	}
 	for _, unit := range running {
-		o.do(ctx, "stop", unit, "this machine is not a member of the cluster", o.stop)
+		changeUnit(ctx, o.Record, "stop", unit, "this machine is not a member of the cluster", o.stop)
 	}
 }
 
@@ -151,17 +151,18 @@ func (o *Outsider) stop(ctx context.Context, unit string) error {
 // startStopped starts the stopped units, and reports whether all of them run.
 func (o *Outsider) startStopped(ctx context.Context, known collect.Outside) bool {
 	for _, unit := range o.Units {
-		if slices.Contains(known.Stopped, unit) && !o.do(ctx, "start", unit, "this machine is a member again", o.Manager.Start) {
+		if slices.Contains(known.Stopped, unit) && !changeUnit(ctx, o.Record, "start", unit, "this machine is a member again", o.Manager.Start) {
 			return false
 		}
 	}
 	return ondisk.Remove(collect.OutsideFile(o.Layout)) == nil
 }
 
-func (o *Outsider) do(ctx context.Context, what, unit, why string, f func(context.Context, string) error) bool {
+// changeUnit starts or stops a unit with f, records that, and reports whether it has worked.
+func changeUnit(ctx context.Context, record func(event.Event), what, unit, why string, f func(context.Context, string) error) bool {
 	ctx, cancel := context.WithTimeout(ctx, stopWait)
 	defer cancel()
 	err := f(ctx, unit)
-	o.Record(event.Event{Source: sourceWatchdog, Unit: unit, Action: what, Reason: why, Result: event.ResultOf(err)})
+	record(event.Event{Source: sourceWatchdog, Unit: unit, Action: what, Reason: why, Result: event.ResultOf(err)})
 	return err == nil
 }

@@ -99,7 +99,7 @@ func NewQuarantine(env part.Env, w *Watchdog, hasLeader func() bool) *Quarantine
 		Outsider: &Outsider{Layout: l, Units: master.UnitNames(c), Client: client, Manager: env.Manager, Follows: hasLeader, Record: env.Record},
 	}
 	if c.Watchdog.Reboot == config.RebootAllowed {
-		q.Reboot = Reboot{Client: client, Self: env.Self.Name, Manager: env.Manager, Permit: w.permits.Reboot}.Do
+		q.Reboot = func(ctx context.Context) error { return q.rebootHost(ctx, w.permits.Reboot) }
 	}
 	return q
 }
@@ -168,12 +168,6 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 	if q.published && q.Reboot != nil && q.state.mayReboot(inject.Timer(rebootAfter), now) {
 		q.tryReboot(ctx, now)
 	}
-}
-
-// mayReboot reports whether the host has been beyond repair for long enough. A host that has
-// recovered may still have its mark in etcd, if etcd could not be updated.
-func (s markState) mayReboot(after time.Duration, now time.Time) bool {
-	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= minRebootInterval
 }
 
 // confirm reports whether a failing host that has no mark in etcd has gone on failing for markConfirm
@@ -279,10 +273,7 @@ func (q *Quarantine) stopSingletons(ctx context.Context) {
 		}
 		q.state.Stopped = append(q.state.Stopped, unit)
 		_ = q.save() // save first, so that they are started again whatever happens
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		err := q.Manager.Stop(ctx, unit)
-		cancel()
-		q.Record(event.Event{Source: sourceWatchdog, Unit: unit, Action: "stop", Reason: "this host is quarantined", Result: event.ResultOf(err)})
+		changeUnit(ctx, q.Record, "stop", unit, "this host is quarantined", q.Manager.Stop)
 	}
 }
 
@@ -326,11 +317,8 @@ func (q *Quarantine) withdraw(ctx context.Context) {
 // startSingletons starts the podmasters that stopSingletons has stopped.
 func (q *Quarantine) startSingletons(ctx context.Context) {
 	for _, unit := range slices.Clone(q.state.Stopped) {
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		err := q.Manager.Start(ctx, unit)
-		cancel()
-		q.Record(event.Event{Source: sourceWatchdog, Unit: unit, Action: "start", Reason: "this host is no longer quarantined", Result: event.ResultOf(err)})
-		if err == nil {
+		started := changeUnit(ctx, q.Record, "start", unit, "this host is no longer quarantined", q.Manager.Start)
+		if started {
 			q.state.Stopped = slices.DeleteFunc(q.state.Stopped, func(u string) bool { return u == unit })
 			_ = q.save()
 		}
@@ -382,23 +370,6 @@ func (q *Quarantine) drainMarked(ctx context.Context, now time.Time) {
 		q.state.Drained = slices.DeleteFunc(q.state.Drained, func(n string) bool { return n == name })
 		_ = q.save()
 	}
-}
-
-// tryReboot reboots the host if no other host does and the others can do without it.
-func (q *Quarantine) tryReboot(ctx context.Context, now time.Time) {
-	before := q.state.Rebooted
-	q.state.Rebooted = now
-	if err := q.save(); err != nil { // otherwise it might reboot again and again
-		q.state.Rebooted = before
-		return
-	}
-	err := q.Reboot(ctx)
-	if err != nil {
-		// Try again in a minute, not in a second.
-		q.state.Rebooted = now.Add(inject.Timer(time.Minute) - minRebootInterval)
-		_ = q.save()
-	}
-	q.record("reboot", q.state.Mark.Reason, err)
 }
 
 func (q *Quarantine) record(action, reason string, err error) {

@@ -8,22 +8,36 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
-	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/internal/base/inject"
 )
 
-// Reboot reboots this host for a Quarantine.
-type Reboot struct {
-	Client  *clientv3.Client
-	Self    string
-	Manager units.Manager
-	// Permit takes the restart lock if the cluster can do without this host.
-	Permit func(context.Context) (release func(), err error)
+// mayReboot reports whether the host has been beyond repair for long enough. A host that has
+// recovered may still have its mark in etcd, if etcd could not be updated.
+func (s markState) mayReboot(after time.Duration, now time.Time) bool {
+	return s.Mark.On && !s.Mark.Since.IsZero() && now.Sub(s.Mark.Since) >= after && now.Sub(s.Rebooted) >= minRebootInterval
 }
 
-// Do reboots this host if its supervisor can, that is permitted, and no other host has rebooted
-// within rebootQuiet.
-func (r Reboot) Do(ctx context.Context) error {
-	host, ok := r.Manager.(interface {
+// tryReboot reboots the host if no other host does and the others can do without it.
+func (q *Quarantine) tryReboot(ctx context.Context, now time.Time) {
+	before := q.state.Rebooted
+	q.state.Rebooted = now
+	if err := q.save(); err != nil { // otherwise it might reboot again and again
+		q.state.Rebooted = before
+		return
+	}
+	err := q.Reboot(ctx)
+	if err != nil {
+		// Try again in a minute, not in a second.
+		q.state.Rebooted = now.Add(inject.Timer(time.Minute) - minRebootInterval)
+		_ = q.save()
+	}
+	q.record("reboot", q.state.Mark.Reason, err)
+}
+
+// rebootHost reboots this host if its supervisor can, that is permitted, and no other host has rebooted
+// within rebootQuiet. permit takes the restart lock if the cluster can do without this host.
+func (q *Quarantine) rebootHost(ctx context.Context, permit func(context.Context) (release func(), err error)) error {
+	host, ok := q.Manager.(interface {
 		Reboot(ctx context.Context) error
 	})
 	if !ok {
@@ -32,11 +46,11 @@ func (r Reboot) Do(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	// The lock is kept, so that no other master starts a restart while this host goes down.
-	release, err := r.Permit(ctx)
+	release, err := permit(ctx)
 	if err != nil {
 		return err
 	}
-	if err = claimReboot(ctx, r.Client, r.Self); err == nil {
+	if err = claimReboot(ctx, q.Client, q.Self); err == nil {
 		err = host.Reboot(ctx)
 	}
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restart"
 	"github.com/hactl/hactl/internal/units"
@@ -51,7 +52,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 	all := targets(cfg.Cluster, cfg.Self, cfg.Probes)
 	needs := map[string]health.Check{needsEtcd: cfg.Etcd.Quorum, needsCPU: new(pressure.Meter).CPU, needsAPI: cfg.Probes.AnyAPIServer}
 	if host, ok := cfg.Manager.(stateReader); ok && cfg.Cluster.StaticPods() {
-		needs[needsRuntime] = runtimeAnswers(cfg.Layout)
+		needs[needsRuntime] = func(ctx context.Context) error { return cri.Ping(ctx, cfg.Layout.Under(cri.Sockets()[0])) }
 		all, w.supervisor.node = append(all, nodeTargets(needs[needsRuntime], kubeletHealth)...), host
 	}
 	var err error
