@@ -65,7 +65,7 @@ func gauges(r *status.Report) []gauge {
 				places = ", but not in every destination"
 			}
 		}
-		add("last backup", int(50*late), 75, 100, "%s%s", ago(r.Time.Sub(k.Made)), places)
+		add("last backup", int(50*late), 75, 100, "%s ago%s", length(r.Time.Sub(k.Made)), places)
 		if last := &out[len(out)-1]; places != "" && last.Tone == status.ToneGood {
 			last.Tone = status.ToneWarning
 		}
@@ -101,8 +101,6 @@ func largest(members []status.Member) int64 {
 	}
 	return size
 }
-
-func ago(d time.Duration) string { return length(d) + " ago" }
 
 // length formats a duration in a single unit.
 func length(d time.Duration) string {

@@ -2,6 +2,7 @@ package dashboard
 
 import (
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -80,9 +81,8 @@ func plots(l snapshot, masters []string, from, to time.Time) []plot {
 	step := max(finest, to.Sub(from)/points)
 	n := int(to.Sub(from) / step)
 	g := grid{start: to.Truncate(step).Add(-time.Duration(n-1) * step), step: step, points: n}
-	long, latest := map[string][]trend.Sample{}, map[string][]trend.Sample{}
+	long, latest := maps.Clone(l.trends), map[string][]trend.Sample{}
 	for name, all := range l.trends {
-		long[name] = all
 		if n := len(all); n > 0 && to.Sub(all[n-1].Time) < present && !slices.Contains(l.silent, name) {
 			last := all[n-1]
 			last.Time = to
