@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -22,8 +23,8 @@ const PathGeneration = "/v1/generation"
 const generationTimeout = time.Second
 
 // Generations asks the agents of all masters except self at the same time, and returns the
-// answers that come in time. It uses the certificate for etcd clients in l: an etcd member may
-// read no other.
+// answers that come in time, sorted by master. It uses the certificate for etcd clients in l: an
+// etcd member may read no other.
 func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self string) []etcddata.ReportedGeneration {
 	ctx, cancel := context.WithTimeout(ctx, generationTimeout)
 	defer cancel()
@@ -32,7 +33,7 @@ func Generations(ctx context.Context, c *config.Cluster, l layout.Layout, self s
 		g.By = m.Name
 		return g, err
 	})
-	return slices.Collect(maps.Values(answers))
+	return slices.SortedFunc(maps.Values(answers), func(a, b etcddata.ReportedGeneration) int { return cmp.Compare(a.By, b.By) })
 }
 
 // askAsMember is askMaster with the certificate for etcd clients.
