@@ -50,16 +50,7 @@ func Open(ctx context.Context, t backup.Target, base backup.Manifest, files map[
 // OpenUntil is Open for a reader that stops at the revision end. The listing stops at the first piece that begins after it.
 func OpenUntil(ctx context.Context, t backup.Target, base backup.Manifest, files map[string][]byte, ids []age.Identity, end int64) (*Chain, error) {
 	c := &Chain{folder: FolderOf(t, base.ID), base: base, files: files, ids: ids}
-	all, err := bounded.Call(ctx, func(ctx context.Context) (all []Name, err error) {
-		err = c.folder.Names(ctx, fmt.Sprintf("%019d", base.Revision+1), func(text string) bool {
-			n, ok := parseName(text)
-			if ok {
-				all = append(all, n)
-			}
-			return !ok || n.First <= end
-		})
-		return all, err
-	})
+	all, err := bounded.Call(ctx, func(ctx context.Context) ([]Name, error) { return listUntil(ctx, c.folder, base.Revision+1, end) })
 	if err != nil {
 		return nil, err
 	}

@@ -3,6 +3,7 @@ package chain
 import (
 	"context"
 	"fmt"
+	"math"
 	"regexp"
 	"strconv"
 	"time"
@@ -50,12 +51,18 @@ func FolderOf(t backup.Target, id string) backup.Folder { return t.Folder(Folder
 func FolderName(id string) string { return "changes-" + id }
 
 // List returns the pieces that end at the revision from or later, in that order.
-func List(ctx context.Context, f backup.Folder, from int64) (all []Name, err error) {
+func List(ctx context.Context, f backup.Folder, from int64) ([]Name, error) {
+	return listUntil(ctx, f, from, math.MaxInt64)
+}
+
+// listUntil is List, but stops at the first piece that begins after the revision end.
+func listUntil(ctx context.Context, f backup.Folder, from, end int64) (all []Name, err error) {
 	err = f.Names(ctx, fmt.Sprintf("%019d", max(from, 0)), func(text string) bool {
-		if n, ok := parseName(text); ok {
+		n, ok := parseName(text)
+		if ok {
 			all = append(all, n)
 		}
-		return true
+		return !ok || n.First <= end
 	})
 	return all, err
 }
