@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -107,11 +108,7 @@ func readStreams(ctx context.Context, client *clientv3.Client, opts ...clientv3.
 
 // PutStream records s.
 func (l *Ledger) PutStream(ctx context.Context, s Stream) error {
-	text, err := json.Marshal(s)
-	if err == nil {
-		_, err = l.client.Put(ctx, streamRecords+s.Master+"/"+s.URL, string(text))
-	}
-	return err
+	return etcdrecord.Key[Stream]{KV: l.client, Name: streamRecords + s.Master + "/" + s.URL, What: "the state of the continuous backup"}.Put(ctx, s)
 }
 
 // LockStream makes s.Master the writer of the destination until the lease ends, unless there is one. The lock only
