@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
@@ -54,7 +55,7 @@ func New(cfg Config) *Job { return &Job{cfg} }
 func Options(c *config.Cluster, l layout.Layout) backup.Options {
 	s := c.Etcd.Backup.S3
 	var via proxy.Config
-	if _, err := os.Stat(l.ConfigFile()); err == nil { // the administrator's machine may be in another network
+	if ondisk.Exists(l.ConfigFile()) { // the administrator's machine may be in another network
 		via = c.ProxyConfig()
 	}
 	return backup.Options{
@@ -234,8 +235,10 @@ func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.Rea
 	if err != nil && !errors.Is(err, backup.ErrFull) {
 		return s, err
 	}
-	var unpruned error
-	s.Pruned, unpruned = j.prune(ctx, t)
+	owner, unpruned := j.cfg.Ledger.Owner(ctx) // it knows which backups must stay
+	if unpruned == nil {
+		s.Pruned, _, unpruned = Prune(ctx, t, j.cfg.Cluster.Etcd.Backup, owner, false)
+	}
 	if unpruned != nil {
 		s.Unpruned = unpruned.Error()
 	}
@@ -246,15 +249,6 @@ func (j *Job) store(ctx context.Context, t backup.Target, r Result, spool io.Rea
 		s.ownDisk = dir.OwnDisk()
 	}
 	return s, err
-}
-
-func (j *Job) prune(ctx context.Context, t backup.Target) ([]string, error) {
-	owner, err := j.cfg.Ledger.Owner(ctx)
-	if err != nil {
-		return nil, err // it knows which backups must stay
-	}
-	names, _, err := Prune(ctx, t, j.cfg.Cluster.Etcd.Backup, owner, false)
-	return names, err
 }
 
 // newSpool creates a file without a name, which disappears with the program.

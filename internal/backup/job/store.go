@@ -180,16 +180,17 @@ func (r *spaceChecked) Write(p []byte) (int, error) {
 	return r.file.Write(p)
 }
 
-func recoveryKeyFile(l layout.Layout) string { return filepath.Join(l.PKI(), pki.RecoveryKeyFile) }
+// RecoveryKeyFile is where a master has its copy of the recovery key.
+func RecoveryKeyFile(l layout.Layout) string { return filepath.Join(l.PKI(), pki.RecoveryKeyFile) }
 
 // ReadRecoveryKey returns this master's copy of the recovery key.
 func ReadRecoveryKey(l layout.Layout) ([]byte, error) {
-	key, err := os.ReadFile(recoveryKeyFile(l))
+	key, err := os.ReadFile(RecoveryKeyFile(l))
 	if err != nil {
 		return nil, err
 	}
 	if _, err := backup.ParseIdentities(key); err != nil {
-		return nil, fmt.Errorf("%s: %w", recoveryKeyFile(l), err)
+		return nil, fmt.Errorf("%s: %w", RecoveryKeyFile(l), err)
 	}
 	return key, nil
 }
@@ -216,7 +217,7 @@ func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout)
 // WriteRecoveryKey replaces this master's copy of the recovery key. It keeps the old one beside it, because that
 // may be the only one that opens older backups.
 func WriteRecoveryKey(l layout.Layout, key []byte) error {
-	path := recoveryKeyFile(l)
+	path := RecoveryKeyFile(l)
 	if have, err := ReadRecoveryKey(l); err == nil && !bytes.Equal(have, key) {
 		if err := atomicfile.Write(path+time.Now().UTC().Format(".before-20060102T150405Z"), have, 0o600); err != nil {
 			return fmt.Errorf("keep the old recovery key: %w", err)

@@ -153,10 +153,7 @@ func (c *Client) Copy(ctx context.Context, dryRun bool) (*Copied, error) {
 		return nil, err
 	}
 	var peers []job.Peer
-	for _, m := range c.cluster.Masters {
-		if m.Name == c.cfg.Master {
-			continue
-		}
+	for _, m := range c.cluster.OtherMasters(c.cfg.Master) {
 		agent, err := api.ClientOf(c.cfg.Layout, c.cluster, m)
 		if err != nil {
 			return nil, err

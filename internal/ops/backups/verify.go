@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"filippo.io/age"
@@ -21,7 +20,6 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/master/testrestore"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // VerifyOptions say which backup Verify checks, and how thoroughly.
@@ -57,7 +55,7 @@ type TestRestored struct {
 // Verify reads copies of a backup until it finds a good one, and describes that; nil: there is none.
 // One good copy is enough to restore from, but the error still reports each bad one.
 func Verify(ctx context.Context, o VerifyOptions) (*Verified, error) {
-	ids, err := backup.ReadIdentities(cmp.Or(o.Identity, filepath.Join(o.Layout.PKI(), pki.RecoveryKeyFile)))
+	ids, err := backup.ReadIdentities(cmp.Or(o.Identity, job.RecoveryKeyFile(o.Layout)))
 	if err != nil {
 		return nil, err
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/chain"
+	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -23,7 +24,6 @@ import (
 	"github.com/hactl/hactl/internal/master/testrestore"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // Config says where to look.
@@ -176,7 +176,7 @@ func (a *Archive) owner(ctx context.Context) (backup.Owner, error) {
 // opener returns a function that opens the first readable copy of a backup. Its chain may be in any of the targets.
 func (a *Archive) opener(copies []string, targets []backup.Target) func(context.Context) (*content, error) {
 	return func(ctx context.Context) (*content, error) {
-		ids, err := backup.ReadIdentities(cmp.Or(a.cfg.Identity, filepath.Join(a.cfg.Layout.PKI(), pki.RecoveryKeyFile)))
+		ids, err := backup.ReadIdentities(cmp.Or(a.cfg.Identity, job.RecoveryKeyFile(a.cfg.Layout)))
 		if err != nil {
 			return nil, err
 		}

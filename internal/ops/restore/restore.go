@@ -17,8 +17,11 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/backups"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/collect"
 )
 
 // Options say what is restored, and on which machine.
@@ -201,4 +204,24 @@ func (s session) confirm(format string, args ...any) error {
 		return errDeclined
 	}
 	return err
+}
+
+// AddWorkloads adds those that wait for a lost node or a missing volume to the status of a restore that is done.
+// It only explains, and so has no error.
+func (r *Result) AddWorkloads(ctx context.Context, l layout.Layout) {
+	if r.Start == nil || r.Start.Report == nil {
+		return
+	}
+	if cluster, err := config.Load(l); err != nil || cluster.IsPractice() {
+		return
+	}
+	api, err := connect.API(l)
+	if err != nil {
+		return
+	}
+	defer api.Close()
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	r.Start.Report.Workloads = collect.Workloads(ctx, api, r.Start.Master)
+	status.Judge(r.Start.Report)
 }

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/backup/snapshot"
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -27,7 +28,6 @@ import (
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/local"
-	"github.com/hactl/hactl/internal/pki"
 )
 
 // From names a backup or an etcd snapshot, and the keys that go with it.
@@ -203,7 +203,7 @@ func (s *Source) readBackup(ctx context.Context, machine converge.Config, conten
 		}
 		return exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, or its beginning is damaged; and a backup contains its own keys").WithHint("--pki goes with an etcd snapshot: hactl restore --pki DIR snapshot.db")
 	}
-	text, ids, err := backup.ReadKeyFile(cmp.Or(s.from.Identity, filepath.Join(machine.Layout.PKI(), pki.RecoveryKeyFile)))
+	text, ids, err := backup.ReadKeyFile(cmp.Or(s.from.Identity, job.RecoveryKeyFile(machine.Layout)))
 	if err != nil {
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("--identity FILE, as hactl backup key printed it")
 	}
