@@ -85,12 +85,17 @@ func (d *dir) sweep() {
 		return // the next write will report the error
 	}
 	for _, e := range entries {
-		if !strings.HasPrefix(e.Name(), ".") || !strings.Contains(e.Name(), ".tar.zst.age.tmp-") {
-			continue
+		if strings.HasPrefix(e.Name(), ".") && strings.Contains(e.Name(), ".tar.zst.age.tmp-") {
+			d.removeAbandoned(e.Name())
 		}
-		if fi, err := e.Info(); err == nil && time.Since(fi.ModTime()) > time.Hour {
-			_ = os.Remove(filepath.Join(d.path, e.Name()))
-		}
+	}
+}
+
+// removeAbandoned removes a file if it is the incomplete one of a program that was killed.
+func (d *dir) removeAbandoned(name string) {
+	file := filepath.Join(d.path, name)
+	if fi, err := os.Lstat(file); err == nil && strings.Contains(name, ".age.tmp-") && time.Since(fi.ModTime()) > time.Hour {
+		_ = os.Remove(file) // the next listing tries again
 	}
 }
 

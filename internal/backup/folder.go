@@ -11,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/minio/minio-go/v7"
 
@@ -97,14 +96,6 @@ func (s *subdir) Names(_ context.Context, after string, each func(string) bool) 
 		}
 	}
 	return nil
-}
-
-// removeAbandoned removes a file if it is the incomplete one of a program that was killed.
-func (s *subdir) removeAbandoned(name string) {
-	file := filepath.Join(s.path, name)
-	if fi, err := os.Lstat(file); err == nil && strings.Contains(name, ".age.tmp-") && time.Since(fi.ModTime()) > time.Hour {
-		_ = os.Remove(file) // the next listing tries again
-	}
 }
 
 // Folder implements Target.

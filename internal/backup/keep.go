@@ -45,14 +45,11 @@ func (k Keep) Surplus(all []Entry, o Owner) []Entry {
 	classes := []struct {
 		keep   int
 		period func(time.Time) string
+		seen   map[string]bool
 	}{
-		{k.Hourly, func(t time.Time) string { return t.Format("2006-01-02 15") }},
-		{k.Daily, func(t time.Time) string { return t.Format(time.DateOnly) }},
-		{k.Weekly, func(t time.Time) string { year, week := t.ISOWeek(); return fmt.Sprint(year, week) }},
-	}
-	seen := make([]map[string]bool, len(classes))
-	for i := range seen {
-		seen[i] = map[string]bool{}
+		{k.Hourly, func(t time.Time) string { return t.Format("2006-01-02 15") }, map[string]bool{}},
+		{k.Daily, func(t time.Time) string { return t.Format(time.DateOnly) }, map[string]bool{}},
+		{k.Weekly, func(t time.Time) string { year, week := t.ISOWeek(); return fmt.Sprint(year, week) }, map[string]bool{}},
 	}
 	var surplus []Entry
 	whole := map[string]bool{} // ids for which a complete backup was seen
@@ -67,9 +64,9 @@ func (k Keep) Surplus(all []Entry, o Owner) []Entry {
 		count++
 		stays := count <= k.Last || !whole[e.ID] || slices.Contains(o.Wanted, e.Name)
 		whole[e.ID] = true
-		for i, c := range classes {
-			if p := c.period(e.Made.UTC()); !seen[i][p] && len(seen[i]) < c.keep {
-				seen[i][p] = true
+		for _, c := range classes {
+			if p := c.period(e.Made.UTC()); !c.seen[p] && len(c.seen) < c.keep {
+				c.seen[p] = true
 				stays = true
 			}
 		}

@@ -50,7 +50,7 @@ func reserved(total, percent int64) int64 { return min(total/100*percent, maxRes
 // MustKeepFree reports whether dir is on the disk of one of etcd's directories, or on one that the kubelet
 // watches. Other disks may be filled.
 func MustKeepFree(dir string, etcd ...string) bool {
-	return slices.ContainsFunc(etcd, func(other string) bool { return SameDisk(dir, other) }) || eviction.Reserve(dir) > 0
+	return slices.ContainsFunc(etcd, func(other string) bool { return sameDisk(dir, other) }) || eviction.Reserve(dir) > 0
 }
 
 // checkRoom returns ErrFull if size more bytes would use space that etcd or the kubelet needs.
@@ -89,8 +89,8 @@ func (d *dir) checkInodes() error {
 // systems have no limit, and report 0.
 func fewInodes(free, all uint64) bool { return free < min(all/5, all/20+1<<20) }
 
-// SameDisk reports whether two files or directories are on the same file system.
-func SameDisk(a, b string) bool {
+// sameDisk reports whether two files or directories are on the same file system.
+func sameDisk(a, b string) bool {
 	var x, y unix.Stat_t
 	return unix.Stat(a, &x) == nil && unix.Stat(b, &y) == nil && x.Dev == y.Dev
 }
@@ -115,10 +115,6 @@ func (d *dir) OwnDisk() bool {
 		}
 		above = filepath.Dir(above)
 	}
-	return ownDisk(above)
-}
-
-func ownDisk(path string) bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(path, &fs) == nil && !remoteFilesystems[uint32(fs.Type)]
+	return unix.Statfs(above, &fs) == nil && !remoteFilesystems[uint32(fs.Type)]
 }
