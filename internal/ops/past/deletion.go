@@ -204,10 +204,15 @@ func (w *deletionWatch) notice(c change) error {
 // maxDepth ends the search in owners that own each other.
 const maxDepth = 8
 
-// above returns the objects whose deletion deletes o: its namespace, its definition and its owners.
-func (s State) above(o *Object) (all []*Object) {
+// Containers returns the namespace and the definition of o, as far as it has them.
+func (s State) Containers(o *Object) []*Object {
 	definition, _ := o.Definition()
-	all = []*Object{s[stored.Namespace(o.Namespace)], s[definition]}
+	return slices.DeleteFunc([]*Object{s[stored.Namespace(o.Namespace)], s[definition]}, func(o *Object) bool { return o == nil })
+}
+
+// above returns the objects whose deletion deletes o: its namespace, its definition and its owners.
+func (s State) above(o *Object) []*Object {
+	all := s.Containers(o)
 	if len(o.Owners) > 0 {
 		for _, other := range s {
 			if slices.ContainsFunc(o.Owners, func(r metav1.OwnerReference) bool { return r.UID == other.UID }) {
@@ -215,7 +220,7 @@ func (s State) above(o *Object) (all []*Object) {
 			}
 		}
 	}
-	return slices.DeleteFunc(all, func(o *Object) bool { return o == nil })
+	return all
 }
 
 // terminating reports whether the deletion of o has begun, also as part of a cascade.

@@ -112,7 +112,7 @@ func (s *session) deleted() []*past.Object {
 		if o.Type() == claims {
 			byStem[stem(o.Key)] = append(byStem[stem(o.Key)], o)
 		}
-		for _, up := range append(s.containers(o), s.owners(o)...) {
+		for _, up := range append(s.found.State.Containers(o), s.owners(o)...) {
 			below[up] = append(below[up], o)
 		}
 	}
@@ -126,12 +126,6 @@ func (s *session) deleted() []*past.Object {
 		}
 	}
 	return all
-}
-
-// containers returns the namespace and the definition of o, as far as it has them.
-func (s *session) containers(o *past.Object) []*past.Object {
-	definition, _ := o.Definition()
-	return slices.DeleteFunc([]*past.Object{s.found.State[stored.Namespace(o.Namespace)], s.found.State[definition]}, func(o *past.Object) bool { return o == nil })
 }
 
 func (s *session) owners(o *past.Object) (all []*past.Object) {
@@ -159,7 +153,7 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 	if err := s.leaveOut(ctx, step, content); err != nil || step.Action != Create {
 		return step, err
 	}
-	for _, container := range s.containers(o) {
+	for _, container := range s.found.State.Containers(o) {
 		needed, err := s.add(ctx, container)
 		if err != nil {
 			return nil, err
