@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -164,13 +165,14 @@ func (r *leaving) removal(ctx context.Context) (step etcdadmin.Step, members []e
 	if err != nil {
 		return etcdadmin.Step{}, nil, false, err
 	}
-	s := etcdadmin.Step{
+	step = etcdadmin.Step{
 		Kind: etcdadmin.Remove, Peer: etcddata.Peer{Name: r.Self.Name},
 		ID: r.memberID, Why: "its master leaves",
 	}
-	listed = slices.ContainsFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
-	return s, ms, listed, nil
+	return step, ms, slices.ContainsFunc(ms, r.isOwn), nil
 }
+
+func (r *leaving) isOwn(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID }
 
 // errDeclined ends a leave whose user has answered no.
 var errDeclined = errors.New("declined")
@@ -197,7 +199,7 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 	if !listed {
 		return "the member has already been removed", nil
 	}
-	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
+	i := slices.IndexFunc(ms, r.isOwn)
 	if _, err := local.CheckOriginal(r.Cluster, ms[i], r.IsLocal); err != nil {
 		return "", err
 	}
@@ -225,7 +227,7 @@ func tolerance(ms []etcdadmin.MemberStatus) string {
 		}
 	}
 	left := voters - 1
-	return fmt.Sprintf("%d of %d voters will be left, of which %d can fail", left, voters, max(left-1, 0)/2)
+	return fmt.Sprintf("%d of %d voters will be left, of which %d can fail", left, voters, majority.Tolerates(left))
 }
 
 func (r *leaving) stopAgent(ctx context.Context) (string, error) {
@@ -249,7 +251,7 @@ func (r *leaving) moveLeadership(ctx context.Context) (string, error) {
 	if err != nil || !listed {
 		return "", err
 	}
-	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText == r.memberID })
+	i := slices.IndexFunc(ms, r.isOwn)
 	if ms[i].Role != etcdadmin.Leader {
 		return "", nil
 	}
