@@ -75,11 +75,7 @@ func caKey(opts Options) key {
 		what: name, pause: pause, plan: ca.plan, done: "only certificates of the new CA are accepted",
 		oneCall: name != master.KubernetesRotation,
 		begin: func(r *session) (rotation.Spec, error) {
-			store, err := r.pki()
-			if err != nil {
-				return rotation.Spec{}, err
-			}
-			stages, err := store.ChangeCA(ca.file)
+			stages, err := r.pki.ChangeCA(ca.file)
 			if err != nil {
 				return rotation.Spec{}, pki.WithHint(err)
 			}
@@ -113,11 +109,7 @@ func defaultPause(timeout time.Duration) time.Duration { return min(LearnTime, t
 // oldKubelets names the nodes whose certificates were issued by the old CA. While pods may not
 // trust the new one yet, it returns a rotation.PostponedError.
 func oldKubelets(ctx context.Context, r *session, until, now time.Time) (left string, err error) {
-	store, err := r.pki()
-	if err != nil {
-		return "", err
-	}
-	ca, err := store.Signer()
+	ca, err := r.pki.Signer()
 	if err != nil {
 		return "", err
 	}

@@ -96,11 +96,7 @@ func reseal(ctx context.Context, r *session) error {
 
 // usesGossipKey reads the gossip keys again, and returns an error unless this machine encrypts with the one that has this ID.
 func (r *session) usesGossipKey(id string) error {
-	store, err := r.pki()
-	if err != nil {
-		return err
-	}
-	ring, err := store.ReadKeyring()
+	ring, err := r.pki.ReadKeyring()
 	if err != nil {
 		return err
 	}

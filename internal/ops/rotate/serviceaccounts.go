@@ -40,11 +40,7 @@ func tokenKey(opts Options) key {
 		pause: opts.Pause,
 		what:  master.TokenRotation, plan: tokensPlan, done: "only tokens of the new key are accepted",
 		begin: func(r *session) (rotation.Spec, error) {
-			store, err := r.pki()
-			if err != nil {
-				return rotation.Spec{}, err
-			}
-			stages, err := store.ChangeServiceAccounts()
+			stages, err := r.pki.ChangeServiceAccounts()
 			if err != nil {
 				return rotation.Spec{}, pki.WithHint(err)
 			}
@@ -61,11 +57,7 @@ func tokenKey(opts Options) key {
 
 // oldTokens returns a rotation.PostponedError while tokens of the old key may be in use.
 func oldTokens(ctx context.Context, r *session, until, now time.Time) error {
-	store, err := r.pki()
-	if err != nil {
-		return err
-	}
-	sign, err := store.TokenKey()
+	sign, err := r.pki.TokenKey()
 	if err != nil {
 		return err
 	}

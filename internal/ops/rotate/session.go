@@ -30,6 +30,7 @@ type session struct {
 	cluster *config.Cluster
 	what    string // the rotation's name in etcd
 	self    string
+	pki     *pki.Store
 	key     []byte         // the gossip key
 	seen    *status.Report // by the last call of ready
 	etcd    *clientv3.Client
@@ -50,6 +51,9 @@ func open(o Options, what string) (*session, error) {
 // reopen reads the configuration and the keys, and connects for the rotation what.
 func (r *session) reopen(what string) (err error) {
 	if r.cluster, err = config.Load(r.Layout); err != nil {
+		return err
+	}
+	if r.pki, err = pki.New(pki.Config{Dir: r.Layout.PKI(), Cluster: r.cluster.Name}); err != nil {
 		return err
 	}
 	for r.self = range collect.Locals(r.cluster, r.Layout) {
@@ -169,8 +173,4 @@ func (r *session) api() (*http.Client, string, error) {
 	}
 	client, err := k.HTTPClient()
 	return client, k.Server, err
-}
-
-func (r *session) pki() (*pki.Store, error) {
-	return pki.New(pki.Config{Dir: r.Layout.PKI(), Cluster: r.cluster.Name})
 }
