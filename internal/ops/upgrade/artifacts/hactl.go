@@ -78,17 +78,10 @@ func (s HactlStore) FetchPackage(ctx context.Context, version, name, sum string)
 	if have, err := sumOf(filepath.Join(s.Path(version), name)); err == nil && have == sum {
 		return nil
 	}
-	errs := []error{fmt.Errorf("the package of hactl %s is not available from any other master", version)}
-	for _, master := range slices.Sorted(maps.Keys(s.Others)) {
-		_, err := s.putPackage(version, name, sum, func(to string) error {
-			return fetchFile(ctx, s.Others[master], PathHactl+"/"+version+"/"+name, to)
-		})
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", master, err))
-	}
-	return errors.Join(errs...)
+	return s.Others.try(fmt.Errorf("the package of hactl %s is not available from any other master", version), func(open opener) error {
+		_, err := s.putPackage(version, name, sum, func(to string) error { return fetchFile(ctx, open, PathHactl+"/"+version+"/"+name, to) })
+		return err
+	})
 }
 
 // putPackage stores the package that get writes, if its SHA-256 is want or want is empty.
@@ -117,17 +110,9 @@ func (s HactlStore) putPackage(version, name, want string, get func(to string) e
 // Fetch gets the binaries of a version from another master. It rejects them if they do not match
 // sums.
 func (s HactlStore) Fetch(ctx context.Context, version string, sums map[string]string) error {
-	errs := []error{fmt.Errorf("hactl %s is not available from any other master", version)}
-	for _, name := range slices.Sorted(maps.Keys(s.Others)) {
-		err := s.put(ctx, version, sums, func(binary, to string) error {
-			return fetchFile(ctx, s.Others[name], PathHactl+"/"+version+"/"+binary, to)
-		})
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", name, err))
-	}
-	return errors.Join(errs...)
+	return s.Others.try(fmt.Errorf("hactl %s is not available from any other master", version), func(open opener) error {
+		return s.put(ctx, version, sums, func(binary, to string) error { return fetchFile(ctx, open, PathHactl+"/"+version+"/"+binary, to) })
+	})
 }
 
 // Keep copies the binaries of a version to the store. files has them by name.
@@ -154,7 +139,7 @@ func (s HactlStore) put(ctx context.Context, version string, sums map[string]str
 			return err
 		}
 	}
-	if sums != nil && !(HactlStore{Dir: s.Dir}).Has(filepath.Base(tmp), sums) {
+	if sums != nil && !s.Has(filepath.Base(tmp), sums) {
 		return errors.New("its binaries have different checksums")
 	}
 	if is, err := HactlVersion(ctx, filepath.Join(tmp, "hactl")); err != nil || is != version {

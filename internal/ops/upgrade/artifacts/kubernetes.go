@@ -2,13 +2,11 @@ package artifacts
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/kube/binaries"
@@ -56,15 +54,8 @@ func (l KubeStore) Gather(ctx context.Context, version string, sums map[string]s
 	if err := mounts.RemoveMatching(l.Dir, ".fetched-[0-9]*"); err != nil { // left by a process that was killed
 		return err
 	}
-	errs := []error{fmt.Errorf("no other master has Kubernetes %s; to download it: hactl kube get %s --to %s", version, version, kept)}
-	for _, name := range slices.Sorted(maps.Keys(l.Others)) {
-		err := l.fetch(ctx, l.Others[name], version, sums)
-		if err == nil {
-			return nil
-		}
-		errs = append(errs, fmt.Errorf("%s: %w", name, err))
-	}
-	return errors.Join(errs...)
+	none := fmt.Errorf("no other master has Kubernetes %s; to download it: hactl kube get %s --to %s", version, version, kept)
+	return l.Others.try(none, func(open opener) error { return l.fetch(ctx, open, version, sums) })
 }
 
 // take copies the binaries in a directory to their place, if they are complete, run, and have that
@@ -75,7 +66,7 @@ func (l KubeStore) take(ctx context.Context, from, version string) error {
 }
 
 // fetch gets the binaries from one master.
-func (l KubeStore) fetch(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), version string, sums map[string]string) error {
+func (l KubeStore) fetch(ctx context.Context, open opener, version string, sums map[string]string) error {
 	dir, err := os.MkdirTemp(l.Dir, ".fetched-")
 	if err != nil {
 		return err
@@ -94,7 +85,7 @@ func (l KubeStore) fetch(ctx context.Context, open func(context.Context, string)
 	return l.take(ctx, dir, version)
 }
 
-func fetchFile(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), path, to string) error {
+func fetchFile(ctx context.Context, open opener, path, to string) error {
 	from, err := open(ctx, path)
 	if err != nil {
 		return err

@@ -4,8 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/api"
@@ -14,7 +17,9 @@ import (
 )
 
 // Peers has, for each other master by name, a function that requests a path from its agent.
-type Peers map[string]func(ctx context.Context, path string) (io.ReadCloser, error)
+type Peers map[string]opener
+
+type opener = func(ctx context.Context, path string) (io.ReadCloser, error)
 
 // PeersOf returns all masters except self.
 func PeersOf(l layout.Layout, cluster *config.Cluster, self string) Peers {
@@ -23,6 +28,19 @@ func PeersOf(l layout.Layout, cluster *config.Cluster, self string) Peers {
 		peers[m.Name] = api.Opener(l, cluster, m)
 	}
 	return peers
+}
+
+// try calls get for one master after the other, until it succeeds. If it never does, try returns none and all its errors.
+func (p Peers) try(none error, get func(opener) error) error {
+	errs := []error{none}
+	for _, name := range slices.Sorted(maps.Keys(p)) {
+		err := get(p[name])
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", name, err))
+	}
+	return errors.Join(errs...)
 }
 
 // AgentEmulation returns what m emulates; nil: its agent is too old for that. It returns an error if the
@@ -41,7 +59,7 @@ func AgentVersion(ctx context.Context, l layout.Layout, cluster *config.Cluster,
 }
 
 // get reads JSON from an agent. feature is what an agent without that path cannot do.
-func get(ctx context.Context, open func(context.Context, string) (io.ReadCloser, error), path string, into any, feature string) error {
+func get(ctx context.Context, open opener, path string, into any, feature string) error {
 	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
 	defer cancel()
 	answer, err := open(ctx, path)
