@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/ops/finding"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 )
 
@@ -105,7 +106,7 @@ func newFinal(f *Facts, ignore []string) *Plan {
 
 // Remaining returns the plan of what is left of a finalization.
 func Remaining(cluster string, r upgrade.Record) *Plan {
-	p := &Plan{Cluster: cluster, From: r.From, To: r.To, Final: true, Ready: true, Steps: []Step{}, Findings: []Finding{}, Passed: []string{}}
+	p := &Plan{Cluster: cluster, From: r.From, To: r.To, Final: true, Ready: true, Steps: []Step{}, Findings: finding.List{}, Passed: []string{}}
 	p.setRecord(r)
 	return p
 }

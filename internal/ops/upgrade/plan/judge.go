@@ -31,12 +31,9 @@ const (
 	CheckBackup     = "Backup"
 )
 
-// Finding is a problem that a check has found.
-type Finding = finding.Finding
-
 type verdict = finding.Verdict
 
-// The levels of a Finding. With an Error, the upgrade is refused.
+// The levels of a finding. With an Error, the upgrade is refused.
 const (
 	Error   = finding.Error
 	Warning = finding.Warning
@@ -62,18 +59,12 @@ var checks = []check{
 	{CheckBackup, judgeBackup},
 }
 
-func judge(f *Facts, checks []check) []Finding {
-	found := []Finding{}
-	for _, c := range checks {
-		v := verdict{Check: c.name}
-		c.judge(f, &v)
-		found = append(found, v.Findings...)
-	}
-	return found
-}
-
 // to returns the version of the new binaries, or "" if they are not a complete set.
 func (f *Facts) to() string { return f.Programs.Version() }
+
+// newMinor reports whether the upgrade leads to a later minor release. A patch release may fix a vulnerability,
+// so nothing that is already true of the cluster holds it up.
+func (f *Facts) newMinor() bool { return upgrade.Minor(f.to()) > upgrade.Minor(f.from()) }
 
 func judgePrograms(f *Facts, v *verdict) {
 	p := f.Programs
@@ -97,7 +88,9 @@ func judgeVersion(f *Facts, v *verdict) {
 	if to == "" {
 		return
 	}
-	warnIfUntested(f, v)
+	if why := config.Untested(to); why != "" && f.newMinor() {
+		v.Add(Warning, "a newer hactl, or the upgrade on a test cluster first", "%s", why)
+	}
 	told := map[string]bool{}
 	for _, s := range f.Servers {
 		if s.Version == "" || told[s.Version] {
@@ -105,9 +98,8 @@ func judgeVersion(f *Facts, v *verdict) {
 		}
 		told[s.Version] = true
 		err := upgrade.CheckStep(s.Version, to)
-		var skip *upgrade.SkipError
-		switch {
-		case errors.As(err, &skip):
+		switch skip, skips := errors.AsType[*upgrade.SkipError](err); {
+		case skips:
 			v.Add(Error, "first take the cluster to "+skip.Via, "%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
 		case err != nil:
 			v.Add(Error, "binaries of an official release", "%s: %v", s.Master, err)
@@ -171,6 +163,20 @@ func judgeSkew(nodes []Node, version string, v *verdict) {
 	}
 }
 
+// judgeRuntimes refuses a release to which the kubelets could not follow.
+func judgeRuntimes(f *Facts, v *verdict) {
+	var old []string
+	for _, n := range f.Nodes {
+		if f.newMinor() && config.RuntimeTooOld(f.to(), n.Runtime) {
+			old = append(old, n.Name+" ("+n.Runtime+")")
+		}
+	}
+	if len(old) > 0 {
+		v.Add(Error, "first install containerd 2.0 or CRI-O 1.28 there, or a newer one (docs/upgrade.md#upgrade-workers)",
+			"Kubernetes %s does not support the container runtime of %s", f.to(), firstFew(old))
+	}
+}
+
 func judgeDeprecated(f *Facts, v *verdict) {
 	to := f.to()
 	if to == "" {
@@ -224,8 +230,7 @@ func judgeWebhooks(f *Facts, v *verdict) {
 func judgeCluster(f *Facts, v *verdict) {
 	for _, r := range f.Report.Reasons {
 		if r.Blocks() {
-			fix := cmp.Or(r.Hint, "hactl status")
-			v.Add(Error, fix, "%s: %s", r.Object, r.Text)
+			v.Add(Error, cmp.Or(r.Hint, "hactl status"), "%s: %s", r.Object, r.Text)
 		}
 	}
 }

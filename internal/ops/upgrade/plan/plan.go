@@ -89,13 +89,18 @@ func New(f Facts, ignore []string) *Plan {
 
 // runChecks runs the checks, and sets their results.
 func (p *Plan) runChecks(f *Facts, checks []check, ignore []string) {
-	p.Findings, p.Passed = finding.NewList(judge(f, checks), ignore), []string{}
-	p.Ready = p.Findings.Count(Error) == 0
-	for _, name := range named(checks) {
-		if !p.Findings.Has(name) {
-			p.Passed = append(p.Passed, name)
+	var found []finding.Finding
+	p.Passed = []string{}
+	for _, c := range checks {
+		v := verdict{Check: c.name}
+		c.judge(f, &v)
+		found = append(found, v.Findings...)
+		if len(v.Findings) == 0 {
+			p.Passed = append(p.Passed, c.name)
 		}
 	}
+	p.Findings = finding.NewList(found, ignore)
+	p.Ready = p.Findings.Count(Error) == 0
 }
 
 // setRecord sets the record and its steps.

@@ -48,7 +48,7 @@ func TestASpareTakesPart(t *testing.T) {
 	f := readyFacts("v1.36.3")
 	f.Report.Masters = slices.Insert(f.Report.Masters, 0, status.Master{Name: "m4", OwnEtcd: &status.OwnEtcd{Spare: &status.Spare{}}})
 	f.Servers = append(f.Servers, Server{Master: "m4", Err: errors.New("connection refused")})
-	if found := judge(&f, checks); slices.ContainsFunc(found, func(x Finding) bool { return x.Level == Error }) {
+	if found := New(f, nil).Findings; found.Count(Error) > 0 {
 		t.Errorf("found %+v", found)
 	}
 	if got := Order(f.Report); !slices.Equal(got, []string{"m3", "m2", "m1", "m4"}) {
