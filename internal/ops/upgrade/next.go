@@ -46,7 +46,7 @@ func Decide(r Record, now time.Time) Next {
 		return Next{Do: Wait, Master: next.Master, Part: next.Part, Until: until, Why: "the previous master must keep working until then"}
 	}
 	if until := r.Window.Opens(now); now.Before(until) {
-		return Next{Do: Wait, Master: next.Master, Part: next.Part, Until: until, Why: "the window " + r.Window.String() + " is closed"}
+		return Next{Do: Wait, Master: next.Master, Part: next.Part, Until: until, Why: "the window " + string(r.Window) + " is closed"}
 	}
 	return next
 }

@@ -11,9 +11,6 @@ import (
 // 22:00-04:00" or "03:00-05:00", in UTC. The days are those on which it opens. Empty: always.
 type Window string
 
-// String returns the window as the user wrote it.
-func (w Window) String() string { return string(w) }
-
 // span is a parsed Window.
 type span struct {
 	days     []time.Weekday

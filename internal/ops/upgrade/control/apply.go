@@ -204,12 +204,8 @@ func (s *session) resume(ctx context.Context, now upgrade.Record) error {
 	if now.Paused != nil || now.Failed != nil {
 		fmt.Fprintf(s.Progress, "continuing the upgrade from %s to %s\n", now.From, now.To)
 	}
-	var masters []string
-	for _, m := range s.cluster.Masters {
-		masters = append(masters, m.Name)
-	}
 	_, err := s.store.Change(ctx, func(r *upgrade.Record) error {
-		r.Resume(masters, time.Now().UTC())
+		r.Resume(s.cluster.MasterNames(), time.Now().UTC())
 		if s.Given.Canary {
 			r.Canary = upgrade.In(s.Canary)
 		}

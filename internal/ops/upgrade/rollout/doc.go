@@ -13,7 +13,7 @@
 //	runner.go       the loop: begin a part in the record, do it, roll it back if it fails, record the result
 //	kubernetes.go   a part of a Kubernetes upgrade: switch, restart, verify
 //	hactl.go        the same for hactl's own binaries
-//	caller.go       how the bootstrap that it starts knows of the upgrade; older_caller.go, from an older release
+//	caller.go       how the bootstrap that it starts knows of the upgrade, also of an older release's
 //	verify.go       the test write and the test pod
 //
 // Each part is idempotent: after an interruption it starts again, and finds what is already done.

@@ -102,7 +102,7 @@ func newHactlHost(t *testing.T) (*hactlHost, runner) {
 		},
 	}
 	return h, runner{
-		Name: "m2", Store: h.memory, Program: upgrade.ProgramHactl, Work: h.hactlWork, Say: t.Logf, Record: func(event.Event) {},
+		Name: "m2", Store: h.memory, Program: upgrade.ProgramHactl, Work: h.hactlWork, Say: t.Logf, Record: func(event.Event) {}, Journaled: func(string, string) {},
 		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return nil },
 	}
 }

@@ -28,7 +28,7 @@ type runner struct {
 	// Say reports progress to users, and Record records how a part ended.
 	Say    func(format string, args ...any)
 	Record func(event.Event)
-	// Journaled is called when etcd has the beginning or the end of a part; nil: not called.
+	// Journaled is called when etcd has the beginning or the end of a part.
 	Journaled func(part, state string)
 }
 
@@ -68,7 +68,7 @@ func (h runner) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h.journaled(part, steps.Begun)
+		h.Journaled(string(part), steps.Begun)
 		h.Say("%s: begins: %s, from %s to %s", h.Name, part, r.From, r.To)
 		began := time.Now()
 		changed, failed := h.do(ctx, r, part, resumed)
@@ -95,15 +95,9 @@ func (h runner) Run(ctx context.Context) error {
 		if err := h.end(ctx, part, end); err != nil {
 			return err
 		}
-		h.journaled(part, steps.Done)
+		h.Journaled(string(part), steps.Done)
 		h.Record(e)
 		h.Say("%s: ends: %s", h.Name, part)
-	}
-}
-
-func (h runner) journaled(part upgrade.Part, state string) {
-	if h.Journaled != nil {
-		h.Journaled(string(part), state)
 	}
 }
 

@@ -112,7 +112,7 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 		Verify: func(context.Context, upgrade.Record, upgrade.Part) error { return m.unproven },
 	}
 	return runner{
-		Name: "m1", Store: store, Work: work,
+		Name: "m1", Store: store, Work: work, Journaled: func(string, string) {},
 		Healthy: func(context.Context, upgrade.Record, upgrade.Part) error { return m.ill },
 		Say:     func(format string, args ...any) { m.t.Logf(format, args...) },
 		Record:  func(e event.Event) { m.results = append(m.results, e.Unit+": "+e.Result) },
