@@ -26,8 +26,7 @@ var made = time.Date(2026, 12, 17, 23, 15, 0, 0, time.UTC)
 
 func newKey(tb testing.TB) *age.X25519Identity {
 	tb.Helper()
-	id := must.Get(age.GenerateX25519Identity())(tb)
-	return id
+	return must.Get(age.GenerateX25519Identity())(tb)
 }
 
 // blob returns n bytes that can be compressed a little.

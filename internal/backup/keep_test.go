@@ -33,8 +33,9 @@ func until(n int) []int {
 }
 
 // left lists the hours of the remaining backups.
-func left(k Keep, all []Entry, surplus []Entry) string {
+func left(k Keep, all []Entry, o Owner) string {
 	var hours []string
+	surplus := k.Surplus(all, o)
 	for _, e := range all {
 		if !slices.Contains(surplus, e) {
 			hours = append(hours, e.Made.Sub(made).String())
@@ -58,7 +59,7 @@ func TestKeep(t *testing.T) {
 		{Keep{Last: 1, Daily: 9}, row(until(60)...), "0s 24 48 59"},
 		{Keep{Last: 2, Weekly: 2}, row(0, 24, 96, 97, 300, 301), "97 300 301"},
 	} {
-		if got := left(c.keep, c.all, c.keep.Surplus(c.all, prod)); got != c.want {
+		if got := left(c.keep, c.all, prod); got != c.want {
 			t.Errorf("%+v of %d leaves %s, want %s", c.keep, len(c.all), got, c.want)
 		}
 	}
@@ -69,10 +70,10 @@ func TestKeepNeverTheLastGoodOne(t *testing.T) {
 	for i := 2; i < 5; i++ {
 		all[i].Size, all[i].Whole = 4096, false // truncated
 	}
-	if got := left(Keep{Last: 1}, all, Keep{Last: 1}.Surplus(all, prod)); got != "1 2 3 4" {
+	if got := left(Keep{Last: 1}, all, prod); got != "1 2 3 4" {
 		t.Errorf("left are %s; the last good one is 1, and what is newer may tell why", got)
 	}
-	if got := left(Keep{Last: 1}, all, Keep{Last: 1}.Surplus(all, Owner{ID: prod.ID, Wanted: []string{nameAt(0)}})); got != "0s 1 2 3 4" {
+	if got := left(Keep{Last: 1}, all, Owner{ID: prod.ID, Wanted: []string{nameAt(0)}}); got != "0s 1 2 3 4" {
 		t.Errorf("left are %s; only the oldest is known to be good", got)
 	}
 }
@@ -101,21 +102,21 @@ func TestKeepAfterARestore(t *testing.T) {
 	restored := Owner{ID: prod.ID, Earlier: []string{"eeeeeeee", "ffffffff"}}
 	keep := Keep{Last: 2}
 	all := slices.Concat(before, after)
-	if got := left(keep, all, keep.Surplus(all, restored)); got != "0s 1 2 3 4 11 171" {
+	if got := left(keep, all, restored); got != "0s 1 2 3 4 11 171" {
 		t.Errorf("not a week later %s are left", got)
 	}
 	all = slices.Concat(before, after, row(4+week))
-	if got := left(keep, all, keep.Surplus(all, restored)); got != "4 171 172" {
+	if got := left(keep, all, restored); got != "4 171 172" {
 		t.Errorf("a week later %s are left", got)
 	}
-	if got := left(keep, all, keep.Surplus(all, prod)); got != "0s 1 2 3 4 171 172" {
+	if got := left(keep, all, prod); got != "0s 1 2 3 4 171 172" {
 		t.Errorf("of a cluster that is no earlier one %s are left", got)
 	}
 	still := row(5+week, 6+week)
 	for i := range still {
 		still[i].ID = "ffffffff"
 	}
-	if got := left(keep, slices.Concat(all, still), keep.Surplus(slices.Concat(all, still), restored)); got != "0s 1 2 3 4 171 172 173 174" {
+	if got := left(keep, slices.Concat(all, still), restored); got != "0s 1 2 3 4 171 172 173 174" {
 		t.Errorf("beside the old cluster, which still runs, %s are left", got)
 	}
 }

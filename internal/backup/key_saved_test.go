@@ -5,14 +5,11 @@ import (
 	"strings"
 	"testing"
 
-	"filippo.io/age"
-
 	"github.com/hactl/hactl/test/lenienttest"
-	"github.com/hactl/hactl/test/must"
 )
 
 func TestKeysAsPeopleSaveAndTypeThem(t *testing.T) {
-	id := must.Get(age.GenerateX25519Identity())(t)
+	id := newKey(t)
 	key := id.String()
 	files := lenienttest.Files(key)
 	files["typed from paper"] = []byte(strings.ToLower(key[:24] + " " + key[24:32] + " " + key[32:]))

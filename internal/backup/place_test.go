@@ -20,8 +20,7 @@ import (
 
 func place(t *testing.T, directory, memory string) Target {
 	t.Helper()
-	d := must.Get(NewTarget("dir://"+directory, Options{Memory: memory}))(t)
-	return d
+	return must.Get(NewTarget("dir://"+directory, Options{Memory: memory}))(t)
 }
 
 func nameAt(n int) string {
@@ -184,8 +183,7 @@ func TestAFolderBelowItsMountPoint(t *testing.T) {
 		if err := errors.Join(os.MkdirAll(directory, 0o700), os.WriteFile(filepath.Join(directory, marker), nil, 0o600), os.WriteFile(memory, []byte(text), 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		var coded *exitcode.Error
-		if err := put(); (err == nil) != ok || !ok && (!errors.Is(err, ErrNotMounted) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "mount "+directory)) {
+		if err := put(); (err == nil) != ok || !ok && (!errors.Is(err, ErrNotMounted) || !strings.Contains(exitcode.HintOf(err), "mount "+directory)) {
 			t.Errorf("remembered %s: %v", text, err)
 		}
 	}
@@ -223,9 +221,8 @@ func TestFolderRefuses(t *testing.T) {
 	for cause, hint := range map[error]string{
 		syscall.EROFS: "root can write to it", syscall.EACCES: "root can write to it", syscall.ENOSPC: "etcd.backup.keep", syscall.EDQUOT: "etcd.backup.keep", syscall.EIO: "ls -ld",
 	} {
-		var coded *exitcode.Error
 		err := d.explain(&fs.PathError{Op: "write", Path: directory, Err: cause})
-		if !errors.As(err, &coded) || !errors.Is(err, cause) || !strings.Contains(coded.Hint, hint) || !strings.Contains(err.Error(), directory) {
+		if !errors.Is(err, cause) || !strings.Contains(exitcode.HintOf(err), hint) || !strings.Contains(err.Error(), directory) {
 			t.Errorf("%v: %v; want a hint with %q", cause, err, hint)
 		}
 	}
@@ -237,20 +234,14 @@ func TestBadPlaces(t *testing.T) {
 			t.Errorf("%q: %v", url, err)
 		}
 	}
-	file := filepath.Join(t.TempDir(), "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := fileWith(t, "")
 	if err := place(t, file+"/below", "").Put(t.Context(), nameAt(1), strings.NewReader("x"), 1); err == nil || !strings.Contains(err.Error(), file) {
 		t.Errorf("below a file: %v", err)
 	}
 	for text, want := range map[string]string{
 		"": "aws_access_key_id", "[default]\naws_access_key_id = x\n": "needs both", "\xff\xfe[\x00": "UTF-8",
 	} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := NewTarget("s3://b", Options{S3: S3{Endpoint: "https://127.0.0.1:1", CredentialsFile: file}}); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := NewTarget("s3://b", Options{S3: S3{Endpoint: "https://127.0.0.1:1", CredentialsFile: fileWith(t, text)}}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("keys in %q: %v", text, err)
 		}
 	}

@@ -23,7 +23,7 @@ func withoutAWS(t *testing.T) {
 	}
 }
 
-func credentialsFile(t *testing.T, text string) string {
+func fileWith(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "keys")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -59,10 +59,10 @@ func TestCredentialsAsPeopleSaveThem(t *testing.T) {
 		"only that one":   strings.ReplaceAll(cleanKeys, "default", "work"),
 		"a process":       "[default]\ncredential_process = echo {\"AccessKeyId\":\"ID\",\"SecretAccessKey\":\"" + madeUpSecret + "\"}\n",
 	} {
-		hasKeys(t, name, credentialsFile(t, text), madeUpSecret)
+		hasKeys(t, name, fileWith(t, text), madeUpSecret)
 	}
 	const signs = `a#b;c%(d)s==\`
-	hasKeys(t, "signs", credentialsFile(t, strings.ReplaceAll(cleanKeys, madeUpSecret, signs)), signs)
+	hasKeys(t, "signs", fileWith(t, strings.ReplaceAll(cleanKeys, madeUpSecret, signs)), signs)
 }
 
 func TestBadCredentialsAreNotPrinted(t *testing.T) {
@@ -80,7 +80,7 @@ func TestBadCredentialsAreNotPrinted(t *testing.T) {
 		"\xff\xfe[\x00":                                   "UTF-16",
 		strings.ReplaceAll(cleanKeys, "default", "other"): "under [default]",
 	} {
-		file := credentialsFile(t, text)
+		file := fileWith(t, text)
 		t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
 		for _, configured := range []string{file, ""} {
 			if _, err := readAccess(configured); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "Up+Secret") {
@@ -101,7 +101,7 @@ func TestCredentialsFromTheEnvironment(t *testing.T) {
 	if _, err := readAccess(missing); err == nil || !strings.Contains(err.Error(), missing+" does not exist") {
 		t.Errorf("without any keys: %v", err)
 	}
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", credentialsFile(t, cleanKeys))
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", fileWith(t, cleanKeys))
 	t.Setenv("AWS_PROFILE", "work")
 	if _, err := readAccess(missing); err == nil || !strings.Contains(err.Error(), "under [work]") {
 		t.Errorf("without that profile: %v", err)
@@ -109,5 +109,5 @@ func TestCredentialsFromTheEnvironment(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "ID\r")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "exported\r")
 	hasKeys(t, "a new machine", missing, "exported")
-	hasKeys(t, "a master", credentialsFile(t, cleanKeys), madeUpSecret)
+	hasKeys(t, "a master", fileWith(t, cleanKeys), madeUpSecret)
 }

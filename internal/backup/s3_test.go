@@ -12,7 +12,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/http/httputil"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -112,8 +111,7 @@ func serveObjects(t *testing.T) (*objects, Target) {
 
 func openBucket(t *testing.T, url string, settings S3) Target {
 	t.Helper()
-	p := must.Get(NewTarget(url, Options{S3: settings}))(t)
-	return p
+	return must.Get(NewTarget(url, Options{S3: settings}))(t)
 }
 
 func startObjects(t *testing.T) (*objects, S3) {
@@ -121,12 +119,8 @@ func startObjects(t *testing.T) (*objects, S3) {
 	o := &objects{all: map[string][]byte{}}
 	server := httptest.NewTLSServer(o)
 	t.Cleanup(server.Close)
-	ca, keys := filepath.Join(t.TempDir(), "ca.crt"), filepath.Join(t.TempDir(), "credentials")
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
-	if err := errors.Join(os.WriteFile(ca, cert, 0o600), os.WriteFile(keys, []byte("[default]\naws_access_key_id = a\naws_secret_access_key = b\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	return o, S3{Endpoint: server.URL, Region: "r", CAFile: ca, CredentialsFile: keys, PathStyle: true}
+	return o, S3{Endpoint: server.URL, Region: "r", CAFile: fileWith(t, string(cert)), CredentialsFile: fileWith(t, cleanKeys), PathStyle: true}
 }
 
 func TestBucket(t *testing.T) {
@@ -148,8 +142,7 @@ func TestBucketRefuses(t *testing.T) {
 	} {
 		o.fail = func(w http.ResponseWriter, _ *http.Request) bool { refuse(w, c.status, code); return true }
 		err := p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1)
-		var coded *exitcode.Error
-		if !errors.As(err, &coded) || !strings.Contains(coded.Hint, c.hint) || c.is != nil && !errors.Is(err, c.is) {
+		if !strings.Contains(exitcode.HintOf(err), c.hint) || c.is != nil && !errors.Is(err, c.is) {
 			t.Errorf("%s: %v", code, err)
 		}
 	}
@@ -163,8 +156,7 @@ func TestAmazonIsNamed(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "b")
 	p := must.Get(NewTarget("s3://bucket/prod", Options{}))(t)
 	for _, code := range []string{"NoSuchBucket", "InvalidAccessKeyId", "AccessDenied"} {
-		var coded *exitcode.Error
-		if err := p.(*bucket).explain(minio.ErrorResponse{Code: code}); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "export AWS_ENDPOINT_URL_S3=") {
+		if err := p.(*bucket).explain(minio.ErrorResponse{Code: code}); !strings.Contains(exitcode.HintOf(err), "export AWS_ENDPOINT_URL_S3=") {
 			t.Errorf("%s: %v", code, err)
 		}
 	}
@@ -191,12 +183,11 @@ func TestBucketGoesAwayMeanwhile(t *testing.T) {
 	r := must.Get(p.Open(t.Context(), nameAt(1)))(t)
 	defer r.Close()
 	n, err := io.Copy(io.Discard, r)
-	var coded *exitcode.Error
-	if n == 0 || n >= int64(len(data)) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "the same command again") {
+	if n == 0 || n >= int64(len(data)) || !strings.Contains(exitcode.HintOf(err), "the same command again") {
 		t.Errorf("after %d of %d bytes: %v", n, len(data), err)
 	}
 	o.fail = func(http.ResponseWriter, *http.Request) bool { panic(http.ErrAbortHandler) }
-	if _, err := p.Open(t.Context(), nameAt(1)); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "curl -I") {
+	if _, err := p.Open(t.Context(), nameAt(1)); !strings.Contains(exitcode.HintOf(err), "curl -I") {
 		t.Errorf("without an answer: %v", err)
 	}
 }
@@ -250,7 +241,7 @@ func TestBucketBehindAProxy(t *testing.T) {
 		(&httputil.ReverseProxy{Rewrite: func(*httputil.ProxyRequest) {}}).ServeHTTP(w, r)
 	}))
 	defer proxy.Close()
-	keys := credentialsFile(t, cleanKeys+"proxy_user = me\nproxy_password = p@ss\n")
+	keys := fileWith(t, cleanKeys+"proxy_user = me\nproxy_password = p@ss\n")
 	p := openBucket(t, "s3://bucket/prod", S3{Endpoint: server.URL, Region: "r", CredentialsFile: keys, Proxy: proxy.URL})
 	if _, err := p.List(t.Context()); err != nil || passed.Load() == 0 {
 		t.Errorf("%d requests came through the proxy with its password: %v", passed.Load(), err)
@@ -264,7 +255,7 @@ func TestAmazonIsCalledByItsPlainName(t *testing.T) {
 		"https://s3.eu-west-1.amazonaws.com": "bucket.s3.eu-west-1.amazonaws.com",
 		"https://s3.dualstack.eu-west-1.amazonaws.com": "bucket.s3.dualstack.eu-west-1.amazonaws.com",
 	} {
-		p := openBucket(t, "s3://bucket/prod", S3{Endpoint: endpoint, Region: "eu-west-1", CredentialsFile: credentialsFile(t, cleanKeys)})
+		p := openBucket(t, "s3://bucket/prod", S3{Endpoint: endpoint, Region: "eu-west-1", CredentialsFile: fileWith(t, cleanKeys)})
 		if u, err := p.(*bucket).client.PresignedGetObject(t.Context(), "bucket", "x", time.Hour, nil); err != nil || u.Host != want {
 			t.Errorf("%s: %v, %v; want %s", endpoint, u, err, want)
 		}
@@ -295,8 +286,7 @@ func TestBucketStalls(t *testing.T) {
 		defer r.Close()
 		_, readErr := io.ReadAll(r)
 		for _, err := range []error{listErr, readErr} {
-			var coded *exitcode.Error
-			if !errors.Is(err, errStalled) || !errors.As(err, &coded) || !strings.Contains(coded.Hint, "curl -I") {
+			if !errors.Is(err, errStalled) || !strings.Contains(exitcode.HintOf(err), "curl -I") {
 				t.Errorf("a stalled response: %v", err)
 			}
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/test/must"
 )
 
 var noon = time.Date(2026, 12, 29, 12, 0, 0, 0, time.UTC)
@@ -39,10 +40,8 @@ type store struct {
 
 func newStore(t testing.TB) *store {
 	s := &store{t: t, dir: t.TempDir()}
-	var err, err2 error
-	s.target, err = backup.NewTarget("dir://"+s.dir, backup.Options{})
-	s.key, err2 = age.GenerateX25519Identity()
-	s.ok(errors.Join(err, err2))
+	s.target = must.Get(backup.NewTarget("dir://"+s.dir, backup.Options{}))(t)
+	s.key = must.Get(age.GenerateX25519Identity())(t)
 	return s
 }
 
@@ -84,9 +83,7 @@ func (s *store) add(first, last int64, changes ...func(*Revision)) string {
 }
 
 func (s *store) open() *Chain {
-	c, err := Open(s.t.Context(), s.target, backup.Manifest{Cluster: "prod", ID: id, Revision: 10, Made: noon}, s.files, []age.Identity{s.key})
-	s.ok(err)
-	return c
+	return must.Get(Open(s.t.Context(), s.target, backup.Manifest{Cluster: "prod", ID: id, Revision: 10, Made: noon}, s.files, []age.Identity{s.key}))(s.t)
 }
 
 // restore returns the last revision that was read, and fails if any was not the next one of the history "a".
@@ -111,8 +108,7 @@ func TestAListingStopsAfterItsEnd(t *testing.T) {
 	for first := int64(11); first < 90; first += 10 {
 		s.add(first, first+9)
 	}
-	c, err := OpenUntil(t.Context(), s.target, backup.Manifest{ID: id, Revision: 10}, nil, nil, 25)
-	s.ok(err)
+	c := must.Get(OpenUntil(t.Context(), s.target, backup.Manifest{ID: id, Revision: 10}, nil, nil, 25))(t)
 	if c.End() != 40 {
 		t.Errorf("it has listed up to revision %d", c.End())
 	}
@@ -135,8 +131,7 @@ func TestWrongPiecesAreNoticed(t *testing.T) {
 		"empty":                     {func(s *store) { s.ok(os.Truncate(s.add(21, 30), 0)) }, backup.ErrDamaged},
 		"a bit has flipped": {func(s *store) {
 			file := s.add(21, 30)
-			data, err := os.ReadFile(file)
-			s.ok(err)
+			data := must.Get(os.ReadFile(file))(t)
 			data[len(data)-30] ^= 1
 			s.ok(os.WriteFile(file, data, 0o600))
 		}, backup.ErrDamaged},
@@ -213,10 +208,8 @@ func TestFind(t *testing.T) {
 func TestKeysFollowTheData(t *testing.T) {
 	const file, key = "etc/kubernetes/encryption.yaml", layout.KeyRotations + "secrets/"
 	s, text := newStore(t), pem.EncodeToMemory(&pem.Block{Type: "HACTL GOSSIP KEY", Bytes: make([]byte, 32)})
-	gossip, err := pki.ParseGossipKey(text)
-	s.ok(err)
-	sealer, err := pki.NewSealer(gossip, "rotation of cluster prod", key)
-	s.ok(err)
+	gossip := must.Get(pki.ParseGossipKey(text))(t)
+	sealer := must.Get(pki.NewSealer(gossip, "rotation of cluster prod", key))(t)
 	disk := func(content string) map[string][]byte {
 		return map[string][]byte{"etc/kubernetes/pki/" + pki.GossipKeyFile: text, file: []byte(content)}
 	}
@@ -224,10 +217,8 @@ func TestKeysFollowTheData(t *testing.T) {
 	for first := int64(11); first < 60; first += 5 {
 		s.add(first, first+4, func(r *Revision) {
 			if content, is := map[int64]string{13: "old, new", 14: "new, old", 27: "new"}[r.Number]; is {
-				spec, err := json.Marshal(rotation.Spec{Stage: rotation.Issue, Files: rotation.Files{file: []byte(content)}})
-				s.ok(err)
-				sealed, err := sealer.Seal(spec)
-				s.ok(err)
+				spec := must.Get(json.Marshal(rotation.Spec{Stage: rotation.Issue, Files: rotation.Files{file: []byte(content)}}))(t)
+				sealed := must.Get(sealer.Seal(spec))(t)
 				r.Events = append(r.Events, &mvccpb.Event{Kv: &mvccpb.KeyValue{Key: []byte(key + "order"), Value: sealed, ModRevision: r.Number}})
 			}
 			if r.Number == 38 {
@@ -286,8 +277,7 @@ func TestPrune(t *testing.T) {
 		notes := filepath.Join(s.dir, "changes-"+id, "0 notes.txt")
 		s.ok(os.WriteFile(notes, nil, 0o600))
 		prune := func(dryRun bool) []Pruned {
-			gone, err := Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}, dryRun)
-			s.ok(err)
+			gone := must.Get(Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}, dryRun))(t)
 			return gone
 		}
 		announced, pieces := prune(true), map[string]int{}
@@ -298,8 +288,7 @@ func TestPrune(t *testing.T) {
 			pieces[p.ID] = p.Pieces
 		}
 		for of, want := range map[string]int64{id: c.own, earlier: c.gone, "ffffffff": 1} {
-			left, err := List(t.Context(), FolderOf(s.target, of), 0)
-			s.ok(err)
+			left := must.Get(List(t.Context(), FolderOf(s.target, of), 0))(t)
 			if pieces[of] != 5-len(left) {
 				t.Errorf("%s: of %s, %d pieces were announced, and %d of 5 are left", name, of, pieces[of], len(left))
 			}
@@ -320,8 +309,7 @@ func plainPiece(t testing.TB) ([]byte, Name) {
 	})
 	name, file, err := new(Sealer).Seal(d, []age.Recipient{s.key.Recipient()})
 	s.ok(err)
-	plain, err := unpack(file, []age.Identity{s.key})
-	s.ok(err)
+	plain := must.Get(unpack(file, []age.Identity{s.key}))(t)
 	return plain, name
 }
 

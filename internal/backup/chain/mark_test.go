@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/backup"
+	"github.com/hactl/hactl/test/must"
 )
 
 // withMarkers counts the delete markers that its listings pass.
@@ -58,8 +59,7 @@ func TestPruningPassesNoDeleteMarkers(t *testing.T) {
 	if _, err := removeBefore(t.Context(), locked, 75, false); err == nil {
 		t.Fatal("a failure is not reported")
 	}
-	_, err := removeBefore(t.Context(), f, 75, false)
-	s.ok(err)
+	must.Get(removeBefore(t.Context(), f, 75, false))(t)
 	if left, err := List(t.Context(), f, 0); err != nil || len(left) != 1 {
 		t.Errorf("after a failure and another attempt, these are left: %v, %v", left, err)
 	}

@@ -73,8 +73,7 @@ func TestEveryMasterKeepsTheNewestBackups(t *testing.T) {
 	save := func(n int) {
 		t.Helper()
 		for range n {
-			r := must.Get(m1.job.Save(t.Context()))(t)
-			made = append(made, r.Name)
+			made = append(made, must.Get(m1.job.Save(t.Context()))(t).Name)
 		}
 	}
 	copies := func(m *bench, fails bool, want []string, peers ...Peer) {

@@ -75,6 +75,13 @@ func (b *bench) open(t *testing.T) *backup.Reader {
 	return r
 }
 
+func (b *bench) update(t *testing.T, change func(*ledger.State)) {
+	t.Helper()
+	if err := b.cfg.Ledger.Update(t.Context(), change); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // refusing is a Judge that counts keys, and accepts nothing.
 type refusing struct{ seen int64 }
 
@@ -166,9 +173,7 @@ func TestOneAtATimeAndFailuresAreKept(t *testing.T) {
 func TestAShareThatWasNeverMounted(t *testing.T) {
 	b := newBench(t)
 	url := b.cfg.Cluster.Etcd.Backup.To[0]
-	if err := b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Note(ledger.Destination{URL: url, Newest: "x", Master: "m2"}) }); err != nil {
-		t.Fatal(err)
-	}
+	b.update(t, func(s *ledger.State) { s.Note(ledger.Destination{URL: url, Newest: "x", Master: "m2"}) })
 	if _, err := b.job.Save(t.Context()); !errors.Is(err, backup.ErrNotMounted) {
 		t.Errorf("a folder on the disk was filled: %v", err)
 	}
@@ -192,14 +197,8 @@ func TestAShareThatWasNeverMounted(t *testing.T) {
 // The master that exports the directory has the others' backups on its own disk.
 func TestTheServerOfAShare(t *testing.T) {
 	b := newBench(t)
-	r, err := b.job.Save(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	err = b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Destinations[0].Master, s.Destinations[0].OwnDisk = "m2", false })
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(b.job.Save(t.Context()))(t)
+	b.update(t, func(s *ledger.State) { s.Destinations[0].Master, s.Destinations[0].OwnDisk = "m2", false })
 	if _, err := b.job.Save(t.Context()); err != nil {
 		t.Errorf("%s is there, and yet: %v", r.Name, err)
 	}
@@ -211,12 +210,8 @@ func TestABackupThatIsRestoredStays(t *testing.T) {
 	b.cfg.Cluster.Etcd.Backup.Keep = 1
 	save := func(restoring string) Result {
 		t.Helper()
-		err := b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.Restoring = restoring })
-		r, saveErr := b.job.Save(t.Context())
-		if err := errors.Join(err, saveErr); err != nil {
-			t.Fatal(err)
-		}
-		return r
+		b.update(t, func(s *ledger.State) { s.Restoring = restoring })
+		return must.Get(b.job.Save(t.Context()))(t)
 	}
 	old := save("")
 	next := save(old.Name)
@@ -272,25 +267,19 @@ func TestRestoredClusterHasNoBackupsYet(t *testing.T) {
 			t.Errorf("%s, a member remembers %+v, %v", what, r, err)
 		}
 	}
-	update := func(change func(*ledger.State)) {
-		t.Helper()
-		if err := b.cfg.Ledger.Update(t.Context(), change); err != nil {
-			t.Fatal(err)
-		}
-	}
 	made := func(s *ledger.State) {
 		s.Destinations, s.TestRestore = []ledger.Destination{{URL: "dir:///b", Newest: "x", Made: taken}}, &ledger.TestRestore{At: taken}
 	}
 	generation("a", "restored")
-	update(func(s *ledger.State) { made(s); s.KeyTaken, s.Proven = taken, "proven" })
+	b.update(t, func(s *ledger.State) { made(s); s.KeyTaken, s.Proven = taken, "proven" })
 	expect("made since the last restore", 1)
 	generation("b", "recovered")
 	expect("recovered", 1)
 	generation("c", "restored")
 	expect("restored", 0)
-	update(func(s *ledger.State) { s.Began = taken })
+	b.update(t, func(s *ledger.State) { s.Began = taken })
 	expect("restored, and something was written", 0)
-	update(made)
+	b.update(t, made)
 	expect("made since", 1)
 }
 
@@ -322,17 +311,8 @@ func TestOneRecoveryKey(t *testing.T) {
 	if err != nil || len(value.Kvs) != 1 || strings.Contains(string(value.Kvs[0].Value), "AGE-SECRET-KEY") {
 		t.Errorf("in etcd it can be read: %v, %v", value, err)
 	}
-	taken := func() bool {
-		t.Helper()
-		s, err := b.cfg.Ledger.State(t.Context())
-		if err != nil {
-			t.Error(err)
-		}
-		return !s.KeyTaken.IsZero()
-	}
-	if err := b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.KeyTaken = time.Now() }); err != nil {
-		t.Fatal(err)
-	}
+	taken := func() bool { return !must.Get(b.cfg.Ledger.State(t.Context()))(t).KeyTaken.IsZero() }
+	b.update(t, func(s *ledger.State) { s.KeyTaken = time.Now() })
 	if _, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, other); err != nil || !taken() {
 		t.Errorf("the key that was taken is the same, and forgotten: %v", err)
 	}
@@ -359,15 +339,11 @@ func TestOneRecoveryKey(t *testing.T) {
 func TestTheOldRecoveryKeyOpensOnlyOldBackups(t *testing.T) {
 	b := newBench(t)
 	var before, after bytes.Buffer
-	_, err := b.job.Write(t.Context(), &before)
-	old, err2 := ReadRecoveryKey(b.cfg.Layout)
-	next, err3 := backup.NewRecoveryKey("prod")
-	next = backup.WithFormerKeys(next, old)
+	must.Get(b.job.Write(t.Context(), &before))(t)
+	old := must.Get(ReadRecoveryKey(b.cfg.Layout))(t)
+	next := backup.WithFormerKeys(must.Get(backup.NewRecoveryKey("prod"))(t), old)
 	b.cfg.Files = func() (map[string][]byte, error) { return nil, WriteRecoveryKey(b.cfg.Layout, next) }
-	_, err4 := New(b.cfg).Write(t.Context(), &after)
-	if err := errors.Join(err, err2, err3, err4); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(New(b.cfg).Write(t.Context(), &after))(t)
 	opens := func(key []byte, archive bytes.Buffer) bool {
 		ids := must.Get(backup.ParseIdentities(bytes.ReplaceAll(key, []byte("\n"), []byte("\r\n"))))(t)
 		r, err := backup.NewReader(&archive, ids...)
@@ -382,7 +358,7 @@ func TestTheOldRecoveryKeyOpensOnlyOldBackups(t *testing.T) {
 	if key, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, b.cfg.Layout); err != nil || !bytes.Equal(key, next) {
 		t.Errorf("the old key in etcd has replaced the new one: %v", err)
 	}
-	err = errors.Join(b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.KeyTaken = time.Now() }), b.cfg.Ledger.ReplaceRecoveryKey(t.Context(), next))
+	err := errors.Join(b.cfg.Ledger.Update(t.Context(), func(s *ledger.State) { s.KeyTaken = time.Now() }), b.cfg.Ledger.ReplaceRecoveryKey(t.Context(), next))
 	key, err2 := KeepRecoveryKey(t.Context(), b.cfg.Ledger, layout.Layout{Root: t.TempDir()})
 	state, err3 := b.cfg.Ledger.State(t.Context())
 	if err := errors.Join(err, err2, err3); err != nil || !bytes.Equal(key, next) || !state.KeyTaken.IsZero() {

@@ -3,9 +3,10 @@ package job
 import (
 	"fmt"
 	"os"
-	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 const mib = 1 << 20
@@ -58,10 +59,7 @@ func TestAvailableMemory(t *testing.T) {
 		proc, groups := t.TempDir(), t.TempDir()
 		write := func(path, text string) {
 			t.Helper()
-			if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(path, []byte(text+"\n"), 0o644); err != nil {
+			if err := atomicfile.MkdirWrite(path, []byte(text+"\n"), 0o644, 0o755); err != nil {
 				t.Fatal(err)
 			}
 		}

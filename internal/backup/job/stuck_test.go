@@ -64,37 +64,32 @@ func (s *share) List(ctx context.Context) ([]backup.Entry, error) { return nil, 
 // slow one has not.
 func TestPlacesThatHang(t *testing.T) {
 	data := bytes.NewReader(make([]byte, 1000))
+	var release chan struct{} // made in each bubble
 	for name, c := range map[string]struct {
-		put  func(release chan struct{}) func(context.Context, io.ReaderAt) error
+		put  func(ctx context.Context, r io.ReaderAt) error
 		want string
 		took time.Duration
 	}{
-		"slow": {func(chan struct{}) func(context.Context, io.ReaderAt) error {
-			return func(_ context.Context, r io.ReaderAt) error {
-				for at := range int64(100) {
-					time.Sleep(stalled * 9 / 10)
-					if _, err := r.ReadAt(make([]byte, 1), at); err != nil {
-						return err
-					}
+		"slow": {func(_ context.Context, r io.ReaderAt) error {
+			for at := range int64(100) {
+				time.Sleep(stalled * 9 / 10)
+				if _, err := r.ReadAt(make([]byte, 1), at); err != nil {
+					return err
 				}
-				return nil
 			}
+			return nil
 		}, "", 90 * stalled},
-		"stuck": {func(chan struct{}) func(context.Context, io.ReaderAt) error {
-			return func(ctx context.Context, _ io.ReaderAt) error {
-				<-ctx.Done()
-				return context.Cause(ctx)
-			}
+		"stuck": {func(ctx context.Context, _ io.ReaderAt) error {
+			<-ctx.Done()
+			return context.Cause(ctx)
 		}, "no byte", stalled},
-		"stuck for ever": {func(release chan struct{}) func(context.Context, io.ReaderAt) error {
-			return func(context.Context, io.ReaderAt) error { <-release; return nil }
-		}, "no byte", stalled * 5 / 4},
+		"stuck for ever": {func(context.Context, io.ReaderAt) error { <-release; return nil }, "no byte", stalled * 5 / 4},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			release := make(chan struct{})
+			release = make(chan struct{})
 			defer close(release)
 			began := time.Now()
-			err := Put(t.Context(), &share{put: c.put(release)}, "x", data, 1000)
+			err := Put(t.Context(), &share{put: c.put}, "x", data, 1000)
 			if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) || time.Since(began) != c.took {
 				t.Errorf("%s: %v after %v, want %q after %v", name, err, time.Since(began), c.want, c.took)
 			}

@@ -22,13 +22,13 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // behind returns a site with one member, whose chain lacks so many changes of 2 KB, and the last one's revision.
 func behind(t testing.TB, changes int, o etcdtest.Options) (s *site, last int64) {
 	s = newSite(t, 1, o)
-	w := s.start(s.etcd.Members[0])
-	s.await("a writer", current)
+	w := s.lead()
 	s.stored(s.put("/registry/before", ""))
 	w.stop()
 	noise, value := rand.NewChaCha8([32]byte{}), make([]byte, 2000)
@@ -139,8 +139,7 @@ func BenchmarkCatchUp(b *testing.B) {
 				for time.Since(began) < d {
 					<-ticks
 					asked := time.Now()
-					_, err := s.client.Put(b.Context(), "/registry/probe", "v")
-					s.ok(err)
+					must.Get(s.client.Put(b.Context(), "/registry/probe", "v"))(b)
 					took, sum = append(took, time.Since(asked)), sum+time.Since(asked)
 				}
 				slices.Sort(took)

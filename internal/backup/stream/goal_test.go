@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The goal is counted in ticks here, so that the machine's speed does not matter: the first tick after a write
@@ -32,8 +33,7 @@ func TestAWriteLeavesWithinTheGoal(t *testing.T) {
 	s.ok(byHand.add(t.Context(), chain.Revision{Number: revision, Events: []*mvccpb.Event{{Kv: write}}}))
 
 	s.etcd.Members[0].Stop()
-	_, err := byHand.tick(t.Context())
-	s.ok(err)
+	must.Get(byHand.tick(t.Context()))(t)
 	if byHand.uploaded == nil {
 		t.Fatal("the tick has begun no upload")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/chain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // BenchmarkReplay applies one hour and ten hours of changes at 200 a second, in a piece for each second. Each
@@ -23,8 +24,7 @@ func BenchmarkReplay(b *testing.B) {
 	for _, changes := range []int{720_000, 7_200_000} {
 		b.Run(fmt.Sprint(changes), func(b *testing.B) {
 			s := newSite(b, 1, etcdtest.Options{})
-			_, err := s.job.Save(b.Context())
-			s.ok(err)
+			must.Get(s.job.Save(b.Context()))(b)
 			s.etcd.Members[0].Stop()
 			base := s.full()[0]
 			s.invent(base.ID, base.Revision, changes)
@@ -45,10 +45,8 @@ func BenchmarkReplay(b *testing.B) {
 						return apply(r.Events, r.Leases)
 					})
 				}
-				_, err := etcdrestore.Advance(file, replay)
-				s.ok(err)
-				fi, err := os.Stat(file)
-				s.ok(err)
+				must.Get(etcdrestore.Advance(file, replay))(b)
+				fi := must.Get(os.Stat(file))(b)
 				b.ReportMetric(float64(fi.Size()>>20), "MiB-database")
 			}
 			b.ReportMetric(b.Elapsed().Seconds()/float64(b.N), "s")

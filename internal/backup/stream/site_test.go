@@ -34,6 +34,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -70,15 +71,11 @@ func newSite(t testing.TB, members int, o etcdtest.Options) *site {
 		Cluster: c, Layout: l, Master: "m1", Ledger: s.ledger, Admin: etcdadmin.New(etcdadmin.Config{Endpoints: s.etcd.Endpoints()}),
 		Files: func() (map[string][]byte, error) { return s.keys.Files, nil },
 	})
-	targets, errs := job.Destinations(c, l)
-	s.ok(errs[0])
-	s.target = targets[0]
+	s.target = must.Get(job.Destination(c, l, url))(t)
 	var key []byte
 	s.eventually("the recovery key", func(ctx context.Context) (err error) { key, err = job.KeepRecoveryKey(ctx, s.ledger, l); return err })
-	var err, err2 error
-	s.keys.Identities, err = backup.ParseIdentities(key)
-	s.keys.Recipients, err2 = backup.Recipients(key, nil)
-	s.ok(errors.Join(err, err2))
+	s.keys.Identities = must.Get(backup.ParseIdentities(key))(t)
+	s.keys.Recipients = must.Get(backup.Recipients(key, nil))(t)
 	return s
 }
 
@@ -99,9 +96,7 @@ func (s *site) eventually(what string, f func(context.Context) error) {
 }
 
 func (s *site) ledgerOn(client *clientv3.Client) *ledger.Ledger {
-	book, err := ledger.New(client, make([]byte, 32), "prod")
-	s.ok(err)
-	return book
+	return must.Get(ledger.New(client, make([]byte, 32), "prod"))(s.t)
 }
 
 // shared is the site's destination as one master sees it. It is no directory on that master's own disk.
@@ -171,6 +166,14 @@ func (s *site) start(m *etcdtest.Member, changes ...func(*Config)) *running {
 	done.Go(func() { New(cfg).Run(ctx) })
 	r.stop = func() { cancel(); done.Wait() }
 	s.t.Cleanup(r.stop)
+	return r
+}
+
+// lead starts a writer on the first member, and waits until it is current.
+func (s *site) lead(changes ...func(*Config)) *running {
+	s.t.Helper()
+	r := s.start(s.etcd.Members[0], changes...)
+	s.await("a writer", current)
 	return r
 }
 
@@ -248,28 +251,23 @@ func (want state) differs(got []*mvccpb.KeyValue) error {
 
 // full returns the full backups, the oldest first.
 func (s *site) full() []backup.Entry {
-	all, err := s.target.List(s.t.Context())
-	s.ok(err)
+	all := must.Get(s.target.List(s.t.Context()))(s.t)
 	slices.Reverse(all)
 	return all
 }
 
 // open returns base's database as a new file, and its chain in a destination.
 func (s *site) open(base backup.Entry, in backup.Target) (string, *chain.Chain) {
-	f, err := s.target.Open(s.t.Context(), base.Name)
-	s.ok(err)
+	f := must.Get(s.target.Open(s.t.Context(), base.Name))(s.t)
 	defer f.Close()
-	r, err := backup.NewReader(f, s.keys.Identities...)
-	s.ok(err)
+	r := must.Get(backup.NewReader(f, s.keys.Identities...))(s.t)
 	defer r.Close()
 	var snapshot bytes.Buffer
 	s.ok(r.Snapshot(&snapshot))
-	database, err := io.ReadAll(etcdrestore.StripHash(&snapshot))
-	s.ok(err)
+	database := must.Get(io.ReadAll(etcdrestore.StripHash(&snapshot)))(s.t)
 	file := filepath.Join(s.t.TempDir(), "db")
 	s.ok(os.WriteFile(file, database, 0o600))
-	c, err := chain.Open(s.t.Context(), in, r.Manifest, r.Files, []age.Identity{s.keys.Identities[0]})
-	s.ok(err)
+	c := must.Get(chain.Open(s.t.Context(), in, r.Manifest, r.Files, []age.Identity{s.keys.Identities[0]}))(s.t)
 	return file, c
 }
 
@@ -277,8 +275,7 @@ func (s *site) open(base backup.Entry, in backup.Target) (string, *chain.Chain) 
 func (s *site) restores(base backup.Entry, in backup.Target, want state) string {
 	s.t.Helper()
 	file, c := s.open(base, in)
-	count, err := etcdrestore.Advance(file, *c.Changes(s.t.Context(), want.revision))
-	s.ok(err)
+	count := must.Get(etcdrestore.Advance(file, *c.Changes(s.t.Context(), want.revision)))(s.t)
 	var got []*mvccpb.KeyValue
 	s.ok(etcddata.ViewDatabase(file, func(tx *bolt.Tx) error {
 		return tx.Bucket(schema.Key.Name()).ForEach(func(row, value []byte) error {

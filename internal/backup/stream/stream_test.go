@@ -38,6 +38,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // load writes all kinds of revisions until stop is called. Its errors are part of the faults.
@@ -183,8 +184,7 @@ func TestSlowTicksLeaveTimeForChanges(t *testing.T) {
 	const writes = 200
 	s := newSite(t, 1, etcdtest.Options{})
 	slow := &slowKV{delay: 250 * time.Millisecond}
-	s.start(s.etcd.Members[0], func(c *Config) { slow.KV, c.Etcd.KV, c.Tick = c.Etcd.KV, slow, 200*time.Millisecond })
-	s.await("a writer", current)
+	s.lead(func(c *Config) { slow.KV, c.Etcd.KV, c.Tick = c.Etcd.KV, slow, 200*time.Millisecond })
 	s.stored(s.put("/registry/k", ""))
 	var last int64
 	func() {
@@ -208,21 +208,16 @@ func TestReplayIsNoClient(t *testing.T) {
 	s.put("/registry/deleted before", "")
 	s.put("/registry/kept", "1")
 	s.put("/registry/kept", "2")
-	_, err := s.client.Delete(t.Context(), "/registry/deleted before")
-	s.ok(err)
-	s.start(s.etcd.Members[0])
-	s.await("a writer", current)
-	long, err := s.client.Grant(t.Context(), 3600)
-	s.ok(err)
+	must.Get(s.client.Delete(t.Context(), "/registry/deleted before"))(t)
+	s.lead()
+	long := must.Get(s.client.Grant(t.Context(), 3600))(t)
 	s.put("/registry/events/a", "", clientv3.WithLease(long.ID))
-	short, err := s.client.Grant(t.Context(), 3600)
-	s.ok(err)
+	short := must.Get(s.client.Grant(t.Context(), 3600))(t)
 	for i := range 3 { // their removal is one revision, larger than a request may be
 		s.put(fmt.Sprint("/registry/leased/", i, strings.Repeat("k", 800<<10)), "", clientv3.WithLease(short.ID))
 	}
 	alive := s.state()
-	_, err = s.client.Revoke(t.Context(), short.ID)
-	s.ok(err)
+	must.Get(s.client.Revoke(t.Context(), short.ID))(t)
 	revoked := s.state()
 	for range 40 {
 		s.put("/registry/large", strings.Repeat(cryptorand.Text(), 1<<20/26))
@@ -234,8 +229,7 @@ func TestReplayIsNoClient(t *testing.T) {
 	s.restores(base, s.target, revoked)
 
 	file, c := s.open(base, s.target)
-	database, err := os.Open(file)
-	s.ok(err)
+	database := must.Get(os.Open(file))(t)
 	defer database.Close()
 	dir := t.TempDir()
 	member := etcdconf.Config{Name: "m1", Cluster: "prod", StateDir: dir, DataDir: filepath.Join(dir, "data"), PeerURL: "http://127.0.0.1:0", Quota: 20 << 20}
@@ -256,8 +250,7 @@ func TestReplayIsNoClient(t *testing.T) {
 		}
 		return nil
 	})
-	restored, err := etcdrestore.Restore(member, etcdrestore.Source{Database: database, Changes: c.Changes(t.Context(), last.revision), Cause: etcddata.Restoring})
-	s.ok(err)
+	restored := must.Get(etcdrestore.Restore(member, etcdrestore.Source{Database: database, Changes: c.Changes(t.Context(), last.revision), Cause: etcddata.Restoring}))(t)
 	s.ok(etcddata.ViewDatabase(filepath.Join(member.DataDir, "member/snap/db"), func(tx *bolt.Tx) error {
 		var lease leasepb.Lease
 		err := proto.Unmarshal(etcddata.Value(tx, schema.Lease, binary.BigEndian.AppendUint64(nil, uint64(long.ID))), &lease)
@@ -266,11 +259,9 @@ func TestReplayIsNoClient(t *testing.T) {
 		}
 		return err
 	}))
-	m, err := etcdrestore.StartTestMember(t.Context(), member.DataDir)
-	s.ok(err)
+	m := must.Get(etcdrestore.StartTestMember(t.Context(), member.DataDir))(t)
 	defer m.Close()
-	got, err := m.Get(t.Context(), "\x00", clientv3.WithFromKey())
-	s.ok(err)
+	got := must.Get(m.Get(t.Context(), "\x00", clientv3.WithFromKey()))(t)
 	s.ok(last.differs(slices.DeleteFunc(got.Kvs, func(kv *mvccpb.KeyValue) bool { return strings.HasPrefix(string(kv.Key), layout.KeyGenerations) })))
 	if restored.Revision != last.revision || got.Header.Revision < last.revision+etcdrestore.RevisionBump {
 		t.Errorf("it restored revision %d, and continues with %d", restored.Revision, got.Header.Revision)
@@ -285,8 +276,7 @@ func TestAdvance(t *testing.T) {
 	early := s.state()
 	s.put("/registry/k", "late")
 	s.put("/registry/other", "")
-	_, err := s.job.Save(t.Context())
-	s.ok(err)
+	must.Get(s.job.Save(t.Context()))(t)
 	base := s.full()[0]
 	advance := func(after int64, events ...*mvccpb.Event) (int64, error) {
 		file, _ := s.open(base, s.target)
@@ -317,8 +307,7 @@ func TestAdvance(t *testing.T) {
 func TestALongOutage(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, etcdtest.Options{})
-	s.start(s.etcd.Members[0], func(c *Config) { c.Buffer = 256 << 10 })
-	s.await("a writer", current)
+	s.lead(func(c *Config) { c.Buffer = 256 << 10 })
 	outage := func(writes int) state {
 		s.stored(s.put("/registry/before", ""))
 		s.down.Store(true)
@@ -329,8 +318,7 @@ func TestALongOutage(t *testing.T) {
 		}
 		during := s.state()
 		s.await("the failure", func(r ledger.Stream) bool { return r.Failed != nil && !r.Current && r.Writer == "" })
-		_, err := s.client.Compact(t.Context(), s.put("/registry/after", ""), clientv3.WithCompactPhysical())
-		s.ok(err)
+		must.Get(s.client.Compact(t.Context(), s.put("/registry/after", ""), clientv3.WithCompactPhysical()))(t)
 		s.down.Store(false)
 		return during
 	}
@@ -358,11 +346,9 @@ func TestAnotherHistoryGetsAnotherID(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, etcdtest.Options{})
 	for _, ahead := range []int64{0, 1_000_000} {
-		w := s.start(s.etcd.Members[0])
-		s.await("a writer", current)
+		w := s.lead()
 		w.stop()
-		old, err := s.ledger.ID(t.Context())
-		s.ok(err)
+		old := must.Get(s.ledger.ID(t.Context()))(t)
 		number := s.put("/registry/k", "ours") + ahead
 		d := &chain.Draft{Header: chain.Header{ID: old}}
 		s.ok(d.Add(chain.Revision{Number: number, Time: time.Now(), Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("theirs"), ModRevision: number}}}}))
@@ -383,12 +369,10 @@ func TestAnotherHistoryGetsAnotherID(t *testing.T) {
 func TestEachMasterFillsItsOwnDirectory(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, 1, etcdtest.Options{})
-	_, err := s.job.Save(t.Context())
-	s.ok(err)
+	must.Get(s.job.Save(t.Context()))(t)
 	var own []backup.Target
 	for _, master := range []string{"m1", "m2"} {
-		dir, err := backup.NewTarget("dir://"+filepath.Join(t.TempDir(), "new"), backup.Options{})
-		s.ok(err)
+		dir := must.Get(backup.NewTarget("dir://"+filepath.Join(t.TempDir(), "new"), backup.Options{}))(t)
 		own = append(own, dir)
 		s.start(s.etcd.Members[0], func(c *Config) {
 			c.Master, c.Open = master, func() (backup.Target, error) { return dir, nil }
@@ -400,8 +384,7 @@ func TestEachMasterFillsItsOwnDirectory(t *testing.T) {
 	s.put("/registry/k", "")
 	for i, dir := range own {
 		s.await("the revision", func(r ledger.Stream) bool { return r.Master == fmt.Sprint("m", i+1) && r.Revision >= want.revision })
-		all, err := dir.List(t.Context())
-		s.ok(err)
+		all := must.Get(dir.List(t.Context()))(t)
 		s.target = dir
 		s.restores(all[0], dir, want)
 	}
@@ -411,11 +394,8 @@ func nodeValue(t *testing.T, heartbeat int64, ready corev1.ConditionStatus) []by
 	at := metav1.Unix(heartbeat, 0)
 	node := corev1.Node{Status: corev1.NodeStatus{Conditions: []corev1.NodeCondition{{Type: corev1.NodeReady, Status: ready, LastHeartbeatTime: at}}}}
 	node.ManagedFields = []metav1.ManagedFieldsEntry{{Time: &at}}
-	raw, err := node.Marshal()
-	value, err2 := (&runtime.Unknown{Raw: raw}).Marshal()
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
+	raw := must.Get(node.Marshal())(t)
+	value := must.Get((&runtime.Unknown{Raw: raw}).Marshal())(t)
 	return append([]byte("k8s\x00"), value...)
 }
 
@@ -447,8 +427,7 @@ func TestHeartbeatsWait(t *testing.T) {
 	s := newSite(t, 1, etcdtest.Options{})
 	const lease = "/registry/leases/kube-node-lease/w1"
 	s.put(lease, "")
-	w := s.start(s.etcd.Members[0], func(c *Config) { c.Linger = time.Hour })
-	s.await("a writer", current)
+	w := s.lead(func(c *Config) { c.Linger = time.Hour })
 	s.stored(s.put("/registry/k", ""))
 	first := s.put(lease, "")
 	for range 2 {
@@ -460,8 +439,7 @@ func TestHeartbeatsWait(t *testing.T) {
 		}
 	}
 	w.stop()
-	s.start(s.etcd.Members[0], func(c *Config) { c.Linger = time.Millisecond })
-	s.await("a writer", current)
+	s.lead(func(c *Config) { c.Linger = time.Millisecond })
 	s.stored(s.put("/registry/k", ""))
 	s.stored(s.put(lease, ""))
 }
@@ -491,17 +469,14 @@ func TestANewGossipKeyIsInTheChainInTime(t *testing.T) {
 	const file = "etc/kubernetes/pki/hactl/gossip.key"
 	old, next := bytes.Repeat([]byte{1}, 32), bytes.Repeat([]byte{2}, 32)
 	s.keys.Files = map[string][]byte{file: pki.GossipKeyOf(old)}
-	writer := s.start(s.etcd.Members[0])
-	s.await("a writer", current)
+	writer := s.lead()
 	s.stored(s.put("/registry/a", "1"))
 	writer.stop()
 	s.keys.Files = map[string][]byte{file: pki.Keyring{Active: [][]byte{next}, Retired: [][]byte{old}}.Marshal()}
 	for i, what := range []string{rotation.Gossip, "etcd"} {
 		key := layout.KeyRotations + what + "/"
-		sealer, err := pki.NewSealer([][]byte{old, next}[i], "rotation of cluster prod", key)
-		s.ok(err)
-		value, err := sealer.Seal([]byte(`{"stage":"issue"}`))
-		s.ok(err)
+		sealer := must.Get(pki.NewSealer([][]byte{old, next}[i], "rotation of cluster prod", key))(t)
+		value := must.Get(sealer.Seal([]byte(`{"stage":"issue"}`)))(t)
 		s.put(key+"order", string(value))
 	}
 	s.start(s.etcd.Members[0])

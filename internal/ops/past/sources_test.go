@@ -43,14 +43,10 @@ func newShelf(t testing.TB) shelf {
 func (s shelf) save(cluster, id, database string, revision int64) string {
 	m := backup.Manifest{Cluster: cluster, ID: id, Made: minute(revision), Revision: revision}
 	path := filepath.Join(s.dir, m.Name())
-	to, err := backup.Recipients(s.key, nil)
-	in, ierr := os.Open(database)
-	out, oerr := os.Create(path)
-	fi, serr := in.Stat()
-	if err := errors.Join(err, ierr, oerr, serr); err != nil {
-		s.t.Fatal(err)
-	}
-	_, err = backup.Write(out, to, backup.Content{Manifest: m, Files: filesWith("a"), Snapshot: func(begin func(int64) (io.Writer, error)) (string, error) {
+	to := must.Get(backup.Recipients(s.key, nil))(s.t)
+	in, out := must.Get(os.Open(database))(s.t), must.Get(os.Create(path))(s.t)
+	fi := must.Get(in.Stat())(s.t)
+	_, err := backup.Write(out, to, backup.Content{Manifest: m, Files: filesWith("a"), Snapshot: func(begin func(int64) (io.Writer, error)) (string, error) {
 		w, err := begin(fi.Size())
 		hash := sha256.New()
 		if err == nil {
@@ -119,11 +115,8 @@ func BenchmarkLargeBackup(b *testing.B) {
 		}
 		a.Close()
 	}
-	self, err := procfs.Self()
-	status, serr := self.NewStatus()
-	if err := errors.Join(err, serr); err != nil {
-		b.Fatal(err)
-	}
+	self := must.Get(procfs.Self())(b)
+	status := must.Get(self.NewStatus())(b)
 	b.ReportMetric(float64(fi.Size()>>20), "database-MiB")
 	b.ReportMetric(float64(status.VmHWM>>20), "peak-MiB")
 }
