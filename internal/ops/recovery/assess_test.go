@@ -146,28 +146,14 @@ func (c assessment) differs(mistake func(*assessment)) string {
 	mistake(&c)
 	lost := strings.FieldsFunc(c.lost, func(r rune) bool { return r == ',' })
 	f, err := Assess(c.masters, lost, layout.Commands{})
-	if c.err == "" {
-		if err != nil || f.Newest != c.newest {
-			return fmt.Sprintf("got %s, %s; want %s", f.Newest, errText(err), c.newest)
-		}
-		return ""
-	}
-	var coded *exitcode.Error
-	if !errors.As(err, &coded) || !strings.Contains(err.Error(), c.err) || !strings.Contains(coded.Hint, c.try) {
-		return fmt.Sprintf("got %s; want %q, and to try %q", errText(err), c.err, c.try)
+	hint := exitcode.HintOf(err)
+	switch {
+	case c.err == "" && (err != nil || f.Newest != c.newest):
+		return fmt.Sprintf("got %s, %v (%s); want %s", f.Newest, err, hint, c.newest)
+	case c.err != "" && (err == nil || !strings.Contains(err.Error(), c.err) || !strings.Contains(hint, c.try)):
+		return fmt.Sprintf("got %v (%s); want %q, and to try %q", err, hint, c.err, c.try)
 	}
 	return ""
-}
-
-func errText(err error) string {
-	var coded *exitcode.Error
-	if errors.As(err, &coded) {
-		return coded.Error() + " (" + coded.Hint + ")"
-	}
-	if err != nil {
-		return err.Error()
-	}
-	return "no error"
 }
 
 // A leader that has just lost the others still leads for a moment, and is asked again.

@@ -255,9 +255,7 @@ func TestBumpWithoutAMaster(t *testing.T) {
 	t.Parallel()
 	hosts, c := startHosts(t, 3)
 	seen := put(t, client(t, c, hosts...), "written")
-	for _, h := range hosts {
-		h.end(syscall.SIGKILL)
-	}
+	kill(hosts)
 	if err := Bump(patient(t), withAgents(t, c, hosts[:2])[0]); err != nil {
 		t.Fatal(err)
 	}

@@ -11,8 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
@@ -38,8 +36,8 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 	etcdtest.Rot(t, cl, bad.l.EtcdData(), "k", "good value", "evil value")
 	store(t, c, good)
 	cfg := Config{
-		Cluster: c, Layout: bad.l, Self: bad.name, Locals: map[string]layout.Layout{bad.name: bad.l, good.name: good.l}, Manager: bad,
-		Lost: []string{"m3", "m4", "m5"}, Say: func(format string, args ...any) { t.Logf(format, args...) },
+		Cluster: c, Layout: bad.l, Self: bad.name, Locals: localsOf(hosts[:2]), Manager: bad,
+		Lost: []string{"m3", "m4", "m5"}, Say: t.Logf,
 	}
 	find := func(cfg Config, newest, refusal string) {
 		t.Helper()
@@ -51,22 +49,15 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 			return errors.Join(errors.New("the newest is "+f.Newest), err)
 		})
 	}
-	endOthers := func() {
-		for _, h := range hosts[2:] {
-			h.end(syscall.SIGKILL)
-		}
-	}
 
 	t.Log("nobody has noticed the damage")
-	endOthers()
+	kill(hosts[2:])
 	find(cfg, "", "no majority can tell")
 
 	t.Log("an alarm names it")
-	if err := hosts[2].Start(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
+	hosts[2].start()
 	etcdtest.Raise(t, cl, etcdserverpb.AlarmType_CORRUPT, id)
-	endOthers()
+	kill(hosts[2:])
 	find(cfg, good.name, "")
 
 	t.Log("it is the only one left, and does not run")
@@ -75,7 +66,7 @@ func TestTheSourceIsNotTheDamagedMember(t *testing.T) {
 	if _, err := Run(t.Context(), cfg); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "damaged") {
 		t.Fatalf("got %v, want a refusal", err)
 	}
-	if h := etcddata.ReadDataStatus(bad.l.State(), bad.l.EtcdData()); !h.Differs {
+	if h := bad.data(); !h.Differs {
 		t.Errorf("it is not remembered: %+v", h)
 	}
 	find(cfg, "", "the data of m1 is damaged")

@@ -13,7 +13,6 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/drill/history"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -74,18 +73,14 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 	m5.end(syscall.SIGKILL)
 	progress("without m5")
 	testwait.For(t, "m4 to have them", patience, func() error { return past.Read(t.Context(), stores[3]) }) // m1 to m3 are a quorum
-	for _, h := range hosts[:3] {
-		h.end(syscall.SIGKILL)
-	}
+	kill(hosts[:3])
 	testwait.For(t, "m4 to be without a leader", patience, func() error { // as the leader, it would send its log to m5
 		if st := etcdadmin.Observe(t.Context(), []string{c.Masters[3].EtcdClientURL()}, clientTLS(t, m4))[0]; !st.Reachable || st.LeaderID != "" {
 			return fmt.Errorf("%+v", st)
 		}
 		return nil
 	})
-	if err := m5.Start(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
+	m5.start()
 	on4 := Config{Cluster: c, Layout: m4.l, Self: m4.name, Lost: []string{"m1", "m2", "m3"}, Manager: startAgent(t, c, m4), Say: t.Logf}
 	on5 := Config{Cluster: c, Layout: m5.l, Self: m5.name, Lost: on4.Lost, Manager: startAgent(t, c, m5), Say: t.Logf}
 
@@ -100,13 +95,12 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 		}
 		return nil
 	})
-	before := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())
+	before := m5.data()
 	_, err := Run(t.Context(), on5)
-	var refused *exitcode.Error
-	if !errors.As(err, &refused) || refused.Code != exitcode.Refused || refused.Hint != "on m4: hactl recover --lost m1,m2,m3" {
+	if exitcode.Of(err) != exitcode.Refused || exitcode.HintOf(err) != "on m4: hactl recover --lost m1,m2,m3" {
 		t.Fatalf("on the master with older data: %v", err)
 	}
-	if now := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
+	if now := m5.data(); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 	if err := past.Recovered(kept, func() (int64, error) {

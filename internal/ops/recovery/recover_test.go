@@ -34,8 +34,8 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
@@ -121,6 +121,23 @@ func (h *host) end(sig syscall.Signal) {
 	}
 }
 
+func (h *host) start() {
+	h.tb.Helper()
+	if err := h.Start(h.tb.Context(), master.Etcd); err != nil {
+		h.tb.Fatal(err)
+	}
+}
+
+func kill(hosts []*host) {
+	for _, h := range hosts {
+		h.end(syscall.SIGKILL)
+	}
+}
+
+func (h *host) data() etcddata.DataStatus {
+	return etcddata.ReadDataStatus(h.l.State(), h.l.EtcdData())
+}
+
 // lose kills the host's member and deletes its data, like a lost disk.
 func (h *host) lose() {
 	h.end(syscall.SIGKILL)
@@ -150,26 +167,18 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 		if err := errors.Join(h.l.MkdirAll(), atomicfile.Write(h.l.ConfigFile(), text, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		secrets, err := master.EnsureSecrets(hosts[0].l, c)
-		if err == nil && i > 0 {
-			err = master.WriteSecrets(h.l, c, secrets)
+		secrets := must.Get(master.EnsureSecrets(hosts[0].l, c))(t)
+		if i > 0 {
+			if err := master.WriteSecrets(h.l, c, secrets); err != nil {
+				t.Fatal(err)
+			}
 		}
-		var m *master.Host
-		if err == nil {
-			m, err = master.New(c, h.name, h.l, master.Binaries{})
-		}
-		if err == nil {
-			_, err = m.EnsureCertificates(false)
-		}
-		if err == nil {
-			err = etcddata.WriteIntent(h.l.State(), h.l.EtcdData(), etcddata.NewIntent(c.Name, h.name, etcdconf.Peers(c)))
-		}
-		if err == nil {
-			err = h.Start(t.Context(), "")
-		}
-		if err != nil {
+		m := must.Get(master.New(c, h.name, h.l, master.Binaries{}))(t)
+		must.Get(m.EnsureCertificates(false))(t)
+		if err := etcddata.WriteIntent(h.l.State(), h.l.EtcdData(), etcddata.NewIntent(c.Name, h.name, etcdconf.Peers(c))); err != nil {
 			t.Fatal(err)
 		}
+		h.start()
 		t.Cleanup(func() { h.end(syscall.SIGKILL) })
 	}
 	for _, h := range hosts { // a majority accepts writes while the others have yet to make their files
@@ -188,9 +197,7 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 // clientTLS is the configuration with which a master's programs use etcd.
 func clientTLS(t testing.TB, h *host) *tls.Config {
 	t.Helper()
-	files := etcdconf.ClientFiles(h.l)
-	conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
-	return conf
+	return must.Get(connect.EtcdTLS(h.l))(t)
 }
 
 // client returns a client for the members of the given hosts.
@@ -218,6 +225,19 @@ func store(t testing.TB, c *config.Cluster, h *host) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// storeKey is store, once the member has the key.
+func storeKey(t *testing.T, c *config.Cluster, h *host, key string) {
+	t.Helper()
+	testwait.For(t, h.name+" to have "+key, patience, func() error {
+		got, err := client(t, c, h).Get(t.Context(), key, clientv3.WithSerializable())
+		if err == nil && len(got.Kvs) == 0 {
+			err = errors.New("not yet")
+		}
+		return err
+	})
+	store(t, c, h)
 }
 
 // write lets several clients put keys until ctx ends, and returns those that etcd has
@@ -284,19 +304,11 @@ func recoverFrom(t *testing.T, n int) {
 	began, done := make(chan struct{}), make(chan []string, 1)
 	go func() { done <- write(writing, all, began) }()
 	<-began
-	for _, h := range hosts[:n-n/2] {
-		h.end(syscall.SIGKILL)
-	}
+	kill(hosts[:n-n/2])
 	stop()
 	acked := <-done
 
-	cfg := Config{
-		Cluster: c, Layout: left[0].l, Self: left[0].name, Locals: map[string]layout.Layout{}, Manager: left[0], BackupWait: patience,
-		Say: func(format string, args ...any) { t.Logf(format, args...) },
-	}
-	for _, h := range left {
-		cfg.Locals[h.name] = h.l
-	}
+	cfg := Config{Cluster: c, Layout: left[0].l, Self: left[0].name, Locals: localsOf(left), Manager: left[0], BackupWait: patience, Say: t.Logf}
 	testwait.For(t, "a refusal, for the others may come back", patience, func() error {
 		_, _, err := Find(t.Context(), cfg) // at first they still follow the dead leader
 		if err == nil || !strings.Contains(err.Error(), "may come back") {
@@ -359,9 +371,7 @@ func joinAnew(t *testing.T, c *config.Cluster, h *host) {
 	}
 	h.end(syscall.SIGTERM)
 	must.Get(admin.Rejoin(t.Context(), cfg))(t)
-	if err := h.Start(t.Context(), ""); err != nil {
-		t.Fatal(err)
-	}
+	h.start()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if m, err := admin.Do(ctx, etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: h.name, URL: cfg.PeerURL}}); err != nil || m.Role != etcdadmin.Voter {
@@ -377,32 +387,23 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	cl := client(t, c, hosts[:4]...)
 	put(t, cl, "both")
 	m4, m5 := hosts[3], hosts[4]
-	testwait.For(t, "m5 to have data", patience, func() error {
-		got, err := client(t, c, m5).Get(t.Context(), "both", clientv3.WithSerializable())
-		if err == nil && len(got.Kvs) == 0 {
-			err = errors.New("not yet")
-		}
-		return err
-	})
-	store(t, c, m5)
+	storeKey(t, c, m5, "both")
 	m5.end(syscall.SIGKILL)
 	put(t, cl, "m4 alone")
 	testwait.For(t, "m4 to have more", patience, func() error {
-		if !etcddata.ReadDataStatus(m4.l.State(), m4.l.EtcdData()).Newer(etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())) {
+		if !m4.data().Newer(m5.data()) {
 			return errors.New("not yet")
 		}
 		return nil
 	})
-	for _, h := range hosts {
-		h.end(syscall.SIGKILL)
-	}
+	kill(hosts)
 	away := m4.l.EtcdData() + ".unmounted"
 	if err := os.Rename(m4.l.EtcdData(), away); err != nil {
 		t.Fatal(err)
 	}
-	before := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData())
+	before := m5.data()
 	_, err := Run(t.Context(), Config{
-		Cluster: c, Layout: m5.l, Self: m5.name, Locals: map[string]layout.Layout{m4.name: m4.l, m5.name: m5.l},
+		Cluster: c, Layout: m5.l, Self: m5.name, Locals: localsOf(hosts[3:]),
 		Lost: []string{"m1", "m2", "m3"}, Manager: m5, Say: t.Logf,
 		Reached: func(step, state string) {
 			if step == stepPrepare && state == "done" {
@@ -419,7 +420,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 		t.Error("etcd was not started again")
 	}
 	m5.end(syscall.SIGKILL)
-	if now := etcddata.ReadDataStatus(m5.l.State(), m5.l.EtcdData()); now.ClusterID != before.ClusterID || Begun(m5.l) {
+	if now := m5.data(); now.ClusterID != before.ClusterID || Begun(m5.l) {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
 }
@@ -507,26 +508,15 @@ func TestKilledAnywhere(t *testing.T) {
 	hosts, c := startHosts(t, 3)
 	put(t, client(t, c, hosts...), "written/kept")
 	m3 := hosts[2]
-	testwait.For(t, "m3 to have it", patience, func() error {
-		got, err := client(t, c, m3).Get(t.Context(), "written/kept", clientv3.WithSerializable())
-		if err == nil && len(got.Kvs) == 0 {
-			err = errors.New("not yet")
-		}
-		return err
-	})
-	store(t, c, m3)
-	for _, h := range hosts {
-		h.end(syscall.SIGKILL)
-	}
+	storeKey(t, c, m3, "written/kept")
+	kill(hosts)
 	cfg := Config{Cluster: c, Layout: m3.l, Self: "m3", Lost: []string{"m1", "m2"}, Manager: m3, Say: t.Logf}
 	endedByItsUser(t, cfg)
 	exe := must.Get(os.Executable())(t)
 	for _, step := range append(steps.Names(append(new(run).preparation(), new(run).exchange()...)), stepStart) {
 		for _, state := range []string{"begun", "done"} {
 			if step+state == stepStart+"done" {
-				if err := m3.Start(t.Context(), ""); err != nil { // the command waits for a running member
-					t.Fatal(err)
-				}
+				m3.start() // the command waits for a running member
 			}
 			cmd := exec.Command(exe)
 			cmd.Env = append(os.Environ(), killedEnv+"="+m3.l.Root, "AT="+step+" "+state)

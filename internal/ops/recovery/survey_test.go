@@ -48,11 +48,7 @@ func muteAddress(t *testing.T) string {
 		t.Fatal(err)
 	}
 	name := must.Get(unix.Getsockname(fd))(t)
-	at, ok := name.(*unix.SockaddrInet4)
-	if !ok {
-		t.Fatalf("%T", name)
-	}
-	address := fmt.Sprintf("127.0.0.1:%d", at.Port)
+	address := fmt.Sprintf("127.0.0.1:%d", name.(*unix.SockaddrInet4).Port)
 	first, err := net.Dial("tcp", address) // the queue holds one more than its length
 	if err != nil {
 		t.Fatal(err)
