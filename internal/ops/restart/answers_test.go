@@ -75,21 +75,27 @@ func (a answer) view(part Part) View {
 
 type rule func(View, Part, Urgency) error
 
+// allowed returns the callers that the rule lets take the part down, with that master in maintenance, if any.
+func (a answer) allowed(may rule, part Part, maintenance string) string {
+	var names []string
+	for _, c := range callers {
+		v := a.view(part)
+		v.Maintenance = maintenance
+		if c.name == "rotation" && part == APIServer {
+			v.APIServers[0].Up = true // as Probes assume
+		}
+		if (a.reads || !c.needsLock) && may(v, part, c.urgency) == nil {
+			names = append(names, c.name)
+		}
+	}
+	return strings.Join(names, " ")
+}
+
 // wrongAnswers lists the rows of the tables with which a rule disagrees.
 func wrongAnswers(may rule) (wrong []string) {
 	for part, table := range map[Part][]answer{Etcd: etcdAnswers, APIServer: apiServerAnswers} {
 		for _, a := range table {
-			var allowed []string
-			for _, c := range callers {
-				v := a.view(part)
-				if c.name == "rotation" && part == APIServer {
-					v.APIServers[0].Up = true // as Probes assume
-				}
-				if (a.reads || !c.needsLock) && may(v, part, c.urgency) == nil {
-					allowed = append(allowed, c.name)
-				}
-			}
-			if got := strings.Join(allowed, " "); got != a.may {
+			if got := a.allowed(may, part, ""); got != a.may {
 				wrong = append(wrong, fmt.Sprintf("part %d, %+v: got %q", part, a, got))
 			}
 		}

@@ -74,8 +74,7 @@ func TestWithoutQuorum(t *testing.T) {
 
 func holds(t *testing.T, c *clientv3.Client, l *Lock) bool {
 	t.Helper()
-	resp := must.Get(c.Txn(t.Context()).If(l.Held()).Commit())(t)
-	return resp.Succeeded
+	return must.Get(c.Txn(t.Context()).If(l.Held()).Commit())(t).Succeeded
 }
 
 // A restart begins as soon as another master's ends. If that takes long, the user is told.

@@ -30,14 +30,7 @@ var besideMaintenance = []struct {
 
 func wrongBesideMaintenance(may rule) (wrong []string) {
 	for _, a := range besideMaintenance {
-		var allowed []string
-		for _, c := range callers {
-			v := a.view(a.part)
-			if v.Maintenance = a.machine; (a.reads || !c.needsLock) && may(v, a.part, c.urgency) == nil {
-				allowed = append(allowed, c.name)
-			}
-		}
-		if got := strings.Join(allowed, " "); got != a.may {
+		if got := a.allowed(may, a.part, a.machine); got != a.may {
 			wrong = append(wrong, fmt.Sprintf("%+v: got %q", a, got))
 		}
 	}
@@ -65,15 +58,13 @@ func TestAwaitWaitsForMaintenance(t *testing.T) {
 	must.Get(all.Put(t.Context(), client, downtime.Record{Maintenance: status.Maintenance{Machine: "m3", Role: status.AsMaster, State: status.ReadyToGo}}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	lock, err := Await(ctx, Request{
-		Client: client, Self: "m1", Part: Etcd,
-		Look: func(context.Context) (View, error) { return answer{masters: "+++"}.view(Etcd), nil },
-		Waiting: func(why string) {
-			if strings.Contains(why, "maintenance") {
-				cancel()
-			}
-		},
-	})
+	r := request(client, m1, "+++")
+	r.Waiting = func(why string) {
+		if strings.Contains(why, "maintenance") {
+			cancel()
+		}
+	}
+	lock, err := Await(ctx, r)
 	lock.Release()
 	if err == nil || !strings.Contains(err.Error(), "m3 is in maintenance") {
 		t.Errorf("got %v", err)

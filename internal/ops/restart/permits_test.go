@@ -179,8 +179,7 @@ func TestBudgetWithoutEtcd(t *testing.T) {
 // If etcd is out of space, its lock still works, but it cannot count. So each master has its
 // share of the budget, and restarts that can wait do wait.
 func TestPermitWithoutSpace(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{Quota: 2 << 20})
-	etcd.Fill(t)
+	etcd := full(t)
 	m1, m2 := permitsOf(etcd.Client(), 2, 0, 4, ""), permitsOf(etcd.Client(), 2, 1, 4, "")
 	for _, p := range []*Permits{m1, m2} {
 		p.cfg.Turns.Masters = 1 // according to the clock it would always be its turn

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -156,11 +157,5 @@ func TestReleaseOutlastsABusyEtcd(t *testing.T) {
 func lockRoles(t *testing.T, client *clientv3.Client) []string {
 	t.Helper()
 	roles := must.Get(client.RoleList(t.Context()))(t)
-	var out []string
-	for _, role := range roles.Roles {
-		if strings.HasPrefix(role, rolePrefix) {
-			out = append(out, role)
-		}
-	}
-	return out
+	return slices.DeleteFunc(roles.Roles, func(role string) bool { return !strings.HasPrefix(role, rolePrefix) })
 }

@@ -19,31 +19,12 @@ func mayRestartMember(ms []etcdadmin.MemberStatus) error {
 	return May(View{Quorum: etcdadmin.Quorum(ms), Members: members}, Etcd, Planned)
 }
 
-// A member that was removed but still answers does not count for the quorum.
-func TestWhoMayRestart(t *testing.T) {
-	ill, gone := voter(m3, "c"), voter("m4", "d")
-	ill.Reachable, gone.Unlisted = false, true
-	for _, c := range []struct {
-		what string
-		ms   []etcdadmin.MemberStatus
-		may  bool
-	}{
-		{"three well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
-		{"one of the others is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill}, false},
-		{"and one that was removed answers", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill, gone}, false},
-		{"a cluster of two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
-	} {
-		if why := mayRestartMember(c.ms); (why == nil) != c.may {
-			t.Errorf("%s: %v, want that it may: %v", c.what, why, c.may)
-		}
-	}
-}
-
 // A member can be restarted if the others are a quorum, or if waiting would not make them one.
+// A member that was removed but still answers does not count for the quorum.
 func TestANeededMemberIsNotRestarted(t *testing.T) {
 	ill := func(m etcdadmin.MemberStatus) etcdadmin.MemberStatus { m.Reachable = false; return m }
-	learner := voter(m3, "c")
-	learner.Role = etcdadmin.Learner
+	learner, removed := voter(m3, "c"), voter("m4", "d")
+	learner.Role, removed.Unlisted = etcdadmin.Learner, true
 	for _, c := range []struct {
 		what string
 		ms   []etcdadmin.MemberStatus
@@ -51,12 +32,14 @@ func TestANeededMemberIsNotRestarted(t *testing.T) {
 	}{
 		{"three are well", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), voter(m3, "c")}, true},
 		{"one of three is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c"))}, false},
+		{"and one that was removed answers", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), removed}, false},
 		{"one of five is ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), voter("m4", "d"), voter("m5", "e")}, true},
 		{"two of five are ill", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(voter(m3, "c")), ill(voter("m4", "d")), voter("m5", "e")}, false},
 		{"ours is ill", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), voter(m3, "c")}, true},
 		{"ours is ill, and another, too", []etcdadmin.MemberStatus{ill(voter(m1, "a")), voter(m2, "b"), ill(voter(m3, "c"))}, true},
 		{"one alone", []etcdadmin.MemberStatus{voter(m1, "a")}, true},
 		{"two", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b")}, true},
+		{"two, and one that was removed is off", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(removed)}, true},
 		{"two and a learner", []etcdadmin.MemberStatus{voter(m1, "a"), voter(m2, "b"), ill(learner)}, true},
 	} {
 		if why := mayRestartMember(c.ms); (why == nil) != c.may {
