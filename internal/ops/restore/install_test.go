@@ -68,12 +68,9 @@ func TestInterruptedWhileMovingTheKeysAside(t *testing.T) {
 
 func TestKeysAreNotPutBackWhileTheMemberRuns(t *testing.T) {
 	m := newMachines(t, 1)[0]
-	_, err := master.EnsureSecrets(m.Layout, m.Cluster)
-	aside, err2 := master.MoveSecretsAside(m.Layout)
-	unlock, err3 := etcddata.Lock(m.Layout.State())
-	if err := errors.Join(err, err2, err3); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(m.Layout, m.Cluster))(t)
+	aside := must.Get(master.MoveSecretsAside(m.Layout))(t)
+	unlock := must.Get(etcddata.Lock(m.Layout.State()))(t)
 	o := Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}}
 	if err := PutBack(t.Context(), o, aside); exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v", err)
@@ -87,13 +84,10 @@ func TestKeysAreNotPutBackWhileTheMemberRuns(t *testing.T) {
 // A test restore can take minutes, and a running member is known to be refused.
 func TestARunningMemberIsRefusedBeforeTheBackupIsRead(t *testing.T) {
 	m := newMachines(t, 1)[0]
-	secrets, err := master.EnsureSecrets(m.Layout, m.Cluster)
-	unlock, err2 := etcddata.Lock(m.Layout.State())
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
+	secrets := must.Get(master.EnsureSecrets(m.Layout, m.Cluster))(t)
+	unlock := must.Get(etcddata.Lock(m.Layout.State()))(t)
 	defer unlock()
-	_, err = Run(t.Context(), Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}, Source: sourceOf("prod-1", []byte("not a database"), secrets)})
+	_, err := Run(t.Context(), Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}, Source: sourceOf("prod-1", []byte("not a database"), secrets)})
 	if exitcode.Of(err) != exitcode.Refused || !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("got %v", err)
 	}

@@ -111,11 +111,8 @@ func TestCompleteBackupMutants(t *testing.T) {
 		c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": dir + "/key.yaml", "admission-control-config-file": dir + "/admission.yaml"}
 		c.Singletons = []config.Singleton{{Name: config.KubeScheduler, ExtraArgs: map[string]string{"config": dir + "/scheduler.yaml"}}}
 		mislead(t, c, dir)
-		_, err := master.EnsureSecrets(l, c)
-		files, err2 := master.BackupFiles(l, c)
-		if err := errors.Join(err, err2); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(master.EnsureSecrets(l, c))(t)
+		files := must.Get(master.BackupFiles(l, c))(t)
 		for name := range named {
 			if _, ok := master.Archived(files).Read(filepath.Join(dir, name)); !ok {
 				return "the backup lacks " + name
@@ -129,16 +126,11 @@ func TestCompleteBackupMutants(t *testing.T) {
 // backup's, that key, and the ID of its etcd cluster.
 func rotatedMaster(t *testing.T, database []byte) (o Options, key, clusterID string) {
 	t.Helper()
-	m, other := newMachines(t, 1)[0], layout.Layout{Root: t.TempDir()}
-	secrets, err := master.EnsureSecrets(m.Layout, m.Cluster)
-	_, err2 := master.EnsureSecrets(other, m.Cluster)
+	m := newMachines(t, 1)[0]
+	secrets := must.Get(master.EnsureSecrets(m.Layout, m.Cluster))(t)
 	o = Options{Machine: converge.Config{Layout: m.Layout, Name: m.Name, Offline: true}, Source: sourceOf("prod-1", database, secrets)}
-	first, err3 := Run(t.Context(), o)
-	if err := errors.Join(err, err2, err3); err != nil {
-		t.Fatal(err)
-	}
-	key = contentOf(kube.EncryptionFile(other))
-	put(t, kube.EncryptionFile(m.Layout), key)
+	first := must.Get(Run(t.Context(), o))(t)
+	key = m.rotateKey()
 	o.Source = sourceOf("prod-2", database, secrets)
 	return o, key, first.Etcd.ClusterID
 }
@@ -153,11 +145,8 @@ func TestUndoMutants(t *testing.T) {
 	}, func(t *testing.T, mutate func(*undoPlan)) string {
 		o, key, clusterID := rotatedMaster(t, database)
 		l := o.Machine.Layout
-		_, err := Run(t.Context(), o)
-		u, err2 := planUndo(l, "")
-		if err := errors.Join(err, err2); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(Run(t.Context(), o))(t)
+		u := must.Get(planUndo(l, ""))(t)
 		mutate(u)
 		must.Get(newSession(o).applyUndo(t.Context(), u, false))(t)
 		if own, err := local.Generation(l); err != nil || own.ClusterID != clusterID {

@@ -22,26 +22,16 @@ import (
 
 // serveAPI answers with the certificate of a new cluster's API server, and returns the port and that cluster's CA.
 func serveAPI(t *testing.T, address string) (port int, ca []byte) {
-	check := func(_ any, err error) {
-		if t.Helper(); err != nil {
-			t.Fatal(err)
-		}
-	}
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir, Cluster: "prod"})
-	check(nil, err)
-	check(store.EnsureCAs())
-	check(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "old", Address: address}, ServiceIP: "10.96.0.1"}))
-	pair, err := tls.LoadX509KeyPair(filepath.Join(dir, "apiserver.crt"), filepath.Join(dir, "apiserver.key"))
-	check(nil, err)
-	l, err := tls.Listen("tcp", address+":0", &tls.Config{Certificates: []tls.Certificate{pair}})
-	check(nil, err)
+	store := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "old", Address: address}, ServiceIP: "10.96.0.1"}))(t)
+	pair := must.Get(tls.LoadX509KeyPair(filepath.Join(dir, "apiserver.crt"), filepath.Join(dir, "apiserver.key")))(t)
+	l := must.Get(tls.Listen("tcp", address+":0", &tls.Config{Certificates: []tls.Certificate{pair}}))(t)
 	server := &http.Server{ErrorLog: log.New(io.Discard, "", 0)}
 	go server.Serve(l)
 	t.Cleanup(func() { server.Close() })
-	ca, err = os.ReadFile(filepath.Join(dir, "ca.crt"))
-	check(nil, err)
-	return l.Addr().(*net.TCPAddr).Port, ca
+	return l.Addr().(*net.TCPAddr).Port, must.Get(os.ReadFile(filepath.Join(dir, "ca.crt")))(t)
 }
 
 // Nothing answers on etcd's port, as behind the firewall that preflight recommends.

@@ -70,9 +70,7 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 
 func TestNothingIsRestoredDuringAnAdoption(t *testing.T) {
 	r := run{session: session{layout: layout.Layout{Root: t.TempDir()}}, src: &Source{close: func() {}}}
-	if err := atomicfile.MkdirWrite(r.layout.AdoptionFile(), []byte("{}"), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	put(t, r.layout.AdoptionFile(), "{}")
 	if err := r.plan(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "adoption") {
 		t.Error(err)
 	}

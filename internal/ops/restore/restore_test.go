@@ -18,24 +18,32 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/parallel"
 )
+
+func TestMain(m *testing.M) {
+	parallel.AtLeast(5)
+	membertest.Main(m, etcdcluster.New)
+}
 
 type machine struct{ *hosttest.Machine }
 
@@ -73,8 +81,16 @@ func (m *machine) bootstrap() error {
 
 // repeated reports whether the last restore found that an earlier one had been completed.
 func (m *machine) repeated() bool {
-	last := must.Get(journal.Read(m.Layout))(m.T)
-	return last.Repeated
+	return must.Get(journal.Read(m.Layout))(m.T).Repeated
+}
+
+// rotateKey gives the machine a new key for Secrets, and returns it.
+func (m *machine) rotateKey() string {
+	other := layout.Layout{Root: m.T.TempDir()}
+	must.Get(master.EnsureSecrets(other, m.Cluster))(m.T)
+	key := string(must.Get(os.ReadFile(kube.EncryptionFile(other)))(m.T))
+	put(m.T, kube.EncryptionFile(m.Layout), key)
+	return key
 }
 
 // cutWhileMoving leaves the data like a restore that was killed after it wrote the intent, and
@@ -104,9 +120,7 @@ func databaseOf(t *testing.T, n int) []byte {
 	must.Get(c.Client().Put(t.Context(), layout.KeyUpgrade, `{"format": 1, "from": "v1.36.3", "to": "v1.37.3"}`))(t)
 	from := must.Get(c.Client(c.Leader()).Snapshot(t.Context()))(t)
 	defer from.Close()
-	var b bytes.Buffer
-	must.Get(b.ReadFrom(etcdrestore.StripHash(from)))(t)
-	return b.Bytes()
+	return must.Get(io.ReadAll(etcdrestore.StripHash(from)))(t)
 }
 
 // started is the journal entry at which all units run.
@@ -153,9 +167,7 @@ func areRestored(t *testing.T, ms []*machine) {
 	ids := map[string]bool{}
 	for _, m := range ms {
 		self, _ := m.Cluster.MasterByName(m.Name)
-		files := etcdconf.ClientFiles(m.Layout)
-		conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
-		client := must.Get(etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: conf}))(t)
+		client := must.Get(connect.Etcd(m.Layout, self.EtcdClientURL()))(t)
 		defer client.Close()
 		if got, err := client.Get(t.Context(), "kept"); err != nil || len(got.Kvs) != 1 {
 			t.Errorf("%s has %v, %v", m.Name, got, err)
@@ -233,12 +245,10 @@ func TestRestoreOnAnotherNumberOfMachines(t *testing.T) {
 func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 	m := newMachines(t, 1)[0]
 	must.Get(master.EnsureSecrets(m.Layout, m.Cluster))(t)
-	host, err := master.New(m.Cluster, m.Name, m.Layout, master.Binaries{})
-	if err == nil {
-		_, err = host.EnsureCertificates(false)
-	}
+	host := must.Get(master.New(m.Cluster, m.Name, m.Layout, master.Binaries{}))(t)
+	must.Get(host.EnsureCertificates(false))(t)
 	data := filepath.Join(m.Layout.EtcdData(), "member")
-	if err := errors.Join(err, os.MkdirAll(data, 0o700)); err != nil {
+	if err := os.MkdirAll(data, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	ctx, progress := hosttest.CancelAt(t.Context(), "waiting")

@@ -11,12 +11,10 @@ import (
 
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/kube"
-	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/test/must"
@@ -30,12 +28,7 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 	m, l := ms[0], ms[0].Layout
 	secrets := newSecrets(t, m)
 	restoreOn(t, "prod-1", database, secrets, ms, 0)
-	elsewhere := layout.Layout{Root: t.TempDir()}
-	_, err := master.EnsureSecrets(elsewhere, m.Cluster)
-	rotated, err2 := os.ReadFile(kube.EncryptionFile(elsewhere))
-	if err := errors.Join(err, err2, os.WriteFile(kube.EncryptionFile(l), rotated, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	rotated := m.rotateKey()
 	for _, c := range []struct {
 		until, says string
 		mixed       bool // it has the old data and the backup's keys
@@ -80,8 +73,8 @@ func TestAnAbandonedRestoreIsUndone(t *testing.T) {
 		}
 		areRestored(t, ms) // from the first backup
 		key, err := os.ReadFile(kube.EncryptionFile(l))
-		if _, pending := checkpoint.Pending(l); err != nil || !bytes.Equal(key, rotated) || pending {
-			t.Errorf("after the undo at %s: its own key: %v, pending: %v, %v", c.until, bytes.Equal(key, rotated), pending, err)
+		if _, pending := checkpoint.Pending(l); err != nil || string(key) != rotated || pending {
+			t.Errorf("after the undo at %s: its own key: %v, pending: %v, %v", c.until, string(key) == rotated, pending, err)
 		}
 	}
 	if err := withRecoveryHint(l, true, context.Canceled); !strings.Contains(err.Error(), "before it changed anything") {

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -28,6 +29,24 @@ func testCluster() *config.Cluster {
 	c.Name = "guards"
 	c.Masters = []config.Master{{Name: m1, Address: "127.0.0.1"}, {Name: m2, Address: "127.93.0.2"}}
 	return c
+}
+
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// newLayout returns a machine with hactl's directories and this configuration.
+func newLayout(t *testing.T, c *config.Cluster) layout.Layout {
+	t.Helper()
+	l := layout.Layout{Root: t.TempDir()}
+	if err := l.MkdirAll(); err != nil {
+		t.Fatal(err)
+	}
+	write(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
+	return l
 }
 
 func voter(name, id string) etcdadmin.MemberStatus {
@@ -69,14 +88,7 @@ func TestLeaveKeepsAQuorum(t *testing.T) {
 
 // Data are not deleted if nobody can say that they are no longer needed.
 func TestResetKeepsDataThatMayBeNeeded(t *testing.T) {
-	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	text := must.Get(config.Marshal(testCluster()))(t)
-	if err := os.WriteFile(l.ConfigFile(), text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	l := newLayout(t, testCluster())
 	reset := func(force bool) error {
 		r := &resetting{converge.New(converge.Config{Layout: l})}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
@@ -122,10 +134,7 @@ func TestACopyDoesNotLeaveForTheOriginal(t *testing.T) {
 	if len(sd.calls) > 0 {
 		t.Errorf("and did %v", sd.calls)
 	}
-	l := &leaving{Master: converge.New(cfg)}
-	if err := l.identify(); err != nil {
-		t.Fatal(err)
-	}
+	l := identified(t, cfg)
 	if _, ms, listed, err := l.removal(t.Context()); err != nil || !listed || len(ms) != 3 {
 		t.Errorf("the members: %v, %v", ms, err)
 	}

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -57,34 +56,16 @@ func (r *recorder) started() (names []string) {
 func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 	t.Helper()
 	etcd := etcdtest.Start(t, 3, etcdtest.Options{TLS: true})
-	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	write := func(path string, text []byte) {
-		t.Helper()
-		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	have, want := etcd.TLSFiles(), etcdconf.ClientFiles(l)
-	for from, to := range map[string]string{have.CA: want.CA, have.Cert: want.Cert, have.Key: want.Key} {
-		text := must.Get(os.ReadFile(from))(t)
-		write(to, text)
-	}
 	c := config.Default()
 	c.Name = "leaving"
 	for _, m := range etcd.Members {
 		c.Masters = append(c.Masters, config.Master{Name: m.Name, Address: m.Address})
 	}
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
+	l := newLayout(t, c)
+	have, want := etcd.TLSFiles(), etcdconf.ClientFiles(l)
+	for from, to := range map[string]string{have.CA: want.CA, have.Cert: want.Cert, have.Key: want.Key} {
+		write(t, to, string(must.Get(os.ReadFile(from))(t)))
 	}
-	write(l.ConfigFile(), text)
 
 	ms := etcdadmin.Observe(t.Context(), c.EtcdClientURLs(), etcd.TLS())
 	if ms[0].IDText == "" {
@@ -92,12 +73,19 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 	}
 	in := etcddata.NewIntent(c.Name, m1, []etcddata.Peer{{Name: m1, URL: c.Masters[0].EtcdPeerURL()}})
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, ms[0].IDText, ms[0].ClusterID
-	if text, err = json.Marshal(in); err != nil {
-		t.Fatal(err)
-	}
-	write(filepath.Join(l.State(), "etcd-intent.json"), text)
+	write(t, filepath.Join(l.State(), "etcd-intent.json"), string(must.Get(json.Marshal(in))(t)))
 	sd := &recorder{}
 	return etcd, sd, converge.Config{Layout: l, Host: sd}
+}
+
+// identified returns a leave that knows which member this machine is.
+func identified(t *testing.T, cfg converge.Config) *leaving {
+	t.Helper()
+	r := &leaving{Master: converge.New(cfg)}
+	if err := r.identify(); err != nil {
+		t.Fatal(err)
+	}
+	return r
 }
 
 // If a member dies while another one leaves, the other one is needed again. So the leave is
@@ -140,10 +128,7 @@ func TestARefusedLeaveStartsEverythingAgain(t *testing.T) {
 	sd.stopping, sd.calls = nil, nil
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	r := &leaving{Master: converge.New(cfg)}
-	if err := r.identify(); err != nil {
-		t.Fatal(err)
-	}
+	r := identified(t, cfg)
 	if _, err := r.removeMember(ctx); err != nil {
 		t.Errorf("with three members: %v", err)
 	}
@@ -174,10 +159,7 @@ func TestOnlyARefusedLeaveStartsUnitsAgain(t *testing.T) {
 	if last, err := journal.Read(cfg.Layout); err != nil || last.InterruptedAt() == "" || last.GivenUp != "" {
 		t.Errorf("journal %+v, %v: want it cut", last, err)
 	}
-	r := &leaving{Master: converge.New(cfg)}
-	if err := r.identify(); err != nil {
-		t.Fatal(err)
-	}
+	r := identified(t, cfg)
 	if err := r.undo(t.Context(), journal.StepCheck); err != nil || len(sd.started()) > 0 {
 		t.Errorf("refused at the check: %v, started %v", err, sd.started())
 	}

@@ -2,14 +2,11 @@ package retire
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/test/mountstest"
 	"github.com/hactl/hactl/test/must"
@@ -20,19 +17,14 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 	if !mountstest.Inside(t) {
 		return
 	}
-	l, cluster := layout.Layout{Root: t.TempDir()}, testCluster()
+	cluster := testCluster()
 	cluster.Etcd.Backup.To = []string{"dir:///var/lib/hactl/etcd/backups"}
-	text, err := config.Marshal(cluster)
-	if err := errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	l := newLayout(t, cluster)
 	share, backup := filepath.Join(l.State(), "share"), filepath.Join(l.EtcdData(), "backups/1")
 	data := filepath.Join(l.EtcdData(), "member/wal/0")
 	precious := []string{mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share), backup, filepath.Join(l.State(), "notes/1")}
 	for _, file := range append(precious[2:], data) {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		write(t, file, "")
 	}
 	var said bytes.Buffer
 	must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)

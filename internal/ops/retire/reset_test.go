@@ -47,22 +47,13 @@ func TestResetLeavesNoKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		const secret = "PRIVATE KEY"
-		write := func(path, text string) {
-			t.Helper()
-			if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
-		}
-		write(l.TokenFile(), c.token)
+		write(t, l.TokenFile(), c.token)
 		for _, path := range []string{
 			"etc/hactl/.token.tmp-1", "etc/kubernetes/encryption.yaml", "etc/kubernetes/.encryption.yaml.tmp-12", "etc/kubernetes/.admin.conf.tmp-3",
 			"etc/kubernetes/pki/ca.key", "etc/kubernetes/pki.before-restore-20261218-004428/ca.key", "etc/kubernetes/pki/.sa.key.tmp-4", "var/lib/hactl/.bootstrap.json.tmp-5", "var/lib/hactl/etcd/member/wal/0.wal",
 			"var/lib/hactl-adopt/before.json", "var/lib/hactl-adopt.committed/pki/ca.key", "var/lib/hactl-adopt.undone/etcd.db",
 		} {
-			write(l.Under(path), secret)
+			write(t, l.Under(path), secret)
 		}
 		var said bytes.Buffer
 		must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)
@@ -91,9 +82,7 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	key, former := filepath.Join(l.PKI(), pki.RecoveryKeyFile), filepath.Join(l.PKI()+".before-restore-20261218-004428", pki.RecoveryKeyFile)
 	for _, file := range []string{key, former} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte("key"), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		write(t, file, "key")
 	}
 	asked := ""
 	_, err := ResetMaster(t.Context(), converge.Config{
@@ -110,9 +99,7 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 func TestResetWarnsOfAnAdoptionsRecoveryKeys(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	for _, file := range []string{filepath.Join(l.AdoptionUndone(), filepath.Base(pki.RecoveryKeyFile)), filepath.Join(l.Adopted(), "pki", pki.RecoveryKeyFile)} {
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		write(t, file, "")
 		if got := recoveryKeyWarning(l); !strings.Contains(got, file) {
 			t.Errorf("the warning lacks %s: %q", file, got)
 		}
@@ -138,9 +125,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 	issue()
 	users := []string{l.PKI() + "/etcd/prometheus.key", l.PKI() + "/oidc-ca.crt", l.PKI() + "/server.key", l.PKI() + "/webhook/ca.crt", aside + "/oidc-ca.crt"}
 	for _, file := range users {
-		if err := atomicfile.MkdirWrite(file, nil, 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		write(t, file, "")
 	}
 	for range 2 {
 		var said bytes.Buffer

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestWhenAllKeysAreReplacedAgain(t *testing.T) {
@@ -49,13 +50,12 @@ func TestPodsGetTimeToRenewTheirTokens(t *testing.T) {
 
 func TestAKeyInAKMSStaysThere(t *testing.T) {
 	r := &session{Options: Options{Layout: layout.Layout{Root: t.TempDir()}}, cluster: config.Default()}
-	_, err := master.EnsureSecrets(r.Layout, r.cluster)
+	must.Get(master.EnsureSecrets(r.Layout, r.cluster))(t)
 	file := kube.EncryptionFile(r.Layout)
-	text, err2 := os.ReadFile(file)
-	_, _, inKMS, err3 := kube.ChangeEncryption(text, "unix:///run/kms.sock")
+	_, _, inKMS, err := kube.ChangeEncryption(must.Get(os.ReadFile(file))(t), "unix:///run/kms.sock")
 	begin := r.keyOf(t.Context(), master.EncryptionRotation, nil).begin
-	_, err4 := begin(r)
-	if err := errors.Join(err, err2, err3, err4, atomicfile.Write(file, inKMS, 0o600)); err != nil {
+	must.Get(begin(r))(t)
+	if err := errors.Join(err, atomicfile.Write(file, inKMS, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := begin(r); exitcode.Of(err) != exitcode.Refused {
