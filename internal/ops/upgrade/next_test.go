@@ -137,7 +137,7 @@ func story(r Record, mistake func(*Record), dice *rand.Rand) (broken []string) {
 		}
 		rule(r.Failed == nil, "work after a failure")
 		fresh := r.Doing == nil
-		rule(fresh || *r.Doing == (Doing{n.Master, n.Part, r.Doing.Since}), "%s begins while %s is half done", n.Master, r.Master(n.Master).Name)
+		rule(fresh || *r.Doing == (Doing{n.Master, n.Part, r.Doing.Since}), "%s begins while %+v is half done", n.Master, r.Doing)
 		if fresh {
 			rule(r.Paused == nil, "a new part in a pause")
 			r.Doing = &Doing{n.Master, n.Part, now}
@@ -180,15 +180,6 @@ func story(r Record, mistake func(*Record), dice *rand.Rand) (broken []string) {
 		}
 	}
 	return append(broken, "it never ends")
-}
-
-// Master returns the master of that name.
-func (r Record) Master(name string) Master {
-	i := slices.IndexFunc(r.Masters, func(m Master) bool { return m.Name == name })
-	if i < 0 {
-		return Master{}
-	}
-	return r.Masters[i]
 }
 
 func stories(t *testing.T, mistake func(*Record)) []string {

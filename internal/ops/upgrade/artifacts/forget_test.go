@@ -4,8 +4,6 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
-
-	"github.com/hactl/hactl/internal/base/atomicfile"
 )
 
 // With kubernetes.binDir: /opt, the store is /opt/hactl, which has other uses.
@@ -13,9 +11,7 @@ func TestForgetRemovesOnlyStoredVersions(t *testing.T) {
 	s := HactlStoreIn(t.TempDir())
 	files := map[string]bool{"v0.1.0/hactl": false, "v0.1.0/podmaster": false, "v0.1.0/hactl.deb": false, "v0.2.0/hactl": true, "v0.0.9/notes": true, "bin/hactl": true, "README": true}
 	for name := range files {
-		if err := atomicfile.MkdirWrite(filepath.Join(s.Dir, name), nil, 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		write(t, filepath.Join(s.Dir, name), "")
 	}
 	if err := s.Forget("v0.2.0"); err != nil {
 		t.Fatal(err)

@@ -6,12 +6,12 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 )
@@ -21,34 +21,39 @@ const old, young = "v1.35.4", "v1.36.1"
 // binaries puts scripts into dir that report a version.
 func programs(t *testing.T, dir, version string) {
 	t.Helper()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
+	for _, name := range binaries.Names() {
+		write(t, filepath.Join(dir, name), "#!/bin/sh\necho Kubernetes "+version+"\n")
+	}
+}
+
+// write writes a file that can be run.
+func write(t *testing.T, path, text string) {
+	t.Helper()
+	if err := atomicfile.MkdirWrite(path, []byte(text), 0o755, 0o755); err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range binaries.Names() {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+}
+
+// serve is the agent of a master whose binaries are in dir.
+func serve(t *testing.T, dir string) *httptest.Server {
+	mux := http.NewServeMux()
+	for pattern, h := range Handlers(layout.Layout{Root: dir}, dir, HactlStore{}) {
+		mux.Handle(pattern, h)
 	}
+	s := httptest.NewServer(mux)
+	t.Cleanup(s.Close)
+	return s
 }
 
 func kubeStore(t *testing.T, others map[string]string) KubeStore {
 	t.Helper()
-	l := KubeStore{Dir: t.TempDir(), Others: map[string]func(context.Context, string) (io.ReadCloser, error){}}
+	l := KubeStore{Dir: t.TempDir(), Others: Peers{}}
 	programs(t, l.Dir, old)
 	l.Store = binaries.New(binaries.Config{})
 	for name, dir := range others {
-		mux := http.NewServeMux()
-		for pattern, h := range Handlers(layout.Layout{Root: dir}, dir, HactlStore{}) {
-			mux.Handle(pattern, h)
-		}
-		s := httptest.NewServer(mux)
-		t.Cleanup(s.Close)
-		l.Others[name] = func(ctx context.Context, path string) (io.ReadCloser, error) {
-			req, err := http.NewRequestWithContext(ctx, http.MethodGet, s.URL+path, nil)
-			if err != nil {
-				return nil, err
-			}
-			resp, err := http.DefaultClient.Do(req)
+		s := serve(t, dir)
+		l.Others[name] = func(_ context.Context, path string) (io.ReadCloser, error) {
+			resp, err := http.Get(s.URL + path)
 			if err != nil {
 				return nil, err
 			}
@@ -101,9 +106,7 @@ func TestOtherProgramsAreNotTaken(t *testing.T) {
 		t.Fatal(err)
 	}
 	l := kubeStore(t, map[string]string{"m2": m2})
-	if err := os.WriteFile(filepath.Join(binaries.Kept(m2, young), "kubectl"), []byte("#!/bin/sh\necho Kubernetes "+young+" # and more\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	write(t, filepath.Join(binaries.Kept(m2, young), "kubectl"), "#!/bin/sh\necho Kubernetes "+young+" # and more\n")
 	if err := l.Gather(t.Context(), young, sums); err == nil || !strings.Contains(err.Error(), "m2: ") || !strings.Contains(err.Error(), "checksum") {
 		t.Errorf("with another sum: %v", err)
 	}
@@ -120,18 +123,9 @@ func TestOtherProgramsAreNotTaken(t *testing.T) {
 func TestOnlyProgramsAreServed(t *testing.T) {
 	dir := t.TempDir()
 	programs(t, binaries.Kept(dir, young), young)
-	if err := os.WriteFile(filepath.Join(dir, "secret"), []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, young, "secret"), []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	mux := http.NewServeMux()
-	for pattern, h := range Handlers(layout.Layout{Root: dir}, dir, HactlStore{}) {
-		mux.Handle(pattern, h)
-	}
-	s := httptest.NewServer(mux)
-	t.Cleanup(s.Close)
+	write(t, filepath.Join(dir, "secret"), "x")
+	write(t, filepath.Join(dir, young, "secret"), "x")
+	s := serve(t, dir)
 	for path, want := range map[string]int{
 		PathKubernetes: 200, "/v1/programs/" + young + "/kubectl": 200, "/v1/programs/" + young + "/secret": 404, "/v1/programs/" + old + "/kubectl": 404,
 		"/v1/programs/%2e%2e/kubectl": 404, "/v1/programs/v1.36.1%2f..%2f../secret": 404, "/v1/programs/" + young + "/..%2f..%2fsecret": 404,

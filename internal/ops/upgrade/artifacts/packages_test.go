@@ -1,7 +1,6 @@
 package artifacts
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -16,9 +15,7 @@ func dpkg(t *testing.T) {
 		"dpkg-query": `case "$1" in --search) [ "$2" = /usr/libexec/hactl/hactl ];; *) echo hactl 0.2.0 amd64;; esac`,
 		"dpkg-deb":   `while read -r is; do echo "$is"; exit; done <"$3"; exit 1`,
 	} {
-		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		write(t, filepath.Join(bin, name), "#!/bin/sh\n"+script+"\n")
 	}
 	t.Setenv("PATH", bin)
 }
@@ -39,9 +36,7 @@ func TestManagerOf(t *testing.T) {
 		{"empty.deb", "", "dpkg-deb: exit status 1"},
 	} {
 		file := filepath.Join(t.TempDir(), c.file)
-		if err := os.WriteFile(file, []byte(c.is), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		write(t, file, c.is)
 		err := m.Check(t.Context(), file)
 		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: %v, want %q", c.file, err, c.want)

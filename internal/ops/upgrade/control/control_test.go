@@ -11,15 +11,12 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestPauseResumeAndTheirDryRuns(t *testing.T) {
 	ctx := t.Context()
-	s := &session{
-		Options: Options{By: "ann", Canary: time.Minute, Progress: io.Discard},
-		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
-		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
-	}
+	s := newSession(t)
 	// step checks the exit code of a call, and whether the upgrade is paused afterwards.
 	step := func(what string, err error, code int, paused bool) upgrade.Record {
 		t.Helper()
@@ -56,14 +53,7 @@ func TestPauseResumeAndTheirDryRuns(t *testing.T) {
 // What was to come after an upgrade must not begin once somebody has rolled it back.
 func TestARollbackEndsTheCommandThatFollows(t *testing.T) {
 	ctx := t.Context()
-	s := &session{store: upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()}}
-	first, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.write(ctx, first); err != nil {
-		t.Fatal(err)
-	}
+	s := sessionWith(t, must.Get(upgrade.New("v1.35.4", "v1.36.1", []string{"m1"}))(t))
 	s.Progress = onWrite(func() {
 		if _, err := s.store.Change(ctx, func(r *upgrade.Record) error { r.IsRollback, r.Ended = true, time.Now(); return nil }); err != nil {
 			t.Error(err)
@@ -121,14 +111,19 @@ func TestWhatCanBeRolledBack(t *testing.T) {
 	}
 }
 
-// sessionWith returns a session of a cluster of one master, whose record is r.
-func sessionWith(t *testing.T, r upgrade.Record) *session {
-	t.Helper()
-	s := &session{
-		Options: Options{Canary: time.Minute, Between: time.Minute, Progress: io.Discard},
+// newSession returns a session of a cluster of one master, without a record.
+func newSession(t *testing.T) *session {
+	return &session{
+		Options: Options{By: "ann", Canary: time.Minute, Between: time.Minute, Progress: io.Discard},
 		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
 		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
 	}
+}
+
+// sessionWith is newSession with the record r.
+func sessionWith(t *testing.T, r upgrade.Record) *session {
+	t.Helper()
+	s := newSession(t)
 	if err := s.write(t.Context(), r); err != nil {
 		t.Fatal(err)
 	}

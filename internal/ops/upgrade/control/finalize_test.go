@@ -1,14 +1,12 @@
 package control
 
 import (
-	"io"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
-	"github.com/hactl/hactl/test/etcdtest"
 )
 
 const old, young = "v1.36.3", "v1.37.3"
@@ -38,11 +36,7 @@ func TestStatusSaysWhatIsEmulated(t *testing.T) {
 
 func TestFinalizeContinuesOnlyAFinalization(t *testing.T) {
 	ctx := t.Context()
-	s := &session{
-		Options: Options{Progress: io.Discard},
-		cluster: &config.Cluster{Masters: []config.Master{{Name: "m1"}}},
-		store:   upgrade.Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()},
-	}
+	s := newSession(t)
 	r, err := upgrade.NewFinal(old, young, []string{"m1"})
 	if err != nil {
 		t.Fatal(err)

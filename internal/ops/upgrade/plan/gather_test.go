@@ -5,13 +5,12 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"reflect"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 const metrics = `# HELP apiserver_requested_deprecated_apis [STABLE] Gauge of deprecated APIs that have been requested
@@ -77,34 +77,17 @@ func TestGather(t *testing.T) {
 	if err := l.MkdirAll(); err != nil {
 		t.Fatal(err)
 	}
-	store, err := pki.New(pki.Config{Dir: l.PKI()})
-	if err == nil {
-		_, err = store.EnsureCAs()
-	}
-	if err == nil {
-		_, err = store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"})
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI()}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	k := pki.Kubeconfig{Cluster: "c", User: "u", Server: s.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})}
 	k.CertFile, k.KeyFile = filepath.Join(l.PKI(), "apiserver-kubelet-client.crt"), filepath.Join(l.PKI(), "apiserver-kubelet-client.key")
-	text, err := k.Marshal()
-	if err == nil {
-		err = os.WriteFile(l.Kubeconfig("admin"), text, 0o600)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	at, err := url.Parse(s.URL)
-	if err != nil {
+	if err := os.WriteFile(l.Kubeconfig("admin"), must.Get(k.Marshal())(t), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	c := config.Default()
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.0.1"}, {Name: "m2", Address: "127.203.7.2"}}
-	if c.APIServer.Port, err = strconv.Atoi(at.Port()); err != nil {
-		t.Fatal(err)
-	}
+	c.APIServer.Port = s.Listener.Addr().(*net.TCPAddr).Port
 	report := &status.Report{}
 	f, err := Gather(t.Context(), Config{
 		Cluster: c, Layout: l, Master: "m1", From: t.TempDir(),

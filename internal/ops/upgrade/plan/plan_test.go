@@ -69,17 +69,9 @@ func TestWhatSpeaksAgainstIt(t *testing.T) {
 			f.Programs.Programs[0] = binaries.Binary{Name: "kube-apiserver", Problem: "exec format error"}
 		}, "error Programs: kube-apiserver in /srv/new does not run: exec format error", ""},
 		{"of several versions", func(f *Facts) { f.Programs.Programs[1].Version = "v1.35.4" }, "error Programs: the binaries in /srv/new are of several versions", ""},
-		{"two minor releases", func(f *Facts) {
-			for i := range f.Programs.Programs {
-				f.Programs.Programs[i].Version = "v1.37.0"
-			}
-		}, "error Version: m1 runs Kubernetes v1.35.4, and the new one is v1.37.0", "first take the cluster to v1.36"},
+		{"two minor releases", func(f *Facts) { *f = readyFacts("v1.37.0") }, "error Version: m1 runs Kubernetes v1.35.4, and the new one is v1.37.0", "first take the cluster to v1.36"},
 		{"two from one that lags behind", func(f *Facts) { f.Servers[2].Version = "v1.34.3" }, "error Version: m3 runs Kubernetes v1.34.3", "v1.35"},
-		{"an older one", func(f *Facts) {
-			for i := range f.Programs.Programs {
-				f.Programs.Programs[i].Version = "v1.34.3"
-			}
-		}, "warning Version: v1.34.3 is older than v1.35.4", "hactl backup save"},
+		{"an older one", func(f *Facts) { *f = readyFacts("v1.34.3") }, "warning Version: v1.34.3 is older than v1.35.4", "hactl backup save"},
 		{"an API server is silent", func(f *Facts) { f.Servers[1] = Server{Master: "m2", Err: errors.New("connection refused")} }, "error APIServers: could not get the version of the API server of m2", "hactl status"},
 		{"a lost master", func(f *Facts) {
 			f.Servers[2].AgentErr = errors.New("no route to host")
@@ -195,5 +187,35 @@ This takes one step, without a safe rollback. --steps 2 keeps one, until hactl u
 	b.Reset()
 	if err := New(Facts{Cluster: f.Cluster, Report: f.Report, Programs: binaries.Directory{Path: "/x"}}, nil).Table(&b); err != nil || !strings.Contains(b.String(), "(not known) to (not known)") {
 		t.Errorf("with nothing known: %v\n%s", err, b.String())
+	}
+}
+
+func TestTheNextRelease(t *testing.T) {
+	const untested, unsupported = "and not with v1.38", "does not support the container runtime of n2 (containerd://1.7.24)"
+	for _, c := range []struct {
+		from, to, runtime string
+		ignore, want      []string
+		ready             bool
+	}{
+		{"v1.37.3", "v1.38.0", "containerd://1.7.24", nil, []string{untested, unsupported}, false},
+		{"v1.37.3", "v1.38.0", "containerd://1.7.24", []string{"runtimes"}, []string{untested, unsupported}, true},
+		{"v1.37.3", "v1.38.0", "containerd://2.1.4", nil, []string{untested}, true},
+		{"v1.36.3", "v1.37.3", "containerd://1.7.24", nil, nil, true},
+		{"v1.38.0", "v1.38.1", "containerd://1.7.24", nil, nil, true},
+	} {
+		f := readyFacts(c.to)
+		f.Nodes = []Node{{"n1", c.from, "containerd://2.1.4"}, {"n2", c.from, c.runtime}}
+		for i := range f.Servers {
+			f.Servers[i].Version, f.Servers[i].Deprecated = c.from, nil
+		}
+		p := New(f, c.ignore)
+		if p.Ready != c.ready || len(p.Findings) != len(c.want) {
+			t.Errorf("%+v: ready is %v:\n%s", c, p.Ready, p.Findings)
+		}
+		for _, want := range c.want {
+			if !strings.Contains(p.Findings.String(), want) {
+				t.Errorf("%+v: no %q in\n%s", c, want, p.Findings)
+			}
+		}
 	}
 }

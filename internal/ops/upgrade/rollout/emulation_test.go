@@ -37,15 +37,6 @@ func undo(t *testing.T, r upgrade.Record) upgrade.Record {
 	return back
 }
 
-// carryOut runs r to its end, and returns what became of it.
-func (m *machine) carryOut(r upgrade.Record) upgrade.Record {
-	h, store := m.host(r)
-	if err := h.Run(m.t.Context()); err != nil {
-		m.t.Fatal(err)
-	}
-	return store.Record
-}
-
 // stage is a record, and what both parts run after it.
 type stage struct {
 	next func(t *testing.T, last upgrade.Record) upgrade.Record

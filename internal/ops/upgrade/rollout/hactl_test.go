@@ -72,7 +72,7 @@ func newHactlHost(t *testing.T) (*hactlHost, runner) {
 	ownPrograms(t, in, oldHactl)
 	h.hactlWork = hactlWork{
 		In: in,
-		Store: artifacts.HactlStore{Dir: filepath.Join(t.TempDir(), "programs"), Others: map[string]func(context.Context, string) (io.ReadCloser, error){
+		Store: artifacts.HactlStore{Dir: filepath.Join(t.TempDir(), "programs"), Others: artifacts.Peers{
 			"m1": func(_ context.Context, path string) (io.ReadCloser, error) {
 				resp, err := http.Get(server.URL + path)
 				if err == nil && resp.StatusCode != http.StatusOK {
@@ -112,11 +112,7 @@ func TestHactlUpAndBack(t *testing.T) {
 	if err := host.Run(t.Context()); err != nil || h.runs != youngHactl || h.UnderWay() || h.Failed != nil {
 		t.Fatalf("%v: it runs %s: %+v", err, h.runs, h.Record)
 	}
-	back, err := h.Rollback("somebody", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	h.Record = back
+	h.Record = undo(t, h.Record)
 	if err := host.Run(t.Context()); err != nil || h.runs != oldHactl || h.UnderWay() || h.Failed != nil {
 		t.Errorf("back: %v: it runs %s: %+v", err, h.runs, h.Record)
 	}
@@ -134,11 +130,7 @@ func TestAnUpgradeEndsOnNewDisks(t *testing.T) {
 		}
 		h.runs, h.Masters = installed, []upgrade.Master{{Name: "m2"}}
 		if installed == oldHactl {
-			back, err := h.Rollback("somebody", time.Now())
-			if err != nil {
-				t.Fatal(err)
-			}
-			h.Record = back
+			h.Record = undo(t, h.Record)
 		}
 		if err := host.Run(t.Context()); err != nil || h.runs != installed || h.UnderWay() || h.Failed != nil {
 			t.Errorf("with %s: %v: it runs %s: %+v", installed, err, h.runs, h.Failed)

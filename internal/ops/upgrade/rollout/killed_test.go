@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
@@ -148,11 +147,7 @@ func TestKilledAtEachStep(t *testing.T) {
 					if err := b.Run(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					back, err := b.record.Rollback("somebody", time.Now())
-					if err != nil {
-						t.Fatal(err)
-					}
-					*b.record = back
+					*b.record = undo(t, *b.record)
 				}
 				var err error
 				if killed, err = (&mortal{last: last}).run(t.Context(), b.runner); killed {

@@ -119,6 +119,16 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 	}, store
 }
 
+// carryOut runs r to its end, and returns what became of it.
+func (m *machine) carryOut(r upgrade.Record) upgrade.Record {
+	m.t.Helper()
+	h, store := m.host(r)
+	if err := h.Run(m.t.Context()); err != nil {
+		m.t.Fatal(err)
+	}
+	return store.Record
+}
+
 func record(t *testing.T, from, to string) upgrade.Record {
 	t.Helper()
 	r, err := upgrade.New(from, to, []string{"m1"})
@@ -132,25 +142,15 @@ func record(t *testing.T, from, to string) upgrade.Record {
 func TestUpAndBack(t *testing.T) {
 	m := newMachine(t)
 	m.install(binaries.Kept(m.dir, "v1.34.3"), "v1.34.3") // from the upgrade before
-	h, store := m.host(record(t, old, young))
-	if err := h.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	r := m.carryOut(record(t, old, young))
 	want := map[upgrade.Part]string{upgrade.APIServer: young, upgrade.Controllers: young}
-	if store.UnderWay() || store.Failed != nil || !maps.Equal(m.runs, want) || m.config != young {
-		t.Errorf("up: runs %v, configured %s: %+v", m.runs, m.config, store.Record)
+	if r.UnderWay() || r.Failed != nil || !maps.Equal(m.runs, want) || m.config != young {
+		t.Errorf("up: runs %v, configured %s: %+v", m.runs, m.config, r)
 	}
-	back, err := store.Rollback("somebody", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	h, store = m.host(back)
-	if err := h.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	r = m.carryOut(undo(t, r))
 	want = map[upgrade.Part]string{upgrade.APIServer: old, upgrade.Controllers: old}
-	if store.UnderWay() || !maps.Equal(m.runs, want) || m.config != old {
-		t.Errorf("back: runs %v, configured %s: %+v", m.runs, m.config, store.Record)
+	if r.UnderWay() || !maps.Equal(m.runs, want) || m.config != old {
+		t.Errorf("back: runs %v, configured %s: %+v", m.runs, m.config, r)
 	}
 	if got := binaries.Versions(m.dir); !slices.Equal(got, []string{old, young}) {
 		t.Errorf("it keeps %v", got)
@@ -164,20 +164,17 @@ func TestUpAndBack(t *testing.T) {
 // An agent that restarts by itself does so seconds later, and hactl upgrade finalize would miss it.
 func TestTheAgentHasRestartedWhenAnUpgradeEnds(t *testing.T) {
 	m := newMachine(t)
-	h, _ := m.host(record(t, old, young))
-	if err := h.Run(t.Context()); err != nil || m.agent != young {
-		t.Errorf("the agent runs with %q: %v", m.agent, err)
+	m.carryOut(record(t, old, young))
+	if m.agent != young {
+		t.Errorf("the agent runs with %q", m.agent)
 	}
 }
 
 func TestWhatFailsIsPutBack(t *testing.T) {
 	m := newMachine(t)
 	m.broken = young
-	h, store := m.host(record(t, old, young))
-	if err := h.Run(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	f := store.Failed
+	r := m.carryOut(record(t, old, young))
+	f := r.Failed
 	if f == nil || f.Part != upgrade.APIServer || !f.RolledBack || !strings.Contains(f.Why, "exit status 1") || m.runs[upgrade.APIServer] != old || m.config != old {
 		t.Errorf("runs %v, %+v", m.runs, f)
 	}
@@ -186,10 +183,10 @@ func TestWhatFailsIsPutBack(t *testing.T) {
 	}
 	// If the old version does not start either, the record says so.
 	m = newMachine(t)
-	h, store = m.host(record(t, old, young))
 	m.unproven = errors.New("no write")
-	if err := h.Run(t.Context()); err != nil || store.Failed == nil || store.Failed.RolledBack || store.Failed.RollbackError != "no write" {
-		t.Errorf("%v, %+v", err, store.Failed)
+	r = m.carryOut(record(t, old, young))
+	if r.Failed == nil || r.Failed.RolledBack || r.Failed.RollbackError != "no write" {
+		t.Errorf("%+v", r.Failed)
 	}
 }
 
@@ -200,9 +197,9 @@ func TestNothingChangesBeforeAllIsWell(t *testing.T) {
 	} {
 		m := newMachine(t)
 		spoil(m)
-		h, store := m.host(record(t, old, young))
-		if err := h.Run(t.Context()); err != nil || store.Failed == nil || !store.Failed.RolledBack || len(m.calls) > 0 {
-			t.Errorf("%s: %v, %+v, restarts %v", what, err, store.Failed, m.calls)
+		r := m.carryOut(record(t, old, young))
+		if r.Failed == nil || !r.Failed.RolledBack || len(m.calls) > 0 {
+			t.Errorf("%s: %+v, restarts %v", what, r.Failed, m.calls)
 		}
 	}
 }
@@ -239,8 +236,8 @@ func TestACutBetweenTwoProgramsGoesOn(t *testing.T) {
 		t.Fatal(err)
 	}
 	m.ill = errors.New("nobody runs kube-controller-manager")
-	h, store := m.host(r)
-	if err := h.Run(t.Context()); err != nil || store.UnderWay() || m.runs[upgrade.Controllers] != young {
-		t.Errorf("%v, %+v", err, store.Record)
+	r = m.carryOut(r)
+	if r.UnderWay() || m.runs[upgrade.Controllers] != young {
+		t.Errorf("%+v", r)
 	}
 }
