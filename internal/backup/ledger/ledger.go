@@ -121,12 +121,16 @@ func (l *Ledger) Owner(ctx context.Context) (backup.Owner, error) {
 // with the new one, so the State forgets that they did.
 func (l *Ledger) RecoveryKey(ctx context.Context, have []byte) ([]byte, error) {
 	for {
-		stored, err := l.keyRecord().Get(ctx)
-		switch exists := stored.Revision != 0; {
-		case err == nil && exists:
-			return l.addFormerKeys(ctx, stored.Value, have, stored.Revision)
-		case err != nil && !exists: // otherwise it cannot be decrypted
-			return nil, err
+		resp, err := l.client.Get(ctx, recoveryKey)
+		if err != nil {
+			return nil, fmt.Errorf("read the recovery key from etcd: %w", err)
+		}
+		revision := int64(0)
+		if len(resp.Kvs) > 0 {
+			revision = resp.Kvs[0].ModRevision
+			if key, err := l.sealer.Open(resp.Kvs[0].Value); err == nil {
+				return l.addFormerKeys(ctx, key, have, revision)
+			}
 		}
 		if have == nil {
 			if have, err = backup.NewRecoveryKey(l.cluster); err != nil {
@@ -147,7 +151,7 @@ func (l *Ledger) RecoveryKey(ctx context.Context, have []byte) ([]byte, error) {
 			return nil, err
 		}
 		txn, err := l.client.Txn(ctx).
-			If(l.keyRecord().At(stored.Revision), stateRecord(l.client).At(stateRevision)).
+			If(l.keyRecord().At(revision), stateRecord(l.client).At(stateRevision)).
 			Then(clientv3.OpPut(recoveryKey, string(sealed)), clientv3.OpPut(stateKey, string(state))).Commit()
 		if err != nil {
 			return nil, fmt.Errorf("write the recovery key to etcd: %w", err)
@@ -180,7 +184,7 @@ func (l *Ledger) addFormerKeys(ctx context.Context, key, have []byte, revision i
 }
 
 func (l *Ledger) keyRecord() etcdrecord.Key[[]byte] {
-	return etcdrecord.Key[[]byte]{KV: l.client, Name: recoveryKey, What: "the recovery key", Encode: l.sealer.Seal, Decode: l.sealer.Open}
+	return etcdrecord.Key[[]byte]{KV: l.client, Name: recoveryKey, What: "the recovery key", Encode: l.sealer.Seal}
 }
 
 // State returns the results of the last backups; the zero State if there were none.
