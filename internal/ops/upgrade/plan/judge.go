@@ -98,7 +98,8 @@ func judgeVersion(f *Facts, v *verdict) {
 		}
 		told[s.Version] = true
 		err := upgrade.CheckStep(s.Version, to)
-		switch skip, skips := errors.AsType[*upgrade.SkipError](err); {
+		skip, skips := errors.AsType[*upgrade.SkipError](err)
+		switch {
 		case skips:
 			v.Add(Error, "first take the cluster to "+skip.Via, "%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
 		case err != nil:
