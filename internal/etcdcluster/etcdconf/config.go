@@ -108,24 +108,12 @@ func FromConfig(c *config.Cluster, l layout.Layout, name string) (Config, error)
 	if !ok {
 		return Config{}, fmt.Errorf("the configuration has no master %q", name)
 	}
-	pki := func(name string) TLSFiles {
-		return TLSFiles{
-			Cert: filepath.Join(l.PKI(), "etcd", name+".crt"),
-			Key:  filepath.Join(l.PKI(), "etcd", name+".key"),
-			CA:   filepath.Join(l.PKI(), "etcd", "ca.crt"),
-		}
-	}
 	return Config{
 		Name: m.Name, Cluster: c.Name, DataDir: l.EtcdData(), StateDir: l.State(), Commands: l.Commands(),
 		ClientURL: m.EtcdClientURL(), PeerURL: m.EtcdPeerURL(),
 		MetricsURL:   fmt.Sprintf("http://%s", net.JoinHostPort(m.MetricsAddress(), fmt.Sprint(config.EtcdMetricsPort))),
 		LocalAddress: c.EtcdLocalAddress(m),
-		ServerTLS:    pki("server"), PeerTLS: pki("peer"),
-		ClientTLS: TLSFiles{
-			Cert: filepath.Join(l.PKI(), "apiserver-etcd-client.crt"),
-			Key:  filepath.Join(l.PKI(), "apiserver-etcd-client.key"),
-			CA:   filepath.Join(l.PKI(), "etcd", "ca.crt"),
-		},
+		ServerTLS:    tlsFiles(l, "etcd/server"), PeerTLS: tlsFiles(l, "etcd/peer"), ClientTLS: tlsFiles(l, "apiserver-etcd-client"),
 		Heartbeat: c.Etcd.Heartbeat, Election: c.Etcd.Election, Quota: int64(c.Etcd.Quota),
 		Kubernetes: KubernetesKeysOf(c), Others: len(c.Masters) - 1, Disabled: c.Etcd.Disabled(),
 	}, nil
@@ -135,14 +123,16 @@ func FromConfig(c *config.Cluster, l layout.Layout, name string) (Config, error)
 func (c Config) Uses(a config.Addition) bool { return !slices.Contains(c.Disabled, a) }
 
 // ClientFiles returns the files of hactl's own etcd client on a master.
-func ClientFiles(l layout.Layout) TLSFiles {
-	dir := filepath.Join(l.PKI(), "etcd")
-	return TLSFiles{
-		Cert: filepath.Join(dir, "healthcheck-client.crt"),
-		Key:  filepath.Join(dir, "healthcheck-client.key"),
-		CA:   filepath.Join(dir, "ca.crt"),
-	}
+func ClientFiles(l layout.Layout) TLSFiles { return tlsFiles(l, "etcd/healthcheck-client") }
+
+// tlsFiles returns the files of a certificate of etcd's CA. name is a path in the PKI directory, without an extension.
+func tlsFiles(l layout.Layout, name string) TLSFiles {
+	file := filepath.Join(l.PKI(), name)
+	return TLSFiles{Cert: file + ".crt", Key: file + ".key", CA: filepath.Join(l.PKI(), "etcd", "ca.crt")}
 }
+
+// Peer returns the member as an intent names it.
+func (c Config) Peer() etcddata.Peer { return etcddata.Peer{Name: c.Name, URL: c.PeerURL} }
 
 // Peers returns the members of the configuration's masters.
 func Peers(c *config.Cluster) []etcddata.Peer {
