@@ -105,10 +105,8 @@ func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (sta
 		p.notes = append(p.notes, fmt.Sprintf("the cluster looks for this member at %v, the configuration has it at %s: hactl bootstrap tells the others", d.PeerURLs, cfg.PeerURL))
 	}
 	if in == nil {
-		p.intent = etcddata.Intent{
-			Version: etcddata.IntentVersion, Action: etcddata.Join, Cluster: cfg.Cluster, Token: cfg.Cluster, Member: cfg.Name,
-			Peers: []etcddata.Peer{{Name: cfg.Name, URL: cfg.PeerURL}}, Created: time.Now().UTC(), State: etcddata.Pending,
-		}
+		p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{cfg.Peer()})
+		p.intent.Action = etcddata.Join
 		p.notes = append(p.notes, "the data has no intent: it is adopted as it is")
 		return p, nil
 	}
@@ -188,7 +186,7 @@ func (m *Member) checkData(d etcddata.Identity, readErr error) error {
 	case errors.Is(err, etcddata.ErrInUse):
 		return err
 	case err != nil:
-		return m.recordFault(fmt.Errorf("its data cannot be read: %w", err))
+		return etcddata.RecordUnreadable(m.cfg.StateDir, err)
 	case !d.WAL:
 		return nil
 	}
@@ -197,9 +195,4 @@ func (m *Member) checkData(d etcddata.Identity, readErr error) error {
 		return nil // the data is from elsewhere, without an intent
 	}
 	return err
-}
-
-// recordFault records for the agent what is wrong with the data, and returns err.
-func (m *Member) recordFault(err error) error {
-	return errors.Join(err, etcddata.WriteNote(m.cfg.StateDir, layout.EtcdFaultName, wire.OneLine(err.Error())))
 }

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/etcd/client/pkg/v3/fileutil"
@@ -70,11 +69,10 @@ func GenerationStart(now, written time.Time) time.Time {
 // LastWrite returns when the log in dataDir was last written, or an error if there is none.
 func LastWrite(dataDir string) (time.Time, error) {
 	dir := datadir.ToWALDir(dataDir)
-	names, err := fileutil.ReadDir(dir) // sorted
+	names, err := fileutil.ReadDir(dir, fileutil.WithExt(".wal")) // sorted
 	if err != nil {
 		return time.Time{}, err
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".wal") })
 	if len(names) == 0 {
 		return time.Time{}, fs.ErrNotExist
 	}

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -69,15 +68,12 @@ func ReadIdentity(dir string) (Identity, error) {
 
 // walIdentity reads the metadata at the beginning of each file of the log.
 func walIdentity(dir string) (member, cluster uint64, err error) {
-	names, err := fileutil.ReadDir(dir)
+	files, err := logFiles(dir)
 	if err != nil {
 		return 0, 0, err
 	}
-	names = slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".wal") })
-	if len(names) == 0 {
-		return 0, 0, errors.New("no log file")
-	}
-	f, err := os.Open(filepath.Join(dir, names[0]))
+	name := filepath.Base(files[0])
+	f, err := os.Open(files[0])
 	if err != nil {
 		return 0, 0, err
 	}
@@ -86,7 +82,7 @@ func walIdentity(dir string) (member, cluster uint64, err error) {
 	for {
 		var rec walpb.Record
 		if err := dec.Decode(&rec); err != nil {
-			return 0, 0, fmt.Errorf("%s: %w", names[0], err)
+			return 0, 0, fmt.Errorf("%s: %w", name, err)
 		}
 		switch rec.GetType() {
 		case wal.CrcType:
@@ -94,11 +90,11 @@ func walIdentity(dir string) (member, cluster uint64, err error) {
 		case wal.MetadataType:
 			var m etcdserverpb.Metadata
 			if err := proto.Unmarshal(rec.Data, &m); err != nil {
-				return 0, 0, fmt.Errorf("%s: %w", names[0], err)
+				return 0, 0, fmt.Errorf("%s: %w", name, err)
 			}
 			return m.GetNodeID(), m.GetClusterID(), nil
 		default:
-			return 0, 0, fmt.Errorf("%s: no identity at its beginning", names[0])
+			return 0, 0, fmt.Errorf("%s: no identity at its beginning", name)
 		}
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -28,8 +29,8 @@ func (d Discard) Request(stateDir string) error {
 
 // Discarded returns the masters for whose data this machine is to give up its own, or nil.
 func Discarded(stateDir string) []string {
-	var d Discard
-	if !readJSON(stateDir, layout.EtcdDiscardName, &d) {
+	d, err := jsonfile.Read[Discard](filepath.Join(stateDir, layout.EtcdDiscardName))
+	if err != nil {
 		return nil
 	}
 	if in, err := ReadIntent(stateDir); err != nil || in.MemberID != d.MemberID {

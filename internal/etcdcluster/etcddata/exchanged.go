@@ -1,12 +1,12 @@
 package etcddata
 
 import (
+	"path/filepath"
+
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	proc "github.com/hactl/hactl/internal/units/process"
 )
-
-// exchangeFile is in the state directory.
-const exchangeFile = layout.EtcdExchangedName
 
 // Exchange is the last time that a machine's data was replaced. A process that is older
 // may still have the old data in a cache, and does not notice: it only asks for later revisions.
@@ -18,8 +18,8 @@ type Exchange struct {
 
 // LastExchange returns false if the data has never been replaced.
 func LastExchange(stateDir string) (e Exchange, ok bool) {
-	ok = readJSON(stateDir, exchangeFile, &e)
-	return e, ok
+	e, err := jsonfile.Read[Exchange](filepath.Join(stateDir, layout.EtcdExchangedName))
+	return e, err == nil
 }
 
 // NoteExchange records an Exchange. It must follow the new intent: until that is written, the old cluster can be reached.
@@ -28,5 +28,5 @@ func NoteExchange(stateDir string, otherHistory bool) error {
 	if err != nil {
 		return err
 	}
-	return writeJSON(stateDir, exchangeFile, Exchange{now, otherHistory})
+	return writeJSON(stateDir, layout.EtcdExchangedName, Exchange{now, otherHistory})
 }

@@ -22,8 +22,8 @@ import (
 // IntentFile returns the path of the intent in a state directory.
 func IntentFile(stateDir string) string { return filepath.Join(stateDir, layout.EtcdIntentName) }
 
-// IntentVersion is the version of the file's format.
-const IntentVersion = 1
+// intentVersion is the version of the file's format.
+const intentVersion = 1
 
 // Action is what an Intent permits once.
 type Action string
@@ -72,7 +72,7 @@ type Intent struct {
 // another one, set Token before writing the intent.
 func NewIntent(cluster, member string, peers []Peer) Intent {
 	return Intent{
-		Version: IntentVersion, Action: Create, Cluster: cluster, Token: cluster, Member: member,
+		Version: intentVersion, Action: Create, Cluster: cluster, Token: cluster, Member: member,
 		Peers: slices.Clone(peers), Created: time.Now().UTC(), State: Pending,
 	}
 }
@@ -90,7 +90,7 @@ func WriteIntent(stateDir, dataDir string, in Intent) error {
 		return nil
 	case err == nil:
 		return fmt.Errorf("%w: %s says that it is to %s %s as %s (%s)", ErrIntentExists,
-			filepath.Join(stateDir, layout.EtcdIntentName), old.Action, old.Cluster, old.Member, old.State)
+			IntentFile(stateDir), old.Action, old.Cluster, old.Member, old.State)
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	}
@@ -143,7 +143,7 @@ func parseIntent(text []byte) (Intent, error) {
 
 // Write replaces the intent in stateDir, without the checks of WriteIntent.
 func (in Intent) Write(stateDir string) error {
-	return writeShared(filepath.Join(stateDir, layout.EtcdIntentName), in)
+	return writeShared(IntentFile(stateDir), in)
 }
 
 // writeShared writes a file that other units read, although the member's user may own it. The state directory
@@ -166,8 +166,8 @@ func (in Intent) same(other Intent) bool {
 func (in Intent) Validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("etcd intent: "+format, args...)) }
-	if in.Version != IntentVersion {
-		bad("version %d: this binary knows version %d", in.Version, IntentVersion)
+	if in.Version != intentVersion {
+		bad("version %d: this binary knows version %d", in.Version, intentVersion)
 	}
 	if in.Action != Create && in.Action != Join {
 		bad("action %q: want %s or %s", in.Action, Create, Join)

@@ -1,19 +1,27 @@
 package etcddata
 
 import (
-	"encoding/json"
-	"os"
+	"errors"
+	"fmt"
 	"path/filepath"
 
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // RecordDifference records that the data of this machine's member differs from the majority's. From
 // then on the member serves no client until a majority has the same data as it.
 func RecordDifference(stateDir, why string) error {
 	return note{Why: why, Differs: true}.write(stateDir, layout.EtcdFaultName)
+}
+
+// RecordUnreadable records for the agent that the data of this machine's member cannot be read, and
+// returns that as an error.
+func RecordUnreadable(stateDir string, cause error) error {
+	err := fmt.Errorf("its data cannot be read: %w", cause)
+	return errors.Join(err, WriteNote(stateDir, layout.EtcdFaultName, wire.OneLine(err.Error())))
 }
 
 // Differs reports whether RecordDifference was called for the machine's present member.
@@ -24,12 +32,6 @@ func Differs(stateDir string) bool {
 
 func writeJSON(stateDir, file string, v any) error {
 	return jsonfile.Line.Write(filepath.Join(stateDir, file), v)
-}
-
-// readJSON returns false if there is no such file, or it is damaged.
-func readJSON(stateDir, file string, into any) bool {
-	text, err := os.ReadFile(filepath.Join(stateDir, file))
-	return err == nil && json.Unmarshal(text, into) == nil
 }
 
 // note is the content of a note file. These are in the state directory, and say why the member's

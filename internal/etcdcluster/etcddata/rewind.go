@@ -1,6 +1,11 @@
 package etcddata
 
-import "github.com/hactl/hactl/internal/config/layout"
+import (
+	"path/filepath"
+
+	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/config/layout"
+)
 
 type rewind struct {
 	ClusterID string `json:"clusterID"`
@@ -14,8 +19,8 @@ func NoteRewind(stateDir, clusterID string) error {
 
 // Rewound reports whether the machine is in the cluster that NoteRewind has named. The next generation ends that.
 func Rewound(stateDir string) bool {
-	var r rewind
-	if !readJSON(stateDir, layout.EtcdRewoundName, &r) {
+	r, err := jsonfile.Read[rewind](filepath.Join(stateDir, layout.EtcdRewoundName))
+	if err != nil {
 		return false
 	}
 	in, err := ReadIntent(stateDir)
