@@ -1,6 +1,7 @@
 package etcdcluster
 
 import (
+	"cmp"
 	"context"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/keyguard"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
@@ -35,22 +37,14 @@ func (m *Member) awaitAdmission(ctx context.Context, method string) error {
 	if err := m.admitCluster(ctx); err != nil || m.admits(method) {
 		return err
 	}
-	limit := time.NewTimer(compareWait)
-	defer limit.Stop()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		select {
-		case <-tick.C:
-			if m.admits(method) {
-				return nil
-			}
-		case <-limit.C:
-			return errNotCompared
-		case <-ctx.Done():
-			return ctx.Err()
+	limited, cancel := context.WithTimeout(ctx, compareWait)
+	defer cancel()
+	for range sleep.Ticks(limited, 10*time.Millisecond) {
+		if m.admits(method) {
+			return nil
 		}
 	}
+	return cmp.Or(ctx.Err(), errNotCompared)
 }
 
 func (m *Member) admitCall(ctx context.Context, req any, info *grpc.UnaryServerInfo, handler grpc.UnaryHandler) (any, error) {

@@ -21,16 +21,9 @@ const generationEvery = 10 * time.Second
 
 // keepGeneration keeps the file up to date with the records in etcd until ctx ends.
 func (m *Member) keepGeneration(ctx context.Context, s *etcdserver.EtcdServer) {
-	ticker := time.NewTicker(generationEvery)
-	defer ticker.Stop()
-	for {
+	for range sleep.Rounds(ctx, generationEvery) {
 		if err := m.recordGeneration(ctx, s); err != nil && ctx.Err() == nil {
 			m.cfg.Logger.Warn("cannot record the cluster's generation", "member", m.cfg.Name, "err", err)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
 		}
 	}
 }

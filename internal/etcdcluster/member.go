@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/repeat"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
+	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
@@ -139,11 +140,8 @@ func (m *Member) run(ctx context.Context, plan startPlan) error {
 	defer endStreams()
 	m.admitted.Store(false)
 	e, err := m.start(ctx, streams, plan)
-	if err != nil {
+	if e == nil { // it has failed, or was stopped while starting
 		return err
-	}
-	if e == nil { // stopped while starting
-		return nil
 	}
 	if err := m.record(e, plan); err != nil {
 		endStreams()
@@ -303,15 +301,13 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	replaced := make(chan error, 3)
+	cluster, member := uint64(e.Server.Cluster().ID()), uint64(e.Server.MemberID())
+	led := func() bool { return e.Server.Leader() != 0 }
+	background.Go(func() { replaced <- m.guardGeneration(ctx, cluster, led) })
 	background.Go(func() {
-		replaced <- m.guardGeneration(ctx, uint64(e.Server.Cluster().ID()), func() bool { return e.Server.Leader() != 0 })
+		replaced <- m.watchForTwin(ctx, cluster, member, func() (bool, addresses) { return led(), addressesOf(e.Server) })
 	})
-	background.Go(func() {
-		replaced <- m.watchForTwin(ctx, uint64(e.Server.Cluster().ID()), uint64(e.Server.MemberID()), func() (bool, addresses) {
-			return e.Server.Leader() != 0, addressesOf(e.Server)
-		})
-	})
-	background.Go(func() { replaced <- m.guardHistory(ctx, func() bool { return e.Server.Leader() != 0 }) })
+	background.Go(func() { replaced <- m.guardHistory(ctx, led) })
 	stuck := make(chan struct{})
 	if !plan.restart && plan.intent.Action == etcddata.Join {
 		background.Go(func() {
@@ -354,13 +350,16 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			m.cfg.Logger.Info("etcd member serves", "member", m.cfg.Name, "took", time.Since(began).Round(time.Millisecond))
 			m.cfg.Notify("READY=1")
 			m.metrics.ready.Set(1)
-			background.Go(func() { m.watch(ctx, e.Server) })
+			background.Go(func() { m.reportRole(ctx, e.Server) })
+			if m.cfg.WatchdogEvery > 0 {
+				background.Go(func() { m.feedWatchdog(ctx, e.Server) })
+			}
 			if m.cfg.Uses(config.EarlyElection) {
 				background.Go(func() { election.Run(ctx, m.cfg, e.Server) })
 			}
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
-			background.Go(func() { m.serveDatabase(ctx, e.Server) })
-			background.Go(func() { m.serveBacklog(ctx, e.Server) })
+			background.Go(func() { m.serveSocket(ctx, etcddata.OwnSocket(m.cfg.StateDir), e.Server, sendDatabase) })
+			background.Go(func() { m.serveSocket(ctx, etcddata.BacklogSocket(m.cfg.StateDir), e.Server, backlog.Answer) })
 			background.Go(func() { standin.ServeOwn(ctx, m.cfg, e) })
 		case <-ticker.C:
 			m.extendStartTimeout()

@@ -11,28 +11,11 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
 	"github.com/hactl/hactl/internal/base/socketfile"
-	"github.com/hactl/hactl/internal/etcdcluster/backlog"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
-// serveDatabase sends snapshots through the socket until ctx ends.
-func (m *Member) serveDatabase(ctx context.Context, server *etcdserver.EtcdServer) {
-	m.serveSocket(ctx, etcddata.OwnSocket(m.cfg.StateDir), func(conn net.Conn) error {
-		// During a defragmentation nothing is sent. The client then asks through the network, where
-		// another member answers.
-		return m.detour.Snapshot(func() error { return sendDatabase(conn, server) })
-	})
-}
-
-// serveBacklog sends past changes through their socket until ctx ends.
-func (m *Member) serveBacklog(ctx context.Context, server *etcdserver.EtcdServer) {
-	m.serveSocket(ctx, etcddata.BacklogSocket(m.cfg.StateDir), func(conn net.Conn) error {
-		return m.detour.Snapshot(func() error { return backlog.Answer(conn, server) })
-	})
-}
-
-func (m *Member) serveSocket(ctx context.Context, path string, answer func(net.Conn) error) {
+// serveSocket lets answer send snapshots, or past changes, through the socket at path until ctx ends.
+func (m *Member) serveSocket(ctx context.Context, path string, server *etcdserver.EtcdServer, answer func(net.Conn, *etcdserver.EtcdServer) error) {
 	_ = os.Remove(path) // left by a member that was killed; this one has the directory's lock
 	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
 	if err != nil {
@@ -54,7 +37,9 @@ func (m *Member) serveSocket(ctx context.Context, path string, answer func(net.C
 		all.Go(func() {
 			defer conn.Close()
 			defer context.AfterFunc(ctx, func() { _ = conn.Close() })() // a client that has stopped reading must not delay the end
-			if err := answer(conn); err != nil {
+			// During a defragmentation nothing is sent. The client then asks through the network, where
+			// another member answers.
+			if err := m.detour.Snapshot(func() error { return answer(conn, server) }); err != nil {
 				m.cfg.Logger.Warn("an answer to a backup on this machine was interrupted", "socket", path, "err", err)
 			}
 		})

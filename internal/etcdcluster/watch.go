@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,16 +23,7 @@ const (
 	workMax = 10 * time.Minute
 )
 
-// watch reports the member's state to the supervisor until ctx ends.
-func (m *Member) watch(ctx context.Context, s *etcdserver.EtcdServer) {
-	var wg sync.WaitGroup
-	wg.Go(func() { m.reportRole(ctx, s) })
-	if m.cfg.WatchdogEvery > 0 {
-		wg.Go(func() { m.feedWatchdog(ctx, s) })
-	}
-	wg.Wait()
-}
-
+// reportRole reports the member's role to the supervisor until ctx ends.
 func (m *Member) reportRole(ctx context.Context, s *etcdserver.EtcdServer) {
 	ticker := time.NewTicker(roleEvery)
 	defer ticker.Stop()
