@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/linux"
+	"github.com/hactl/hactl/internal/base/localnet"
 )
 
 // Listen listens at a loopback address as the first program. When the process is killed, the
@@ -30,8 +31,7 @@ func Listen(address string) (net.Listener, error) {
 	if err != nil {
 		return nil, err
 	}
-	cerr := l.raw.Control(func(fd uintptr) { err = unix.Listen(int(fd), queue) })
-	if err := errors.Join(cerr, err); err != nil {
+	if err := localnet.Control(l.file, func(fd int) error { return unix.Listen(fd, queue) }); err != nil {
 		return nil, fmt.Errorf("listen on %s: %w", address, errors.Join(err, l.Close()))
 	}
 	return l, nil
@@ -69,14 +69,14 @@ func bind(address string) (*listener, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	cerr := raw.Control(func(fd uintptr) {
-		err = errors.Join(
-			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
-			unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1),
-			unix.Bind(int(fd), &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}),
+	err = localnet.Control(f, func(fd int) error {
+		return errors.Join(
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),
+			unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1),
+			unix.Bind(fd, &unix.SockaddrInet4{Port: int(to.Port()), Addr: to.Addr().As4()}),
 		)
 	})
-	if err := errors.Join(cerr, err); err != nil {
+	if err != nil {
 		return nil, fmt.Errorf("bind %s: %w", address, errors.Join(err, f.Close()))
 	}
 	return &listener{file: f, raw: raw, address: net.TCPAddrFromAddrPort(to)}, nil
@@ -156,16 +156,13 @@ func ListenBehind(ctx context.Context, address string) (net.Listener, error) {
 	}
 	var l net.ListenConfig
 	l.SetMultipathTCP(false)
-	l.Control = func(_, _ string, c syscall.RawConn) error {
-		var err error
-		cerr := c.Control(func(fd uintptr) {
-			err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
-			if derr := linux.BindToDevice(int(fd), "lo"); !errors.Is(derr, unix.EPERM) { // before Linux 5.7, only root may do this
-				err = errors.Join(err, derr)
-			}
-		})
-		return errors.Join(cerr, err)
-	}
+	l.Control = localnet.BeforeBind(func(fd int) error {
+		err := unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEPORT, 1)
+		if derr := linux.BindToDevice(fd, "lo"); !errors.Is(derr, unix.EPERM) { // before Linux 5.7, only root may do this
+			return errors.Join(err, derr)
+		}
+		return err
+	})
 	ln, err := l.Listen(ctx, "tcp4", net.JoinHostPort("0.0.0.0", port))
 	if err != nil {
 		return nil, err

@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
@@ -265,17 +266,15 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 		}
 		defer stop()
 	}
-	if err := d.checkFree(ctx); err != nil {
+	err = d.checkFree(ctx)
+	if err == nil && ctx.Err() != nil { // the caller has given up
+		err = status.FromContextError(ctx.Err()).Err()
+	}
+	if err != nil {
 		if to != nil {
 			_ = to.Close()
 		}
 		return nil, err
-	}
-	if ctx.Err() != nil { // the caller has given up
-		if to != nil {
-			_ = to.Close()
-		}
-		return nil, status.FromContextError(ctx.Err()).Err()
 	}
 	if to == nil {
 		return handler(ctx, req)
@@ -313,12 +312,8 @@ func (d *Detour) checkFree(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, detourTry) // the other one may have just finished
 	defer cancel()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
 	for d.helping.Load() > 0 {
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, 10*time.Millisecond) {
 			return status.Error(codes.FailedPrecondition, "hactl: another member is being defragmented, and this one serves its clients; try again when that is done")
 		}
 	}

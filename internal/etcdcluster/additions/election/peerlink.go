@@ -77,8 +77,7 @@ func (l peerLink) run(ctx context.Context) {
 // says whether the process has answered and was not lost since.
 func (l peerLink) hold(ctx context.Context, alive *bool) error {
 	lost := make(chan struct{})
-	var once sync.Once
-	onLoss := func() { once.Do(func() { close(lost) }) }
+	onLoss := sync.OnceFunc(func() { close(lost) })
 	plain := &net.Dialer{Timeout: time.Second}
 	watch := func(c net.Conn, err error) (net.Conn, error) {
 		if err != nil {

@@ -50,13 +50,9 @@ func ServeOwn(ctx context.Context, cfg etcdconf.Config, e *embed.Etcd) {
 // waitVoter waits until the member is a voter, because a learner answers few calls. It returns
 // false if ctx ends before.
 func waitVoter(ctx context.Context, s *etcdserver.EtcdServer) bool {
-	tick := time.NewTicker(voterCheck)
-	defer tick.Stop()
 	for s.IsLearner() {
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, voterCheck) {
 			return false
-		case <-tick.C:
 		}
 	}
 	return true
