@@ -144,7 +144,7 @@ func (p *Prepared) adopt(lg *zap.Logger, file string, cluster *membership.RaftCl
 	if p.AuthDisabled {
 		tx.UnsafeDelete(schema.Auth, schema.AuthEnabledKeyName)
 	}
-	tx.UnsafePut(schema.Key, mvcc.RevToBytes(mvcc.Revision{Main: revision}, mvcc.NewRevBytes()), record)
+	tx.UnsafePut(schema.Key, rowOf(mvcc.Revision{Main: revision}), record)
 	mvcc.UnsafeSetScheduledCompact(tx, revision)
 	tx.Unlock()
 	cindex.UpdateConsistentIndexForce(tx, etcddata.FirstIndex, etcddata.FirstTerm)

@@ -27,7 +27,6 @@ import (
 	"go.uber.org/zap/zapcore"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
@@ -71,8 +70,7 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 	if err := etcddata.ReadAllPages(cfg.DataDir); errors.Is(err, etcddata.ErrInUse) {
 		return fail(err)
 	} else if err != nil {
-		err = fmt.Errorf("its data cannot be read: %w", err)
-		return fail(errors.Join(err, etcddata.WriteNote(cfg.StateDir, layout.EtcdFaultName, wire.OneLine(err.Error()))))
+		return fail(etcddata.RecordUnreadable(cfg.StateDir, err))
 	}
 	if err := copyMember(lg, cfg, dir); err != nil {
 		return fail(err)
@@ -84,26 +82,29 @@ func StartReplay(ctx context.Context, cfg etcdconf.Config, dir string) (*Replay,
 	r := &Replay{dir: dir, etcd: e, client: v3client.New(e.Server)}
 	select {
 	case <-e.Server.ReadyNotify():
-	case err := <-e.Err():
-		err = wire.ListenerError(err)
-		r.Close()
-		return fail(err)
+		err = r.disarm(ctx)
+	case failure := <-e.Err():
+		err = wire.ListenerError(failure)
 	case <-ctx.Done():
-		r.Close()
-		return fail(context.Cause(ctx))
+		err = context.Cause(ctx)
 	case <-time.After(replayWait):
-		r.Close()
-		return fail(fmt.Errorf("it did not elect itself within %v", replayWait))
+		err = fmt.Errorf("it did not elect itself within %v", replayWait)
 	}
-	r.CorruptAlarm = slices.ContainsFunc(e.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
-		return a.GetAlarm() == etcdserverpb.AlarmType_CORRUPT && a.GetMemberID() == uint64(e.Server.MemberID())
-	})
-	// With an alarm the member accepts no writes, but a backup of it writes a record.
-	if _, err := r.client.AlarmDisarm(ctx, &clientv3.AlarmMember{}); err != nil {
+	if err != nil {
 		r.Close()
 		return fail(err)
 	}
 	return r, nil
+}
+
+// disarm sets CorruptAlarm, and ends all alarms.
+func (r *Replay) disarm(ctx context.Context) error {
+	r.CorruptAlarm = slices.ContainsFunc(r.etcd.Server.Alarms(), func(a *etcdserverpb.AlarmMember) bool {
+		return a.GetAlarm() == etcdserverpb.AlarmType_CORRUPT && a.GetMemberID() == uint64(r.etcd.Server.MemberID())
+	})
+	// With an alarm the member accepts no writes, but a backup of it writes a record.
+	_, err := r.client.AlarmDisarm(ctx, &clientv3.AlarmMember{})
+	return err
 }
 
 // replayConfig is for a member that soon becomes its own leader, and listens on a socket in its

@@ -92,7 +92,7 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	if err := os.MkdirAll(cfg.StateDir, 0o700); err != nil {
 		return p, err
 	}
-	p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{{Name: cfg.Name, URL: cfg.PeerURL}})
+	p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{cfg.Peer()})
 	p.intent.Token = cfg.Cluster + "-" + strings.ToLower(rand.Text()[:10])
 	p.generation = etcddata.Generation{Began: etcddata.GenerationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors, Continues: src.Continues}
 	if old, err := etcddata.ReadGeneration(cfg.StateDir); err == nil {
@@ -102,7 +102,10 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	if p.staging, err = stagingDir(cfg.DataDir, src.Trial); err != nil {
 		return p, err
 	}
-	if err := checkQuotaAndSpace(src.Size, cfg); err != nil {
+	if err := checkQuota(src.Size, cfg); err != nil {
+		return p, err
+	}
+	if err := etcddata.CheckSpaceForMember(src.Size, cfg.DataDir); err != nil {
 		return p, err
 	}
 	if reserve := eviction.Reserve(p.staging); src.Trial && reserve > 0 { // a real restore is worth an eviction
@@ -113,14 +116,7 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	return p, p.makeData(filepath.Join(p.staging, etcddata.MemberDir), src)
 }
 
-// checkQuotaAndSpace returns a refusal if cfg's member cannot have a database of size bytes.
-func checkQuotaAndSpace(size int64, cfg etcdconf.Config) error {
-	if err := checkQuota(size, cfg); err != nil {
-		return err
-	}
-	return etcddata.CheckSpaceForMember(size, cfg.DataDir)
-}
-
+// checkQuota returns a refusal if cfg's member cannot have a database of size bytes.
 func checkQuota(size int64, cfg etcdconf.Config) error {
 	if size > cfg.Quota {
 		return exitcode.Errorf(exitcode.Refused, "the database has %d MiB, and etcd.quota allows %d: every write would be refused", size>>20, cfg.Quota>>20).
