@@ -24,24 +24,21 @@ const Move StepKind = "move"
 // is a copy of its disk.
 func GuardMove(members []MemberStatus, id, peerURL string) error {
 	s := Step{Kind: Move, Peer: etcddata.Peer{URL: peerURL}, ID: id, Why: "its master has another address"}
-	refused := func(safe, format string, args ...any) error {
-		return &RefusedError{Step: s, Why: fmt.Sprintf(format, args...), Safe: safe}
-	}
 	i := slices.IndexFunc(members, func(m MemberStatus) bool { return m.IDText == id && id != "" })
 	if i < 0 {
-		return refused("hactl etcd member list shows the members", "there is no such member")
+		return s.refuse("hactl etcd member list shows the members", "there is no such member")
 	}
 	s.Peer.Name = members[i].Name
 	if j := slices.IndexFunc(members, func(m MemberStatus) bool { return m.IDText != id && slices.Contains(m.PeerURLs, peerURL) }); j >= 0 {
-		return refused("hactl bootstrap on "+nameOf(members[j])+" first, if that one has moved, too",
+		return s.refuse("hactl bootstrap on "+nameOf(members[j])+" first, if that one has moved, too",
 			"the cluster looks for %s there", nameOf(members[j]))
 	}
 	if m := members[i]; m.Reachable && wire.Hostname(m.Endpoint) != wire.Hostname(peerURL) {
-		return refused("give the copy a name and an address of its own: hactl reset, then hactl join, on that machine",
+		return s.refuse("give the copy a name and an address of its own: hactl reset, then hactl join, on that machine",
 			"%s responds at %s, so what is at the new address is a copy of its disk", m.Name, wire.Hostname(m.Endpoint))
 	}
-	if voters, healthy := count(nodes(members)); healthy < majority.Of(voters) {
-		return refused("bring members back until a quorum is there",
+	if healthy, voters := Voters(onlyMembers(members)); healthy < majority.Of(voters) {
+		return s.refuse("bring members back until a quorum is there",
 			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, majority.Of(voters))
 	}
 	return nil

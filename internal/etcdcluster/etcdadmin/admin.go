@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -21,7 +20,6 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
@@ -141,7 +139,7 @@ func (a *Admin) Do(ctx context.Context, s Step) (MemberStatus, error) {
 			continue // check the result
 		}
 		if !isTransient(err, s, settle) {
-			return MemberStatus{}, a.explain(err, s)
+			return MemberStatus{}, explainStep(err, s)
 		}
 		a.cfg.Logger.Debug("a change of the membership waits", "step", s.String(), "err", err)
 		if !sleep.For(ctx, retryPause) {
@@ -152,15 +150,8 @@ func (a *Admin) Do(ctx context.Context, s Step) (MemberStatus, error) {
 
 // isApplied reports whether s was already taken.
 func isApplied(ms []MemberStatus, s Step) (MemberStatus, bool) {
-	i := slices.IndexFunc(ms, func(m MemberStatus) bool {
-		if m.Unlisted { // it was removed, but still answers
-			return false
-		}
-		if s.ID != "" {
-			return m.IDText == s.ID
-		}
-		return m.IDText != "" && slices.Contains(m.PeerURLs, s.Peer.URL)
-	})
+	ms = onlyMembers(ms) // one that was removed may still answer
+	i := slices.IndexFunc(ms, s.isAbout)
 	switch {
 	case s.Kind == Remove:
 		return MemberStatus{}, i < 0
@@ -195,14 +186,14 @@ func sameError(err, known error) bool {
 	return status.Convert(err).Message() == status.Convert(known).Message()
 }
 
-// explain turns a refusal by etcd into a *RefusedError.
-func (a *Admin) explain(err error, s Step) error {
+// explainStep turns a refusal by etcd into a *RefusedError.
+func explainStep(err error, s Step) error {
 	var refused *RefusedError
 	switch {
 	case errors.As(err, &refused), errors.Is(err, ErrUnreachable):
 		return err
 	case sameError(err, rpctypes.ErrGRPCUnhealthy), sameError(err, rpctypes.ErrMemberNotEnoughStarted), sameError(err, rpctypes.ErrGRPCMemberNotEnoughStarted):
-		return &RefusedError{Step: s, Why: "etcd: " + wire.OneLine(status.Convert(err).Message()), Safe: "bring all voters back first: hactl etcd member list"}
+		return s.refuse("bring all voters back first: hactl etcd member list", "etcd: %s", wire.OneLine(status.Convert(err).Message()))
 	}
 	return fmt.Errorf("%s %s: %w", s.Kind, s.who(), plainError(err))
 }
@@ -219,14 +210,12 @@ func (a *Admin) applyStep(ctx context.Context, ms []MemberStatus, s Step) error 
 			return err
 		})
 	}
-	i := slices.IndexFunc(nodes(ms), s.isAbout)
+	ms = onlyMembers(ms)
+	i := slices.IndexFunc(ms, s.isAbout)
 	if i < 0 {
 		return rpctypes.ErrGRPCMemberNotFound
 	}
-	id, err := strconv.ParseUint(nodes(ms)[i].id, 16, 64)
-	if err != nil {
-		return err
-	}
+	id := ms[i].ID
 	if s.Kind == Remove && id == lead.ID {
 		// A leader cannot tell the others about its own removal.
 		if _, err := a.MoveLeader(ctx, ""); err != nil {
@@ -275,18 +264,16 @@ func (a *Admin) MoveLeader(ctx context.Context, to string) (MemberStatus, error)
 
 // successor returns the member to, or the most advanced voter.
 func successor(ms []MemberStatus, to string) (MemberStatus, error) {
-	refused := func(who, why string) error {
-		return &RefusedError{Step: Step{Kind: "move-leader", Peer: etcddata.Peer{Name: who}}, Why: why, Safe: "move it to a voter that responds: hactl etcd member list"}
-	}
+	const kind, safe = "move-leader", "move it to a voter that responds: hactl etcd member list"
 	if to != "" {
 		m, err := Find(ms, to)
 		switch {
 		case err != nil:
 			return m, err
 		case m.Role == Learner:
-			return m, refused(m.Name, "a learner cannot lead")
+			return m, stepOn(kind, m.Name).refuse(safe, "a learner cannot lead")
 		case !m.Reachable:
-			return m, refused(m.Name, "it does not respond")
+			return m, stepOn(kind, m.Name).refuse(safe, "it does not respond")
 		}
 		return m, nil
 	}
@@ -297,7 +284,7 @@ func successor(ms []MemberStatus, to string) (MemberStatus, error) {
 		}
 	}
 	if best.ID == 0 {
-		return best, refused("", "no other voter responds")
+		return best, stepOn(kind, "").refuse(safe, "no other voter responds")
 	}
 	return best, nil
 }

@@ -11,7 +11,6 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/tally"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
@@ -122,10 +121,8 @@ func (a *Admin) ReconcileCorruptAlarm(ctx context.Context) (raised, ended []Alar
 	}
 	c := a.compare(ctx, ms)
 	if len(c.Majority) == 0 {
-		return nil, nil, &RefusedError{
-			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "no majority of the voters has the same data, so nobody can tell which is damaged",
-			Safe: "start the members that are down; if that is impossible, see docs/self-healing.md, Damaged data",
-		}
+		return nil, nil, stepOn("disarm", "the cluster").refuse("start the members that are down; if that is impossible, see docs/self-healing.md, Damaged data",
+			"no majority of the voters has the same data, so nobody can tell which is damaged")
 	}
 	if ms, err = a.Members(ctx); err != nil { // the comparison took time
 		return nil, nil, err
@@ -147,7 +144,7 @@ func settle(ms []MemberStatus, c tally.Comparison) (raise, end []Alarm) {
 		return nil, nil
 	}
 	for _, m := range WithoutUnlisted(ms) {
-		if slices.Contains(c.Damaged, m.ID) && !slices.Contains(m.Alarms, Corrupt) {
+		if slices.Contains(c.Damaged, m.ID) && !m.isCorrupt() {
 			raise = append(raise, Alarm{nameOf(m), m.IDText, Corrupt})
 		}
 	}

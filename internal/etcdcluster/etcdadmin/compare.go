@@ -137,24 +137,22 @@ func Differ(ctx context.Context, endpoints []string, tlsConfig *tls.Config) bool
 // have the same. It gets it from whichever member leads then.
 func (a *Admin) checkSource(ctx context.Context, ms []MemberStatus, cfg etcdconf.Config) error {
 	c := a.compare(ctx, ms)
-	refused := func(safe, format string, args ...any) error {
-		return &RefusedError{Step: Step{Kind: "replace", Peer: etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}}, Why: fmt.Sprintf(format, args...), Safe: safe}
-	}
+	s := Step{Kind: "replace", Peer: cfg.Peer()}
 	var damaged []string
 	for _, m := range WithoutUnlisted(ms) {
-		accused := slices.Contains(m.Alarms, Corrupt) && !slices.Contains(c.Majority, m.ID)
+		accused := m.isCorrupt() && !slices.Contains(c.Majority, m.ID)
 		if (accused || slices.Contains(c.Damaged, m.ID)) && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
 			damaged = append(damaged, nameOf(m))
 		}
 	}
 	switch {
 	case len(damaged) > 0 && len(c.Majority) > 0:
-		return refused(repairFirst(damaged[0]), "the data of %s is damaged; a new member might copy it", strings.Join(damaged, " and "))
+		return s.refuse(repairFirst(damaged[0]), "the data of %s is damaged; a new member might copy it", strings.Join(damaged, " and "))
 	case c.Differ || len(damaged) > 0:
-		return refused(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/self-healing.md, Damaged data", cfg.Name),
+		return s.refuse(fmt.Sprintf("start %s again if it has its data, so that a majority can tell; otherwise see docs/self-healing.md, Damaged data", cfg.Name),
 			"the other members' data differs, and no majority can tell which is damaged; a new member might copy it")
 	case !c.Complete && etcddata.HasData(cfg.DataDir):
-		return refused("run the same command again; hactl etcd member list shows who is behind", "the other members' data could not be compared")
+		return s.refuse("run the same command again; hactl etcd member list shows who is behind", "the other members' data could not be compared")
 	}
 	return nil
 }

@@ -52,170 +52,131 @@ func (e *RefusedError) Error() string {
 // Unwrap returns ErrRefused.
 func (e *RefusedError) Unwrap() error { return ErrRefused }
 
-func (s Step) who() string {
-	if s.Peer.Name != "" {
-		return s.Peer.Name
-	}
-	if s.Peer.URL != "" {
-		return s.Peer.URL
-	}
-	return s.ID
+func (s Step) who() string { return cmp.Or(s.Peer.Name, s.Peer.URL, s.ID) }
+
+// refuse returns a *RefusedError for s. safe says what would be safe instead.
+func (s Step) refuse(safe, format string, args ...any) error {
+	return &RefusedError{Step: s, Why: fmt.Sprintf(format, args...), Safe: safe}
 }
+
+// stepOn names other work than a change of the membership, for a refusal.
+func stepOn(kind StepKind, who string) Step { return Step{Kind: kind, Peer: etcddata.Peer{Name: who}} }
 
 // maxLearnerLag is how many log entries a learner may be behind and still be promoted. etcd
 // itself requires only nine tenths of the log, so many more entries may be missing, and a new
 // voter cannot agree to anything until it has them.
 const maxLearnerLag = 1000
 
-// node is a member with what matters for the rules.
-type node struct {
-	peer     etcddata.Peer
-	urls     []string
-	id       string
-	learner  bool
-	leader   bool
-	healthy  bool // the member answers and follows a leader
-	caughtUp bool // matters only for learners
-	corrupt  bool
+// caughtUp reports whether m has nearly all entries that any of members knows.
+func (m MemberStatus) caughtUp(members []MemberStatus) bool {
+	return !slices.ContainsFunc(members, func(o MemberStatus) bool { return m.Applied+maxLearnerLag < o.Index })
 }
 
 // is reports whether p means this member.
-func (n node) is(p etcddata.Peer) bool {
-	return n.peer.Name != "" && n.peer.Name == p.Name || slices.Contains(n.urls, p.URL)
+func (m MemberStatus) is(p etcddata.Peer) bool {
+	return m.Name != "" && m.Name == p.Name || slices.Contains(m.PeerURLs, p.URL)
 }
 
 // unidentified reports whether the member responded while the list of members could not be read.
-func (n node) unidentified() bool { return n.peer.Name == "" && len(n.urls) == 0 }
+func (m MemberStatus) unidentified() bool { return m.Name == "" && len(m.PeerURLs) == 0 }
 
-func nodes(members []MemberStatus) []node {
-	var index uint64
-	for _, m := range members {
-		index = max(index, m.Index)
-	}
-	var ns []node
-	for _, m := range members {
-		if m.IDText == "" || m.Unlisted {
-			continue // the cluster has no member at this endpoint
-		}
-		n := node{
-			peer: etcddata.Peer{Name: m.Name}, urls: m.PeerURLs, id: m.IDText,
-			learner: m.Role == Learner, leader: m.Role == Leader,
-			healthy:  m.Healthy(),
-			caughtUp: m.Applied+maxLearnerLag >= index,
-			corrupt:  slices.Contains(m.Alarms, Corrupt),
-		}
-		if len(m.PeerURLs) > 0 {
-			n.peer.URL = m.PeerURLs[0]
-		}
-		ns = append(ns, n)
-	}
-	return ns
+func (m MemberStatus) peer() etcddata.Peer {
+	return etcddata.Peer{Name: m.Name, URL: wire.FirstURL(m.PeerURLs)}
+}
+
+// onlyMembers drops the endpoints at which the cluster has no member, or none that is known.
+func onlyMembers(all []MemberStatus) []MemberStatus {
+	return slices.DeleteFunc(WithoutUnlisted(all), func(m MemberStatus) bool { return m.IDText == "" })
 }
 
 // Guard returns nil if a step may be taken now, or else a *RefusedError. A step is refused if
 // the healthy voters are fewer than a quorum, or would be afterwards. A new member counts as a
 // voter that is down, as it does for etcd (isConnectedToQuorumAfterAddingNewMemberSince).
 // Otherwise etcd would refuse what Guard allows.
-func Guard(members []MemberStatus, s Step) error { return guard(nodes(members), s) }
-
-func guard(ns []node, s Step) error {
-	refused := func(safe, format string, args ...any) error {
-		return &RefusedError{Step: s, Why: fmt.Sprintf(format, args...), Safe: safe}
-	}
-	voters, healthy := count(ns)
+func Guard(members []MemberStatus, s Step) error {
+	ms := onlyMembers(members)
+	healthy, voters := Voters(ms)
 	if healthy < majority.Of(voters) {
-		return refused("bring members back until a quorum is there; if their data is permanently lost, restore a snapshot",
+		return s.refuse("bring members back until a quorum is there; if their data is permanently lost, restore a snapshot",
 			"only %d of %d voters are healthy; a membership change needs %d", healthy, voters, majority.Of(voters))
 	}
-	i := slices.IndexFunc(ns, s.isAbout)
+	i := slices.IndexFunc(ms, s.isAbout)
 	switch s.Kind {
 	case AddLearner:
-		if err := guardAdd(ns, i, refused); err != nil {
+		if err := guardAdd(ms, s); err != nil {
 			return err
 		}
 		if voters > 1 && healthy < majority.Of(voters+1) {
-			down := listDown(ns)
-			return refused(fmt.Sprintf("bring %s back first, or remove members that are permanently lost: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
+			down := listDown(ms)
+			return s.refuse(fmt.Sprintf("bring %s back first, or remove members that are permanently lost: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
 				"only %d of %d voters are healthy; etcd accepts a new member only if %d are", healthy, voters, majority.Of(voters+1))
 		}
 		return nil
 	case Promote:
 		switch {
 		case i < 0:
-			return refused("hactl etcd member list shows the members", "there is no such member")
-		case !ns[i].learner:
-			return refused("nothing to do", "it votes already")
-		case !ns[i].healthy:
-			return refused("start it, or remove it", "it does not respond, so it is not known whether it has caught up")
-		case !ns[i].caughtUp:
-			return refused("wait until it has caught up", "it is still fetching the data")
+			return s.refuse("hactl etcd member list shows the members", "there is no such member")
+		case ms[i].Role != Learner:
+			return s.refuse("nothing to do", "it votes already")
+		case !ms[i].Healthy():
+			return s.refuse("start it, or remove it", "it does not respond, so it is not known whether it has caught up")
+		case !ms[i].caughtUp(members):
+			return s.refuse("wait until it has caught up", "it is still fetching the data")
 		}
 		return nil
 	case Remove:
 		switch {
 		case i < 0:
-			return refused("hactl etcd member list shows the members", "there is no such member")
-		case ns[i].learner:
+			return s.refuse("hactl etcd member list shows the members", "there is no such member")
+		case ms[i].Role == Learner:
 			return nil
 		case voters == 1:
-			return refused("add another member first", "it is the last voter")
+			return s.refuse("add another member first", "it is the last voter")
 		}
 		left := healthy
-		if ns[i].healthy {
+		if ms[i].Healthy() {
 			left--
 		}
 		if left < majority.Of(voters-1) {
-			return refused("remove the members that are down first, or bring them back",
+			return s.refuse("remove the members that are down first, or bring them back",
 				"then only %d of %d voters would be healthy; a quorum is %d", left, voters-1, majority.Of(voters-1))
 		}
 		return nil
 	default:
-		return refused("", "no such step")
+		return s.refuse("", "no such step")
 	}
 }
 
-func guardAdd(ns []node, same int, refused func(string, string, ...any) error) error {
-	if same >= 0 {
-		return refused("hactl etcd member replace replaces a member whose data is lost", "a member with this peer URL exists: %s", ns[same].id)
+func guardAdd(ms []MemberStatus, s Step) error {
+	if i := slices.IndexFunc(ms, s.isAbout); i >= 0 {
+		return s.refuse("hactl etcd member replace replaces a member whose data is lost", "a member with this peer URL exists: %s", ms[i].IDText)
 	}
-	if i := slices.IndexFunc(ns, func(n node) bool { return n.corrupt }); i >= 0 {
-		return refused(repairFirst(ns[i].peer.Name), "the data of %s is damaged; a new member might copy it", ns[i].peer.Name)
+	if i := slices.IndexFunc(ms, MemberStatus.isCorrupt); i >= 0 {
+		return s.refuse(repairFirst(ms[i].Name), "the data of %s is damaged; a new member might copy it", ms[i].Name)
 	}
-	if i := slices.IndexFunc(ns, func(n node) bool { return n.learner }); i >= 0 {
-		who := cmp.Or(ns[i].peer.Name, ns[i].id)
-		return refused("hactl etcd member promote "+who+", or remove "+who, "%s is still a learner, and only one can be at a time", who)
+	if i := slices.IndexFunc(ms, func(m MemberStatus) bool { return m.Role == Learner }); i >= 0 {
+		who := nameOf(ms[i])
+		return s.refuse("hactl etcd member promote "+who+", or remove "+who, "%s is still a learner, and only one can be at a time", who)
 	}
 	return nil
 }
 
 // listDown returns the names of the voters that are not healthy.
-func listDown(ns []node) []string {
+func listDown(ms []MemberStatus) []string {
 	var names []string
-	for _, n := range ns {
-		if !n.learner && !n.healthy {
-			names = append(names, cmp.Or(n.peer.Name, n.id))
+	for _, m := range ms {
+		if m.Role != Learner && !m.Healthy() {
+			names = append(names, nameOf(m))
 		}
 	}
 	return names
 }
 
-func (s Step) isAbout(n node) bool {
+func (s Step) isAbout(m MemberStatus) bool {
 	if s.ID != "" {
-		return n.id == s.ID
+		return m.IDText == s.ID
 	}
-	return slices.Contains(n.urls, s.Peer.URL)
-}
-
-func count(ns []node) (voters, healthy int) {
-	for _, n := range ns {
-		if !n.learner {
-			voters++
-			if n.healthy {
-				healthy++
-			}
-		}
-	}
-	return voters, healthy
+	return slices.Contains(m.PeerURLs, s.Peer.URL)
 }
 
 // RemovalsBeforeAdd returns the steps that must come before a member is added: first learners that are
@@ -231,23 +192,23 @@ func RemovalsBeforeAdd(members []MemberStatus, wanted []etcddata.Peer) ([]Step, 
 		return nil, err
 	}
 	var steps []Step
-	ns := nodes(members)
+	ms := onlyMembers(members)
 	for _, leave := range []struct {
 		why   string
-		which func(node) bool
+		which func(MemberStatus) bool
 	}{
-		{"this learner is not in the configuration", func(n node) bool { return n.learner }},
-		{"it is down and not in the configuration", func(n node) bool { return !n.healthy }},
+		{"this learner is not in the configuration", func(m MemberStatus) bool { return m.Role == Learner }},
+		{"it is down and not in the configuration", func(m MemberStatus) bool { return !m.Healthy() }},
 	} {
-		for _, n := range slices.Clone(ns) {
-			if !leave.which(n) || n.unidentified() || slices.ContainsFunc(wanted, n.is) {
+		for _, m := range slices.Clone(ms) {
+			if !leave.which(m) || m.unidentified() || slices.ContainsFunc(wanted, m.is) {
 				continue
 			}
-			s := Step{Remove, n.peer, n.id, leave.why}
-			if err := guard(ns, s); err != nil {
+			s := Step{Remove, m.peer(), m.IDText, leave.why}
+			if err := Guard(ms, s); err != nil {
 				return nil, err
 			}
-			steps, ns = append(steps, s), slices.DeleteFunc(ns, s.isAbout)
+			steps, ms = append(steps, s), slices.DeleteFunc(ms, s.isAbout)
 		}
 	}
 	return steps, nil
@@ -284,7 +245,7 @@ func Find(members []MemberStatus, ref string) (MemberStatus, error) {
 	}
 	switch len(found) {
 	case 0:
-		if slices.ContainsFunc(nodes(members), node.unidentified) {
+		if slices.ContainsFunc(onlyMembers(members), MemberStatus.unidentified) {
 			return MemberStatus{}, fmt.Errorf("find %q: no member returned the list of members in time", ref)
 		}
 		return MemberStatus{}, fmt.Errorf("%w: %q", ErrNoMember, ref)

@@ -154,26 +154,26 @@ func TestGuardKeepsTheQuorum(t *testing.T) {
 		}
 		name := fmt.Sprintf("m%d", rapid.IntRange(1, 8).Draw(t, "who"))
 		s := Step{Kind: rapid.SampledFrom([]StepKind{AddLearner, Promote, Remove}).Draw(t, "step"), Peer: etcddata.Peer{Name: name, URL: peerURL(name)}}
-		ns := nodes(members(strings.Join(text, " ")))
-		if guard(ns, s) != nil {
+		ms := members(strings.Join(text, " "))
+		if Guard(ms, s) != nil {
 			return
 		}
-		voters, healthy := count(ns)
+		healthy, voters := Voters(ms)
 		if healthy < majority.Of(voters) {
 			t.Fatalf("%v is taken with %d of %d well", s, healthy, voters)
 		}
-		i := slices.IndexFunc(ns, s.isAbout)
+		i := slices.IndexFunc(ms, s.isAbout)
 		switch s.Kind {
 		case AddLearner:
 			if learners > 0 || voters > 1 && healthy < majority.Of(voters+1) {
 				t.Fatalf("etcd would refuse %v with %d of %d well, and %d learners", s, healthy, voters, learners)
 			}
 		case Promote:
-			ns[i].learner = false
+			ms[i].Role = Voter
 		case Remove:
-			ns = slices.Delete(ns, i, i+1)
+			ms = slices.Delete(ms, i, i+1)
 		}
-		if voters, healthy = count(ns); healthy < majority.Of(voters) || voters == 0 {
+		if healthy, voters = Voters(ms); healthy < majority.Of(voters) || voters == 0 {
 			t.Fatalf("after %v %d of %d are well", s, healthy, voters)
 		}
 	})

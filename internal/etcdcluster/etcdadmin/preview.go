@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // The methods here change nothing. Each returns what its counterpart would do, or its refusal, for
@@ -48,7 +47,7 @@ func (a *Admin) stepFor(ctx context.Context, kind StepKind, ref, why string) (St
 	if err != nil {
 		return Step{}, nil, err
 	}
-	return Step{Kind: kind, Peer: etcddata.Peer{Name: m.Name, URL: wire.FirstURL(m.PeerURLs)}, ID: m.IDText, Why: why}, ms, nil
+	return Step{Kind: kind, Peer: m.peer(), ID: m.IDText, Why: why}, ms, nil
 }
 
 // PlanMoveLeader returns the present leader, and the one after MoveLeader.

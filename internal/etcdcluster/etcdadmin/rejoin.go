@@ -3,7 +3,6 @@ package etcdadmin
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
@@ -21,17 +20,16 @@ import (
 func MayRebuild(ms []MemberStatus, id, peerURL string) (corrupt, dispensable bool) {
 	dispensable = true
 	voters, healthy, mine := 0, 0, false
-	for _, m := range ms {
-		switch damaged := slices.Contains(m.Alarms, Corrupt); {
-		case m.IDText == "" || m.Unlisted:
+	for _, m := range onlyMembers(ms) {
+		switch {
 		case m.IDText == id:
-			corrupt, mine = damaged, slices.Contains(m.PeerURLs, peerURL)
+			corrupt, mine = m.isCorrupt(), slices.Contains(m.PeerURLs, peerURL)
 			voters++
 		case m.Role == Learner:
 			dispensable = false
 		default:
 			voters++
-			if m.Healthy() && !damaged {
+			if m.Healthy() && !m.isCorrupt() {
 				healthy++
 			}
 		}
@@ -50,10 +48,10 @@ func (a *Admin) Rejoin(ctx context.Context, cfg etcdconf.Config) (Replacement, e
 	if err := cmp.Or(checkSameAddress(ms, cfg), checkSpaceForNewData(ms, cfg)); err != nil { // before the old member is removed
 		return Replacement{}, err
 	}
-	damaged := slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return !slices.Contains(m.Alarms, Corrupt) })
+	damaged := slices.DeleteFunc(slices.Clone(ms), func(m MemberStatus) bool { return !m.isCorrupt() })
 	i := slices.IndexFunc(damaged, func(m MemberStatus) bool { return slices.Contains(m.PeerURLs, cfg.PeerURL) })
 	if i >= 0 && len(damaged) > 1 && a.Agree(ctx, ms, damaged[i].IDText) {
-		if _, err := a.Do(ctx, Step{Remove, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}, damaged[i].IDText, "its data is damaged"}); err != nil {
+		if _, err := a.Do(ctx, Step{Remove, cfg.Peer(), damaged[i].IDText, "its data is damaged"}); err != nil {
 			return Replacement{}, err
 		}
 	}
@@ -85,11 +83,8 @@ func RebuiltSince(cfg etcdconf.Config, t time.Time) bool {
 func checkSameAddress(ms []MemberStatus, cfg etcdconf.Config) error {
 	for _, m := range ms {
 		if m.Name == cfg.Name && !m.Unlisted && len(m.PeerURLs) > 0 && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
-			return &RefusedError{
-				Step: Step{Kind: AddLearner, Peer: etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}},
-				Why:  fmt.Sprintf("the cluster has %s at %s, and this machine is %s", m.Name, wire.Hostname(m.PeerURLs[0]), wire.Hostname(cfg.PeerURL)),
-				Safe: "a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --wipe-voter, on this machine",
-			}
+			return Step{Kind: AddLearner, Peer: cfg.Peer()}.refuse("a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --wipe-voter, on this machine",
+				"the cluster has %s at %s, and this machine is %s", m.Name, wire.Hostname(m.PeerURLs[0]), wire.Hostname(cfg.PeerURL))
 		}
 	}
 	return nil

@@ -57,10 +57,10 @@ func planReplace(ms []MemberStatus, cfg etcdconf.Config, data bool) (Replacement
 	if data {
 		r.Aside = fmt.Sprintf("%s%s%s", cfg.DataDir, etcddata.ReplaceMark, time.Now().UTC().Format(etcddata.AsideTime))
 	}
-	add := Step{AddLearner, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}, "", "this machine becomes a new member"}
-	for _, m := range ms {
+	add := Step{AddLearner, cfg.Peer(), "", "this machine becomes a new member"}
+	for _, m := range onlyMembers(ms) {
 		mine := slices.Contains(m.PeerURLs, cfg.PeerURL)
-		if m.IDText == "" || m.Unlisted || !mine && m.Name != cfg.Name {
+		if !mine && m.Name != cfg.Name {
 			continue
 		}
 		if mine && m.Name == "" && m.Role == Learner {
@@ -157,10 +157,7 @@ func (a *Admin) awaitListed(ctx context.Context, cfg etcdconf.Config) (etcddata.
 func joinIntent(ms []MemberStatus, cfg etcdconf.Config) (etcddata.Intent, error) {
 	in := etcddata.NewIntent(cfg.Cluster, cfg.Name, nil)
 	in.Action = etcddata.Join
-	for _, m := range ms {
-		if m.IDText == "" || m.Unlisted {
-			continue
-		}
+	for _, m := range onlyMembers(ms) {
 		in.ClusterID = cmp.Or(in.ClusterID, m.ClusterID)
 		p := etcddata.Peer{Name: nameOf(m), URL: wire.FirstURL(m.PeerURLs)}
 		if p.URL == cfg.PeerURL {

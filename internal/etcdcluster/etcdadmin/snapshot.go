@@ -11,7 +11,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -97,7 +96,7 @@ func snapshotSource(ms []MemberStatus, own string) (MemberStatus, error) {
 	}
 	rank := func(m MemberStatus) int {
 		switch {
-		case slices.Contains(m.Alarms, "CORRUPT"):
+		case m.isCorrupt():
 			return 0
 		case m.Role == Leader:
 			return 2

@@ -16,7 +16,6 @@ import (
 
 	"github.com/hactl/hactl/internal/base/majority"
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 )
 
 // defragTimeout is how long the defragmentation of a member may take: enough for 8 GiB on a
@@ -42,22 +41,20 @@ type Defragmented struct {
 // *RefusedError if there is an alarm, a learner, or a member that does not answer. A member
 // that is being defragmented does not answer, so all the others must be healthy.
 func DefragOrder(ms []MemberStatus) ([]MemberStatus, error) {
-	refused := func(why, safe string) error {
-		return &RefusedError{Step: Step{Kind: "defrag", Peer: etcddata.Peer{Name: "the cluster"}}, Why: why, Safe: safe}
-	}
+	s := stepOn("defrag", "the cluster")
 	ms = WithoutUnlisted(ms)
 	if all := Alarms(ms); len(all) > 0 {
 		safe := "hactl etcd alarm repair"
 		if HasAlarm(ms, Corrupt) {
 			safe = "hactl etcd alarm list"
 		}
-		return nil, refused(fmt.Sprintf("there is the alarm %s of %s", all[0].Kind, all[0].Cause()), safe)
+		return nil, s.refuse(safe, "there is the alarm %s of %s", all[0].Kind, all[0].Cause())
 	}
 	if i := slices.IndexFunc(ms, func(m MemberStatus) bool { return m.Role == Learner }); i >= 0 {
-		return nil, refused(fmt.Sprintf("%s is a learner", nameOf(ms[i])), "promote or remove it first")
+		return nil, s.refuse("promote or remove it first", "%s is a learner", nameOf(ms[i]))
 	}
 	if err := allHealthy(ms); err != nil {
-		return nil, refused(err.Error(), "bring it back first")
+		return nil, s.refuse("bring it back first", "%v", err)
 	}
 	return byGain(ms), nil
 }
@@ -89,16 +86,7 @@ func allHealthy(ms []MemberStatus) error {
 	return nil
 }
 
-func nameOf(m MemberStatus) string {
-	switch {
-	case m.Name != "":
-		return m.Name
-	case m.IDText != "":
-		return m.IDText
-	default:
-		return m.Endpoint
-	}
-}
+func nameOf(m MemberStatus) string { return cmp.Or(m.Name, m.IDText, m.Endpoint) }
 
 // Defrag returns the members' free space to their disks. It defragments the followers one by
 // one, each only while all members are healthy, then moves the leadership and defragments the
@@ -242,22 +230,17 @@ func (a *Admin) settled(ctx context.Context) ([]MemberStatus, error) {
 
 func mayDisarm(ms []MemberStatus) error {
 	for _, m := range WithoutUnlisted(ms) {
-		refused := func(why, safe string) error {
-			return &RefusedError{Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: nameOf(m)}}, Why: why, Safe: safe}
-		}
-		if slices.Contains(m.Alarms, Corrupt) {
-			return refused("its data differs from the others'", fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)))
+		s := stepOn("disarm", nameOf(m))
+		if m.isCorrupt() {
+			return s.refuse(fmt.Sprintf("hactl etcd member replace %s, on that machine", nameOf(m)), "its data differs from the others'")
 		}
 		// Whichever member raised the alarm, each one must have room.
 		if m.Reachable && m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*QuotaShare {
-			return refused(fmt.Sprintf("its database has %d of %d bytes", m.DBSize, m.DBQuota), "hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration")
+			return s.refuse("hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration", "its database has %d of %d bytes", m.DBSize, m.DBQuota)
 		}
 	}
 	if HasAlarm(ms, Corrupt) {
-		return &RefusedError{
-			Step: Step{Kind: "disarm", Peer: etcddata.Peer{Name: "the cluster"}}, Why: "not all reachable members could be compared",
-			Safe: "run the same command again; hactl etcd member list shows who is behind",
-		}
+		return stepOn("disarm", "the cluster").refuse("run the same command again; hactl etcd member list shows who is behind", "not all reachable members could be compared")
 	}
 	return nil
 }
@@ -290,10 +273,8 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 // repairable returns the healthy members, or a *RefusedError if they are no quorum.
 func repairable(ms []MemberStatus) ([]MemberStatus, error) {
 	if healthy, all := Voters(ms); !Quorum(ms) {
-		return nil, &RefusedError{
-			Step: Step{Kind: "repair", Peer: etcddata.Peer{Name: "the cluster"}}, Safe: "bring members back until a quorum is there",
-			Why: fmt.Sprintf("only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all)),
-		}
+		return nil, stepOn("repair", "the cluster").refuse("bring members back until a quorum is there",
+			"only %d of %d voters are healthy; a quorum is %d", healthy, all, majority.Of(all))
 	}
 	return slices.DeleteFunc(ms, func(m MemberStatus) bool { return !m.Healthy() }), nil
 }
