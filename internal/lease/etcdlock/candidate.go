@@ -111,10 +111,10 @@ func (p *Presence) register(ctx context.Context) (*Candidate, error) {
 	for {
 		write := put(key, mustJSON(p.entry()))
 		write.GetRequestPut().Lease = p.lease
-		resp, err := p.txn(ctx, &etcdserverpb.TxnRequest{
+		resp, err := p.l.c.txn(ctx, withRetry, &etcdserverpb.TxnRequest{
 			Compare: []*etcdserverpb.Compare{p.l.modIs(keyWaiting+p.c.Name, rev)},
 			Success: []*etcdserverpb.RequestOp{write},
-			Failure: []*etcdserverpb.RequestOp{{Request: &etcdserverpb.RequestOp_RequestRange{RequestRange: &etcdserverpb.RangeRequest{Key: key}}}},
+			Failure: []*etcdserverpb.RequestOp{get(key)},
 		})
 		if leaseLost(err) && !again {
 			// Waiting for the other entry to expire took longer than our own lease lives.
@@ -125,7 +125,7 @@ func (p *Presence) register(ctx context.Context) (*Candidate, error) {
 			continue
 		}
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("etcd: enlist %s: %w", p.c.Name, err)
 		}
 		if resp.Succeeded {
 			return nil, nil
@@ -148,21 +148,11 @@ func parseCandidate(kv *mvccpb.KeyValue) (Candidate, bool) {
 	return c, err == nil && c.ID != ""
 }
 
-func (p *Presence) txn(ctx context.Context, req *etcdserverpb.TxnRequest) (*etcdserverpb.TxnResponse, error) {
-	resp, err := ask(ctx, p.l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, req)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("etcd: enlist %s: %w", p.c.Name, err)
-	}
-	return resp, nil
-}
-
 func (p *Presence) grant(ctx context.Context) error {
 	if p.lease != 0 {
 		return nil
 	}
-	resp, err := ask(ctx, p.l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.LeaseGrantResponse, error) {
+	resp, err := ask(ctx, p.l.c, noRetry, func(ctx context.Context, ep *endpoint) (*etcdserverpb.LeaseGrantResponse, error) {
 		return ep.lease.LeaseGrant(ctx, &etcdserverpb.LeaseGrantRequest{TTL: int64(presenceTTL / time.Second)})
 	})
 	if err != nil {
@@ -191,7 +181,7 @@ func (p *Presence) Run(ctx context.Context) error {
 }
 
 func (p *Presence) refresh(ctx context.Context) error {
-	ttl, err := ask(ctx, p.l.c, false, func(ctx context.Context, ep *endpoint) (int64, error) {
+	ttl, err := ask(ctx, p.l.c, noRetry, func(ctx context.Context, ep *endpoint) (int64, error) {
 		stream, err := ep.lease.LeaseKeepAlive(ctx)
 		if err != nil {
 			return 0, err
@@ -226,9 +216,7 @@ func (p *Presence) refresh(ctx context.Context) error {
 // listed reports whether the entry exists, is ours, and is up to date. The key can be deleted
 // while its lease is still alive.
 func (p *Presence) listed(ctx context.Context) (bool, error) {
-	resp, err := ask(ctx, p.l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
-		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: p.l.key(keyWaiting + p.c.Name)})
-	})
+	resp, err := p.l.c.get(ctx, &etcdserverpb.RangeRequest{Key: p.l.key(keyWaiting + p.c.Name)})
 	if err != nil {
 		return false, fmt.Errorf("etcd: look for %s: %w", p.c.Name, err)
 	}
@@ -246,7 +234,7 @@ func (p *Presence) Withdraw(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
-	_, err := ask(ctx, p.l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.LeaseRevokeResponse, error) {
+	_, err := ask(ctx, p.l.c, withRetry, func(ctx context.Context, ep *endpoint) (*etcdserverpb.LeaseRevokeResponse, error) {
 		return ep.lease.LeaseRevoke(ctx, &etcdserverpb.LeaseRevokeRequest{ID: p.lease})
 	})
 	if err != nil && !leaseLost(err) { // an earlier attempt may have succeeded without an answer

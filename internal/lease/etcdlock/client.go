@@ -24,17 +24,16 @@ import (
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
-// DefaultHedgeAfter is how long an endpoint may take before the others are asked as well. It is
+// hedgeAfter is how long an endpoint may take before the others are asked as well. It is
 // more than the 99th percentile of a commit on a slow disk, and short enough for another
 // endpoint to answer before the next renewal.
-const DefaultHedgeAfter = 150 * time.Millisecond
+const hedgeAfter = 150 * time.Millisecond
 
 // Config says how to reach an etcd cluster.
 type Config struct {
-	Endpoints  []string      // URLs, http or https; a bare host:port is https if TLS is set
-	TLS        *tls.Config   // for https; see TLSFiles
-	HedgeAfter time.Duration // default DefaultHedgeAfter
-	Logger     *slog.Logger  // nil: none
+	Endpoints []string     // URLs, http or https; a bare host:port is https if TLS is set
+	TLS       *tls.Config  // for https; see TLSFiles
+	Logger    *slog.Logger // nil: none
 	// Pin keeps the client from endpoints in another generation of the cluster; nil: any will do.
 	Pin *clusterid.Pin
 }
@@ -61,12 +60,8 @@ func Dial(cfg Config) (*Client, error) {
 	if len(cfg.Endpoints) == 0 {
 		return nil, errors.New("etcd: no endpoints")
 	}
-	c := &Client{hedge: cfg.HedgeAfter, log: cfg.Logger}
+	c := &Client{hedge: hedgeAfter, log: cmp.Or(cfg.Logger, logging.Discard())}
 	c.anonymous = cfg.TLS != nil && cfg.TLS.GetClientCertificate == nil && len(cfg.TLS.Certificates) == 0
-	if c.hedge <= 0 {
-		c.hedge = DefaultHedgeAfter
-	}
-	c.log = cmp.Or(c.log, logging.Discard())
 	var errs []error
 	for _, raw := range cfg.Endpoints {
 		ep, err := dialEndpoint(raw, cfg.TLS, cfg.Pin)
@@ -182,9 +177,7 @@ func (c *Client) connect() {
 // Check returns nil as soon as one endpoint has answered a linearizable read, else the errors
 // of all.
 func (c *Client) Check(ctx context.Context) error {
-	_, err := ask(ctx, c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
-		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(Root), CountOnly: true})
-	})
+	_, err := c.get(ctx, &etcdserverpb.RangeRequest{Key: []byte(Root), CountOnly: true})
 	if err != nil {
 		return fmt.Errorf("etcd: %w%s", err, c.maybeWithoutCertificate(err))
 	}

@@ -58,10 +58,11 @@ func TestParseEndpoint(t *testing.T) {
 
 // fake returns a client whose endpoints have no connections.
 func fake(n int) *Client {
-	c, err := Dial(Config{Endpoints: []string{"http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"}[:n], HedgeAfter: 20 * time.Millisecond})
+	c, err := Dial(Config{Endpoints: []string{"http://127.0.0.1:1", "http://127.0.0.1:2", "http://127.0.0.1:3"}[:n]})
 	if err != nil {
 		panic(err)
 	}
+	c.hedge = 20 * time.Millisecond
 	return c
 }
 

@@ -17,6 +17,6 @@
 // one extends them all.
 //
 // Each call goes to the endpoint that answered last and, if no answer comes within
-// Config.HedgeAfter, to the others as well. The comparison makes a repeated call harmless. One
-// frozen or cut-off member costs HedgeAfter, once.
+// hedgeAfter, to the others as well. The comparison makes a repeated call harmless. One
+// frozen or cut-off member costs hedgeAfter, once.
 package etcdlock

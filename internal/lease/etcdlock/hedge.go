@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -19,6 +20,23 @@ type answer[T any] struct {
 	ep  int
 	v   T
 	err error
+}
+
+// The values of ask's argument retry.
+const withRetry, noRetry = true, false
+
+// txn is ask for a transaction.
+func (c *Client) txn(ctx context.Context, retry bool, req *etcdserverpb.TxnRequest) (*etcdserverpb.TxnResponse, error) {
+	return ask(ctx, c, retry, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
+		return ep.kv.Txn(ctx, req)
+	})
+}
+
+// get is ask for a range, without retries.
+func (c *Client) get(ctx context.Context, req *etcdserverpb.RangeRequest) (*etcdserverpb.RangeResponse, error) {
+	return ask(ctx, c, noRetry, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
+		return ep.kv.Range(ctx, req)
+	})
 }
 
 // ask calls f for the endpoint that answered last, and for each further one when the one before

@@ -1,6 +1,7 @@
 package etcdlock
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -62,11 +63,9 @@ func Get(ctx context.Context, c *Client, name string, serializable bool) (Info, 
 }
 
 func list(ctx context.Context, c *Client, prefix string, serializable bool) ([]Info, error) {
-	resp, err := ask(ctx, c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
-		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{
-			Key: []byte(prefix), RangeEnd: []byte(prefix[:len(prefix)-1] + "0"), // "0" follows "/"
-			Serializable: serializable,
-		})
+	resp, err := c.get(ctx, &etcdserverpb.RangeRequest{
+		Key: []byte(prefix), RangeEnd: []byte(prefix[:len(prefix)-1] + "0"), // "0" follows "/"
+		Serializable: serializable,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("etcd: list singletons: %w", err)
@@ -98,10 +97,7 @@ func Parse(kvs []*mvccpb.KeyValue) []Info {
 		info := *byName[name]
 		info.Waiting = slices.DeleteFunc(info.Waiting, func(c Candidate) bool { return c.Name == info.Holder })
 		slices.SortFunc(info.Waiting, func(a, b Candidate) int {
-			if a.Priority != b.Priority {
-				return b.Priority - a.Priority
-			}
-			return strings.Compare(a.Name, b.Name)
+			return cmp.Or(b.Priority-a.Priority, strings.Compare(a.Name, b.Name))
 		})
 		infos = append(infos, info)
 	}

@@ -42,9 +42,7 @@ func (l *Lock) key(k string) []byte { return []byte(l.prefix + k) }
 
 // Read reads the three keys in one linearizable transaction.
 func (l *Lock) Read(ctx context.Context) (lease.Record, error) {
-	resp, err := ask(ctx, l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, &etcdserverpb.TxnRequest{Success: l.gets()})
-	})
+	resp, err := l.c.txn(ctx, withRetry, &etcdserverpb.TxnRequest{Success: l.gets()})
 	if err != nil {
 		return lease.Record{}, fmt.Errorf("etcd: %w", err)
 	}
@@ -52,13 +50,7 @@ func (l *Lock) Read(ctx context.Context) (lease.Record, error) {
 }
 
 func (l *Lock) gets() []*etcdserverpb.RequestOp {
-	var ops []*etcdserverpb.RequestOp
-	for _, k := range []string{keyTerm, keyBeat, keyOrder} {
-		ops = append(ops, &etcdserverpb.RequestOp{Request: &etcdserverpb.RequestOp_RequestRange{
-			RequestRange: &etcdserverpb.RangeRequest{Key: l.key(k)},
-		}})
-	}
-	return ops
+	return []*etcdserverpb.RequestOp{get(l.key(keyTerm)), get(l.key(keyBeat)), get(l.key(keyOrder))}
 }
 
 // storeOf returns a record with only the fields that describe etcd itself.
@@ -99,9 +91,7 @@ func (l *Lock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (leas
 	if !seen.Paused && seen.Order != 0 { // this take fulfils an order to move
 		req.Success = append(req.Success, del(l.key(keyOrder)))
 	}
-	resp, err := ask(ctx, l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, req)
-	})
+	resp, err := l.c.txn(ctx, withRetry, req)
 	if err != nil {
 		return nil, fmt.Errorf("etcd: %w", err)
 	}
@@ -200,9 +190,7 @@ func (h *held) Renewal(validFor time.Duration) func(context.Context) error {
 
 // write sends a renewal with the heartbeat v.
 func (h *held) write(ctx context.Context, req *etcdserverpb.TxnRequest, v []byte) error {
-	resp, err := ask(ctx, h.l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, req)
-	})
+	resp, err := h.l.c.txn(ctx, withRetry, req)
 	if err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
@@ -248,10 +236,7 @@ func (h *held) Release(ctx context.Context, r lease.Release) error {
 	if r.Next != "" {
 		req.Success = append(req.Success, del(h.l.key(keyOrder)))
 	}
-	_, err := ask(ctx, h.l.c, true, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, req)
-	})
-	if err != nil {
+	if _, err := h.l.c.txn(ctx, withRetry, req); err != nil {
 		return fmt.Errorf("etcd: %w", err)
 	}
 	return nil
@@ -272,6 +257,10 @@ func (l *Lock) beatIs(rev int64, value []byte) []*etcdserverpb.Compare {
 		is = append(is, l.valueIs(keyBeat, value))
 	}
 	return is
+}
+
+func get(key []byte) *etcdserverpb.RequestOp {
+	return &etcdserverpb.RequestOp{Request: &etcdserverpb.RequestOp_RequestRange{RequestRange: &etcdserverpb.RangeRequest{Key: key}}}
 }
 
 func put(key, value []byte) *etcdserverpb.RequestOp {

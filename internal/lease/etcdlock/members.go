@@ -18,7 +18,7 @@ import (
 // Members returns the peer URLs of etcd's members by their IDs in hex, as etcd writes them. The
 // read is linearizable, so it fails if the cluster has no quorum.
 func (c *Client) Members(ctx context.Context) (map[string][]string, error) {
-	resp, err := ask(ctx, c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.MemberListResponse, error) {
+	resp, err := ask(ctx, c, noRetry, func(ctx context.Context, ep *endpoint) (*etcdserverpb.MemberListResponse, error) {
 		return etcdserverpb.NewClusterClient(ep.conn).MemberList(ctx, &etcdserverpb.MemberListRequest{Linearizable: true})
 	})
 	if err != nil {

@@ -18,15 +18,12 @@ var ErrPaused = errors.New("it is paused")
 // returns ErrPaused.
 func (l *Lock) Move(ctx context.Context, to, by string) error {
 	op := put(l.key(keyOrder), mustJSON(orderValue{MoveTo: to, By: by, At: time.Now().UTC()}))
-	read := &etcdserverpb.RequestOp{Request: &etcdserverpb.RequestOp_RequestRange{RequestRange: &etcdserverpb.RangeRequest{Key: l.key(keyOrder)}}}
 	for rev := int64(0); ; {
 		// Check and replace the present order in one transaction, because a pause may come in
 		// between.
-		resp, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-			return ep.kv.Txn(ctx, &etcdserverpb.TxnRequest{
-				Compare: []*etcdserverpb.Compare{l.modIs(keyOrder, rev)},
-				Success: []*etcdserverpb.RequestOp{op}, Failure: []*etcdserverpb.RequestOp{read},
-			})
+		resp, err := l.c.txn(ctx, noRetry, &etcdserverpb.TxnRequest{
+			Compare: []*etcdserverpb.Compare{l.modIs(keyOrder, rev)},
+			Success: []*etcdserverpb.RequestOp{op}, Failure: []*etcdserverpb.RequestOp{get(l.key(keyOrder))},
 		})
 		if err != nil {
 			return fmt.Errorf("etcd: order for %s: %w", l.name, err)
@@ -56,9 +53,7 @@ func (l *Lock) Unpause(ctx context.Context) error {
 }
 
 func (l *Lock) order(ctx context.Context, op *etcdserverpb.RequestOp) error {
-	_, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, &etcdserverpb.TxnRequest{Success: []*etcdserverpb.RequestOp{op}})
-	})
+	_, err := l.c.txn(ctx, noRetry, &etcdserverpb.TxnRequest{Success: []*etcdserverpb.RequestOp{op}})
 	if err != nil {
 		return fmt.Errorf("etcd: order for %s: %w", l.name, err)
 	}

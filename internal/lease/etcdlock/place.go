@@ -52,9 +52,7 @@ func (l *Lock) CheckPrefix(ctx context.Context) error {
 			RequestRange: &etcdserverpb.RangeRequest{Key: []byte(dir + "/namespaces/kube-system"), CountOnly: true},
 		}})
 	}
-	resp, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, req)
-	})
+	resp, err := l.c.txn(ctx, noRetry, req)
 	switch {
 	case anyStatus(err, func(s *status.Status) bool { return s.Code() == codes.PermissionDenied }):
 		return nil // a client that may not read there may not write there either

@@ -23,11 +23,9 @@ func (l *Lock) Remove(ctx context.Context, seen lease.Record) error {
 		Result: etcdserverpb.Compare_EQUAL, Target: etcdserverpb.Compare_CREATE, TargetUnion: &etcdserverpb.Compare_CreateRevision{},
 	}
 	nobody.Key, nobody.RangeEnd = l.waiting()
-	resp, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.TxnResponse, error) {
-		return ep.kv.Txn(ctx, &etcdserverpb.TxnRequest{
-			Compare: []*etcdserverpb.Compare{l.modIs(keyTerm, seen.Token), l.modIs(keyBeat, seen.Beat), l.modIs(keyOrder, seen.Order), nobody},
-			Success: []*etcdserverpb.RequestOp{del(l.key(keyTerm)), del(l.key(keyBeat)), del(l.key(keyOrder))},
-		})
+	resp, err := l.c.txn(ctx, noRetry, &etcdserverpb.TxnRequest{
+		Compare: []*etcdserverpb.Compare{l.modIs(keyTerm, seen.Token), l.modIs(keyBeat, seen.Beat), l.modIs(keyOrder, seen.Order), nobody},
+		Success: []*etcdserverpb.RequestOp{del(l.key(keyTerm)), del(l.key(keyBeat)), del(l.key(keyOrder))},
 	})
 	if err != nil {
 		return fmt.Errorf("etcd: remove %s: %w", l.name, err)
@@ -41,9 +39,7 @@ func (l *Lock) Remove(ctx context.Context, seen lease.Record) error {
 // Waiting returns all candidates for the singleton, including the holder.
 func (l *Lock) Waiting(ctx context.Context) ([]Candidate, error) {
 	from, to := l.waiting()
-	resp, err := ask(ctx, l.c, false, func(ctx context.Context, ep *endpoint) (*etcdserverpb.RangeResponse, error) {
-		return ep.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: from, RangeEnd: to})
-	})
+	resp, err := l.c.get(ctx, &etcdserverpb.RangeRequest{Key: from, RangeEnd: to})
 	if err != nil {
 		return nil, fmt.Errorf("etcd: who waits for %s: %w", l.name, err)
 	}
