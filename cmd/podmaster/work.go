@@ -26,7 +26,7 @@ func (p *podmaster) makeWork(ctx context.Context, e *env) (err error) {
 			return usage("%w", err)
 		}
 	}
-	events := singleton.NewMetrics(p.gather, p.elector).Events()
+	events := singleton.RegisterMetrics(p.gather, p.elector)
 	events.Failed = p.notifier.Failed
 	switch {
 	case o.source != "":

@@ -62,7 +62,6 @@ type ChildConfig struct {
 	// Orphan returns the data that the supervisor passes to SupervisorMain's orphan if podmaster dies.
 	Orphan func(token int64) json.RawMessage
 
-	Clock  lease.Clock
 	Logger *slog.Logger
 	Events Events
 }
@@ -110,7 +109,6 @@ func NewChild(cfg ChildConfig) (*Child, error) {
 	if cfg.Supervisor == nil {
 		cfg.Supervisor = defaultSupervisor()
 	}
-	cfg.Clock = cmp.Or[lease.Clock](cfg.Clock, lease.Boottime{})
 	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	return &Child{cfg: cfg}, nil
 }
@@ -141,7 +139,7 @@ func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
 }
 
 func (c *Child) policy() policy {
-	return policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), clock: c.cfg.Clock, log: c.cfg.Logger, failed: c.cfg.Events.Failed}
+	return policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), log: c.cfg.Logger, failed: c.cfg.Events.Failed}
 }
 
 // margin is how long before the lease's deadline the supervisor acts.
@@ -191,7 +189,7 @@ func notStarted(err error) (runResult, error) {
 	if errors.Is(err, lease.ErrUnconfirmed) {
 		return runResult{}, err
 	}
-	return runResult{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+	return noStatus("not started: " + err.Error()), nil
 }
 
 // supervise passes the lease's deadlines on to a command that has started, and probes it, until it has ended.
@@ -296,7 +294,7 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick
 // killed and reported nothing.
 func (c *Child) ended(g *supervised, r supervisorReport, ok bool) (runResult, error) {
 	if !ok { // the command died with the supervisor, and its descendants are ours now
-		return runResult{Exit: process.Exit{Code: -1}, why: "the supervisor was killed"}, g.kill()
+		return noStatus("the supervisor was killed"), g.kill()
 	}
 	if err := g.finish(c.cfg.StopTime); err != nil {
 		return runResult{}, err

@@ -94,10 +94,7 @@ func (g *Gate) Open(term *lease.Term) {
 			g.forward(ctx, term)
 			// If the work is only suspended, the lease may be extended after its deadline. The
 			// first connection after that is still reset.
-			g.refuseUntil(ctx, func() bool {
-				at, _ := g.shutsAt(term)
-				return lease.Boottime{}.Now() < at
-			})
+			g.refuseUntil(ctx, func() bool { return g.mayForward(term) })
 		}
 	})
 }
@@ -159,13 +156,15 @@ func (g *Gate) shutsAt(term *lease.Term) (at time.Duration, renewed <-chan struc
 	return deadline - g.margin, renewed
 }
 
+func (g *Gate) mayForward(term *lease.Term) bool {
+	at, _ := g.shutsAt(term)
+	return lease.Boottime{}.Now() < at
+}
+
 // forward keeps a forwarding process running until ctx or the lease ends.
 func (g *Gate) forward(ctx context.Context, term *lease.Term) {
 	pause := backoff.Backoff{Base: 50 * time.Millisecond, Max: 2 * time.Second}
-	over := func() bool {
-		at, _ := g.shutsAt(term)
-		return ctx.Err() != nil || lease.Boottime{}.Now() >= at
-	}
+	over := func() bool { return ctx.Err() != nil || !g.mayForward(term) }
 	for !over() {
 		err := g.process(ctx, term)
 		if over() {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -20,7 +19,6 @@ import (
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
@@ -43,20 +41,21 @@ type ManifestConfig struct {
 	Stopped func(ctx context.Context) error
 	// StopGrace is how long the pod may take to stop if the lease is not lost, because renewals
 	// go on meanwhile. Default 40s: a pod has 30s to stop unless its manifest says otherwise.
-	StopGrace  time.Duration
-	Health     *Health       // of the pod; if it is unhealthy, the lock is handed over. nil: no probes
-	StopTime   time.Duration // the lease's
-	Supervisor []string      // see ChildConfig
+	StopGrace time.Duration
+	Health    *Health       // of the pod; if it is unhealthy, the lock is handed over. nil: no probes
+	StopTime  time.Duration // the lease's
 	// Systemd starts the supervisor in its own unit, so that it survives if our unit is frozen or
 	// killed. nil: the supervisor is a child process.
-	Systemd        *systemd.Manager
-	UnitSupervisor []string // with Systemd: see UnitConfig.Supervisor
-	Logger         *slog.Logger
-	Events         Events
+	Systemd *systemd.Manager
+	Logger  *slog.Logger
+	Events  Events
 }
 
 // Manifest installs and removes a file. Its method Lead is for lease.Elector.Run.
-type Manifest struct{ cfg ManifestConfig }
+type Manifest struct {
+	cfg  ManifestConfig
+	self string // this binary, for a supervisor in its own unit
+}
 
 // NewManifest returns an error if the source cannot be read, or if no file can be written to the
 // directory of the destination.
@@ -86,15 +85,11 @@ func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 	cfg.Every = cmp.Or(cfg.Every, DefaultManifestEvery)
 	cfg.StopGrace = cmp.Or(cfg.StopGrace, 40*time.Second)
 	cfg.StopTime = cmp.Or(cfg.StopTime, lease.DefaultStopTime)
-	if cfg.Supervisor == nil {
-		cfg.Supervisor = defaultSupervisor()
-	}
-	if cfg.UnitSupervisor == nil && cfg.Systemd != nil {
-		self, err := systemd.Executable()
-		if err != nil {
+	var self string
+	if cfg.Systemd != nil {
+		if self, err = systemd.Executable(); err != nil {
 			return nil, err
 		}
-		cfg.UnitSupervisor = []string{self, UnitSupervisorArg}
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	cfg.Source, cfg.Dest = src, dst
@@ -102,7 +97,7 @@ func NewManifest(cfg ManifestConfig) (*Manifest, error) {
 		cfg.Logger.Warn("a power cut leaves the manifest, and kubelet starts its pod at the next boot before podmaster can take it away",
 			"path", dst, "hint", "a staticPodPath below /run, and tmpfiles.d to make it")
 	}
-	return &Manifest{cfg: cfg}, nil
+	return &Manifest{cfg: cfg, self: self}, nil
 }
 
 // volatile reports whether the contents of dir are lost at a power cut.
@@ -158,18 +153,13 @@ func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 func (m *Manifest) startSupervisor(ctx context.Context, deadline time.Duration) (*supervised, error) {
 	job := supervisorJob{File: supervisedFile(m.cfg.Dest), Deadline: deadline}
 	if m.cfg.Systemd != nil {
-		g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
-			return nil, m.cfg.Systemd.StartHelper(ctx, systemd.Helper{
-				Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + m.cfg.Dest,
-				Exec: m.cfg.UnitSupervisor, Stdin: orders, Stdout: reports,
-			})
-		})
+		g, err := startSupervisedInUnit(ctx, m.cfg.Systemd.StartHelper, m.self, m.cfg.Dest, job)
 		if err == nil || ctx.Err() != nil {
 			return g, err
 		}
 		m.cfg.Logger.Warn("the manifest's supervisor has no unit of its own: what freezes podmaster's freezes it too", "err", err)
 	}
-	return startSupervised(ctx, m.cfg.Supervisor, job, nil)
+	return startSupervised(ctx, defaultSupervisor(), job, nil)
 }
 
 // keepInstalled installs the file and keeps it up to date until there is a reason to stop, which it
@@ -214,15 +204,7 @@ var errStopped = errors.New("stopped")
 func (m *Manifest) stop(ctx context.Context, term *lease.Term) error {
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.cfg.StopGrace)
 	defer cancel()
-	go func() {
-		select {
-		case <-term.Lost():
-			if sleep.For(wait, m.cfg.StopTime/4) {
-				cancel()
-			}
-		case <-wait.Done():
-		}
-	}()
+	go cancelAfterLoss(wait, cancel, term.Lost(), m.cfg.StopTime/4)
 	return m.remove(wait)
 }
 

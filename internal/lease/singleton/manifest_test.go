@@ -38,7 +38,7 @@ func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	s := &manifestTest{t: t, src: filepath.Join(dir, "src.yaml"), dst: filepath.Join(dir, "dst.yaml"), res: make(chan error, 1)}
 	s.write("one")
 	cfg := ManifestConfig{
-		Source: s.src, Dest: s.dst, Every: 10 * time.Millisecond, Supervisor: []string{os.Args[0], SupervisorArg},
+		Source: s.src, Dest: s.dst, Every: 10 * time.Millisecond,
 		Stopped: func(context.Context) error {
 			if s.slow.Load() {
 				return errors.New("the pod still runs")

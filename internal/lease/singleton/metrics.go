@@ -7,13 +7,8 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 )
 
-// Metrics are podmaster's counters and gauges.
-type Metrics struct {
-	starts, ends, unhealthy prometheus.Counter
-}
-
-// NewMetrics returns the metrics and registers them with reg, which may be nil.
-func NewMetrics(reg prometheus.Registerer, e *lease.Elector) *Metrics {
+// RegisterMetrics registers podmaster's counters and gauges with reg, and returns Events that count.
+func RegisterMetrics(reg prometheus.Registerer, e *lease.Elector) Events {
 	counter := func(name, help string) prometheus.Counter {
 		return prometheus.NewCounter(prometheus.CounterOpts{Name: "hactl_singleton_" + name, Help: help})
 	}
@@ -23,15 +18,10 @@ func NewMetrics(reg prometheus.Registerer, e *lease.Elector) *Metrics {
 			return f(s)
 		})
 	}
-	m := &Metrics{
-		starts:    counter("starts_total", "Starts of the work."),
-		ends:      counter("ends_total", "Ends of the work, wanted or not."),
-		unhealthy: counter("health_failures_total", "Failed health probes of the work."),
-	}
-	if reg == nil {
-		return m
-	}
-	reg.MustRegister(m.starts, m.ends, m.unhealthy,
+	starts := counter("starts_total", "Starts of the work.")
+	ends := counter("ends_total", "Ends of the work, wanted or not.")
+	unhealthy := counter("health_failures_total", "Failed health probes of the work.")
+	reg.MustRegister(starts, ends, unhealthy,
 		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return health.Bool(s.Role == lease.Holding || s.Role == lease.Stopping) }),
 		gauge("token", "Fencing token of the own lease; 0 without one.", func(s lease.Status) float64 { return float64(s.Token) }),
 		gauge("store_up", "1 when the store's last answer was a good one.", func(s lease.Status) float64 { return health.Bool(s.Loops > 0 && s.Err == nil) }),
@@ -43,17 +33,12 @@ func NewMetrics(reg prometheus.Registerer, e *lease.Elector) *Metrics {
 			return (e.Config().Clock.Now() - s.Renewed).Seconds()
 		}),
 	)
-	return m
-}
-
-// Events returns Events that count.
-func (m *Metrics) Events() Events {
 	return Events{
-		Started: func(int) { m.starts.Inc() },
-		Ended:   func(string) { m.ends.Inc() },
+		Started: func(int) { starts.Inc() },
+		Ended:   func(string) { ends.Inc() },
 		Health: func(err error) {
 			if err != nil {
-				m.unhealthy.Inc()
+				unhealthy.Inc()
 			}
 		},
 	}

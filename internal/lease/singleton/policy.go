@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/backoff"
@@ -21,7 +22,7 @@ type policy struct {
 	budget  int
 	window  time.Duration
 	margin  time.Duration // the work may only start that long before the deadline
-	clock   lease.Clock
+	clock   lease.Boottime
 	log     *slog.Logger
 	failed  func(code int) // Events.Failed
 	// handOver, if not nil, ends the lease whenever the work has ended, and counts those ends.
@@ -40,6 +41,9 @@ func (e runResult) String() string {
 	}
 	return e.Exit.String()
 }
+
+// noStatus is the result of a run that has no exit status.
+func noStatus(why string) runResult { return runResult{Exit: process.Exit{Code: -1}, why: why} }
 
 // OK reports whether the work ended by itself and successfully.
 func (e runResult) OK() bool { return e.why == "" && e.Exit.OK() }
@@ -108,6 +112,17 @@ func (p policy) awaitTerm(ctx context.Context, term *lease.Term) bool {
 	}
 }
 
+// cancelAfterLoss calls cancel when the lease has been lost for d, unless ctx ends first.
+func cancelAfterLoss(ctx context.Context, cancel context.CancelFunc, lost <-chan struct{}, d time.Duration) {
+	select {
+	case <-lost:
+		if sleep.For(ctx, d) {
+			cancel()
+		}
+	case <-ctx.Done():
+	}
+}
+
 // ExitError is returned when one-shot work did not end successfully.
 type ExitError struct {
 	Exit process.Exit
@@ -115,8 +130,21 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string {
-	if e.Why != "" {
-		return "the work ended: " + e.Why
-	}
-	return "the work ended: " + e.Exit.String()
+	return "the work ended: " + runResult{e.Exit, e.Why}.String()
 }
+
+// budget counts failures within a sliding window. The zero value allows none.
+type budget struct {
+	limit  int
+	window time.Duration
+	at     []time.Duration
+}
+
+// spend counts a failure and reports whether there are now more than the limit.
+func (b *budget) spend(now time.Duration) bool {
+	b.at = append(slices.DeleteFunc(b.at, func(t time.Duration) bool { return now-t >= b.window }), now)
+	return len(b.at) > b.limit
+}
+
+// used returns how many failures are in the window.
+func (b *budget) used() int { return len(b.at) }

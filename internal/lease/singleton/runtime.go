@@ -47,7 +47,7 @@ type Config struct {
 	Notifier  *Notifier // nil: none
 	Gate      *Gate     // nil: none; the caller closes it
 	Needs     *Health   // must answer before the work starts in a lease; nil: nothing has to
-	Spread    *Spread   // the one whose Delay the elector uses; nil: the elector has none
+	Spread    *Spread   // the one whose Delay the elector uses
 	// PreferAfter is how old a lease must be before the lock is handed to a candidate with a
 	// higher priority. 0: no minimum. See DefaultPreferAfter.
 	PreferAfter time.Duration
@@ -68,11 +68,8 @@ type Runtime struct {
 
 // New returns a Runtime. It starts nothing.
 func New(cfg Config) (*Runtime, error) {
-	if cfg.Client == nil || cfg.Elector == nil || cfg.Lock == nil || cfg.Work == nil || cfg.Candidate.Name == "" {
-		return nil, errors.New("singleton: client, lock, elector, work and the candidate's name are required")
-	}
-	if cfg.Spread == nil {
-		cfg.Spread = NewSpread(cfg.Client, cfg.Lock, cfg.Candidate.Name)
+	if cfg.Client == nil || cfg.Elector == nil || cfg.Lock == nil || cfg.Work == nil || cfg.Spread == nil || cfg.Candidate.Name == "" {
+		return nil, errors.New("singleton: client, lock, elector, work, spread and the candidate's name are required")
 	}
 	cfg.StartTimeout = cmp.Or(cfg.StartTimeout, 10*time.Second)
 	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
@@ -113,14 +110,10 @@ func (r *Runtime) Run(ctx context.Context) error {
 		defer w.StopStandby()
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
-	ended := make(chan struct{})
-	go func() {
-		defer close(ended)
-		r.runCompanions(background, presence)
-	}()
+	companions := r.startCompanions(background, presence)
 	err = r.cfg.Elector.Run(ctx, r.lead)
 	stop()
-	<-ended
+	companions.Wait()
 	r.withdraw(ctx, presence)
 	return err
 }
@@ -178,9 +171,9 @@ func (r *Runtime) check(ctx context.Context) error {
 	}
 }
 
-// runCompanions runs the parts that run beside the elector, until ctx ends. None of them may end a
+// startCompanions starts the parts that run beside the elector, until ctx ends. None of them may end a
 // lease.
-func (r *Runtime) runCompanions(ctx context.Context, presence *etcdlock.Presence) {
+func (r *Runtime) startCompanions(ctx context.Context, presence *etcdlock.Presence) *sync.WaitGroup {
 	var parts sync.WaitGroup
 	parts.Go(func() {
 		if err := presence.Run(ctx); err != nil {
@@ -191,7 +184,7 @@ func (r *Runtime) runCompanions(ctx context.Context, presence *etcdlock.Presence
 	if r.cfg.Notifier != nil {
 		parts.Go(func() { r.cfg.Notifier.Run(ctx) })
 	}
-	parts.Wait()
+	return &parts
 }
 
 func (r *Runtime) lead(ctx context.Context, term *lease.Term) error {

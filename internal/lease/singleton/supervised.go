@@ -2,6 +2,7 @@ package singleton
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // supervised is podmaster's side of a supervisor and what it supervises.
@@ -55,6 +57,17 @@ func startSupervised(ctx context.Context, self []string, job supervisorJob, stdi
 		_ = deathR.Close()
 	}()
 	return g, nil
+}
+
+// startSupervisedInUnit starts a supervisor in its own unit, and gives it its job. self is this binary, and work
+// names what is supervised.
+func startSupervisedInUnit(ctx context.Context, startHelper func(context.Context, systemd.Helper) error, self, work string, job supervisorJob) (*supervised, error) {
+	return armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+		return nil, startHelper(ctx, systemd.Helper{
+			Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + work,
+			Exec: []string{self, UnitSupervisorArg}, Stdin: orders, Stdout: reports,
+		})
+	})
 }
 
 // armSupervisor calls start to start a supervisor, and gives it its job. start returns nil if the supervisor

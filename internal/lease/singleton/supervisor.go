@@ -12,8 +12,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/internal/units/systemd"
 )
 
 // The supervisor's file descriptors, besides the standard ones, which the command gets. Nothing is
@@ -98,8 +100,8 @@ type supervisor struct {
 	command *runningCommand // the work, if it is a command; nil: it is not
 }
 
-// killable is the work that a supervisor supervises: see supervisor_command.go, supervisor_file.go and
-// supervisor_unit.go.
+// killable is the work that a supervisor supervises: a runningCommand (supervisor_command.go), a
+// supervisedFile or a supervisedUnit.
 type killable interface {
 	// kill ends the work, and returns nil once it is dead.
 	kill() error
@@ -234,4 +236,34 @@ func (g *supervisor) orphaned() error {
 		g.orphan(ctx, g.job.Orphan)
 	}
 	return nil
+}
+
+// supervisedFile is the path of a file that exists while the lock is held: a manifest, whose pod
+// kubelet runs.
+type supervisedFile string
+
+func (f supervisedFile) kill() error {
+	return ondisk.Remove(string(f))
+}
+
+// supervisedUnit is a systemd unit that may run while the lock is held.
+type supervisedUnit struct {
+	Target systemd.Target `json:"target"`
+	Env    []string       `json:"env"` // the unit's environment
+}
+
+// permit allows the unit to start, unless the deadline has passed. The supervisor does this, and not
+// podmaster: if podmaster is frozen before it starts the unit, the supervisor has withdrawn the permit
+// by the time podmaster continues.
+func (u supervisedUnit) permit(clock lease.Clock, deadline time.Duration) error {
+	if clock.Now() >= deadline {
+		return errors.New("the lease had ended before the unit could start")
+	}
+	return u.Target.Permit(u.Env)
+}
+
+func (u supervisedUnit) kill() error {
+	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
+	defer cancel()
+	return systemd.End(ctx, u.Target, unitStopTimeout)
 }

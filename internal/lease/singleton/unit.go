@@ -3,18 +3,15 @@ package singleton
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"strconv"
 	"sync/atomic"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
-	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -37,11 +34,9 @@ type UnitConfig struct {
 	CrashWindow time.Duration
 	Health      *Health
 
-	Supervisor []string // a command line that calls UnitSupervisorMain; default: this binary with the argument UnitSupervisorArg
-	Orphan     func(token int64) json.RawMessage
-	Clock      lease.Clock
-	Logger     *slog.Logger
-	Events     Events
+	Orphan func(token int64) json.RawMessage
+	Logger *slog.Logger
+	Events Events
 }
 
 // Unit starts and stops a systemd unit. Its method Lead is for lease.Elector.Run.
@@ -52,6 +47,7 @@ type UnitConfig struct {
 // kills the unit if that stop hangs.
 type Unit struct {
 	cfg   UnitConfig
+	self  string // this binary, for the supervisor
 	bound *systemd.Bound
 	pid   atomic.Int64
 }
@@ -63,20 +59,16 @@ func NewUnit(ctx context.Context, cfg UnitConfig) (*Unit, error) {
 	cfg.StopTime = cmp.Or(cfg.StopTime, lease.DefaultStopTime)
 	cfg.CrashBudget = cmp.Or(cfg.CrashBudget, DefaultCrashBudget)
 	cfg.CrashWindow = cmp.Or(cfg.CrashWindow, DefaultCrashWindow)
-	if cfg.Supervisor == nil {
-		self, err := systemd.Executable()
-		if err != nil {
-			return nil, err
-		}
-		cfg.Supervisor = []string{self, UnitSupervisorArg}
+	self, err := systemd.Executable()
+	if err != nil {
+		return nil, err
 	}
-	cfg.Clock = cmp.Or[lease.Clock](cfg.Clock, lease.Boottime{})
 	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	bound, err := systemd.NewBound(ctx, systemd.BindConfig{Unit: cfg.Unit, StopTimeout: cfg.StopGrace, Logger: cfg.Logger})
 	if err != nil {
 		return nil, err
 	}
-	return &Unit{cfg: cfg, bound: bound}, nil
+	return &Unit{cfg: cfg, self: self, bound: bound}, nil
 }
 
 // Close ends the connection to systemd.
@@ -110,7 +102,7 @@ func (u *Unit) Clean(ctx context.Context) error {
 
 // Lead runs the unit for one lease: see lease.Elector.Run.
 func (u *Unit) Lead(ctx context.Context, term *lease.Term) error {
-	p := policy{oneShot: u.cfg.OneShot, budget: u.cfg.CrashBudget, window: u.cfg.CrashWindow, clock: u.cfg.Clock, log: u.cfg.Logger, failed: u.cfg.Events.Failed}
+	p := policy{oneShot: u.cfg.OneShot, budget: u.cfg.CrashBudget, window: u.cfg.CrashWindow, log: u.cfg.Logger, failed: u.cfg.Events.Failed}
 	return p.lead(ctx, term, "the unit", u.runOnce)
 }
 
@@ -125,17 +117,9 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (runResult, error)
 	if u.cfg.Orphan != nil {
 		job.Orphan = u.cfg.Orphan(term.Token())
 	}
-	g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
-		return nil, u.bound.StartHelper(ctx, systemd.Helper{
-			Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + u.cfg.Unit,
-			Exec: u.cfg.Supervisor, Stdin: orders, Stdout: reports,
-		})
-	})
+	g, err := startSupervisedInUnit(ctx, u.bound.StartHelper, u.self, u.cfg.Unit, job)
 	if err != nil {
-		if errors.Is(err, lease.ErrUnconfirmed) {
-			return runResult{}, err
-		}
-		return runResult{Exit: process.Exit{Code: -1}, why: "not started: " + err.Error()}, nil
+		return notStarted(err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
@@ -157,7 +141,6 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (runResult, error)
 
 // run starts the unit and waits until it has ended, or must end. background lasts longer than ctx.
 func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
-	failed := func(why string) runResult { return runResult{Exit: process.Exit{Code: -1}, why: why} }
 	starting, cancel := context.WithCancel(background)
 	defer cancel()
 	started := make(chan error, 1)
@@ -165,15 +148,15 @@ func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
 	select {
 	case err := <-started:
 		if err != nil {
-			return failed(err.Error())
+			return noStatus(err.Error())
 		}
 	case <-g.ended:
 		cancel()
-		return failed("the supervisor ended, and the unit with it: " + fmt.Sprint(<-started))
+		return noStatus("the supervisor ended, and the unit with it: " + fmt.Sprint(<-started))
 	case <-ctx.Done():
 		cancel()
 		// Wait for the start to return, so that the unit cannot start after the stop.
-		return failed(fmt.Sprintf("stopped while it started: %v", <-started))
+		return noStatus(fmt.Sprintf("stopped while it started: %v", <-started))
 	}
 	changed := make(chan struct{}, 1)
 	go func() {
@@ -220,11 +203,11 @@ func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-c
 		case <-changed:
 		case <-tick.C:
 		case err := <-sick:
-			return runResult{Exit: process.Exit{Code: -1}, why: "unhealthy: " + err.Error()}
+			return noStatus("unhealthy: " + err.Error())
 		case <-g.ended:
-			return runResult{Exit: process.Exit{Code: -1}, why: "the supervisor ended, and the unit with it"}
+			return noStatus("the supervisor ended, and the unit with it")
 		case <-ctx.Done():
-			return runResult{Exit: process.Exit{Code: -1}, why: "stopped"}
+			return noStatus("stopped")
 		}
 	}
 }
@@ -235,15 +218,7 @@ func (u *Unit) stop(ctx context.Context, grace time.Duration, lost <-chan struct
 	polite, cancel := context.WithTimeout(context.WithoutCancel(ctx), grace)
 	defer cancel()
 	if grace > u.cfg.StopTime { // otherwise grace is short because the lease is already lost
-		go func() {
-			select {
-			case <-lost:
-				if sleep.For(polite, u.cfg.StopTime/4) {
-					cancel()
-				}
-			case <-polite.Done():
-			}
-		}()
+		go cancelAfterLoss(polite, cancel, lost, u.cfg.StopTime/4)
 	}
 	err := u.bound.Stop(polite)
 	if err == nil {

@@ -110,10 +110,10 @@ func (w *Warm) start(ctx context.Context) (*supervised, error) {
 
 // keep waits, then starts the command again and again until ctx ends, and returns the one that runs then.
 func (w *Warm) keep(ctx context.Context, wait time.Duration) standby {
-	cfg := w.child.cfg
+	cfg, clock := w.child.cfg, lease.Boottime{}
 	pause := backoff.Backoff{Base: DefaultRestartPause, Max: time.Minute}
 	for sleep.For(ctx, wait) {
-		start := cfg.Clock.Now()
+		start := clock.Now()
 		g, err := w.start(ctx)
 		if err == nil {
 			cfg.Logger.Info("the command stands by", "pid", g.pid)
@@ -125,7 +125,7 @@ func (w *Warm) keep(ctx context.Context, wait time.Duration) standby {
 		if ctx.Err() != nil {
 			break
 		}
-		if cfg.Clock.Now()-start > cfg.CrashWindow {
+		if clock.Now()-start > cfg.CrashWindow {
 			pause.Reset()
 		}
 		wait = pause.Next()
