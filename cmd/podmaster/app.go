@@ -55,7 +55,7 @@ func newApp(e *env) *cli.App {
 				_, err := fmt.Fprintln(e.stdout, "podmaster", version.String())
 				return err
 			}
-			return runAsMember(c, e, run)
+			return runAsMember(c, e)
 		},
 	}
 }
@@ -68,10 +68,7 @@ func plainFlagError(flags []cli.Flag, err error) error {
 	if m == nil {
 		return err
 	}
-	return wrongValue(flags, m[2], m[1], err)
-}
-
-func wrongValue(flags []cli.Flag, name, value string, err error) error {
+	value, name := m[1], m[2]
 	for _, f := range flags {
 		if f.Names()[0] != name {
 			continue

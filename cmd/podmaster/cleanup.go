@@ -36,19 +36,14 @@ type cleanup struct {
 	Run string `json:"run,omitempty"`
 }
 
-// newCleanup returns the cleanup record for one lease. unit is nil if the work is not a unit.
-func (o *options) newCleanup(token int64, unit *systemd.Target) cleanup {
-	return cleanup{
+// cleanup returns the cleanup record as the supervisor gets it at the start of the work, and also writes it to
+// cleanupFile. unit is nil if the work is not a unit.
+func (o *options) cleanup(token int64, unit *systemd.Target) json.RawMessage {
+	b, err := json.Marshal(cleanup{
 		Endpoints: o.endpoints, TLS: o.tls, Key: o.key, Token: token, Receipt: o.lock.Receipt(token),
 		Claim: lease.Claim{Holder: o.whoami, Address: o.lease.Address, Priority: o.lease.Priority, TTL: o.lease.TTL},
 		Unit:  unit != nil, Target: unit, History: o.history, Run: os.Getenv("INVOCATION_ID"),
-	}
-}
-
-// cleanup returns the cleanup record as the supervisor gets it at the start of the work, and also writes it to
-// cleanupFile.
-func (o *options) cleanup(token int64, unit *systemd.Target) json.RawMessage {
-	b, err := json.Marshal(o.newCleanup(token, unit))
+	})
 	if err != nil {
 		return nil // only strings and numbers: cannot fail
 	}
@@ -184,11 +179,7 @@ func releaseCleanup(ctx context.Context, raw json.RawMessage) error {
 	if err := json.Unmarshal(raw, &w); err != nil {
 		return err
 	}
-	tlsConfig, err := w.TLS.Config()
-	if err != nil {
-		return err
-	}
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: w.Endpoints, TLS: tlsConfig})
+	client, err := dial(w.TLS, etcdlock.Config{Endpoints: w.Endpoints})
 	if err != nil {
 		return err
 	}

@@ -2,12 +2,12 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"os"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/jsonfile"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 )
 
@@ -32,24 +32,13 @@ func pinOf(cluster string) *clusterid.Pin {
 
 // clusterIn returns the cluster ID in hactl's record of this machine's member, or "".
 func clusterIn(file string) string {
-	var record struct {
-		ClusterID string `json:"clusterID"`
-	}
-	text, err := os.ReadFile(file)
-	if err != nil || json.Unmarshal(text, &record) != nil {
-		return ""
-	}
+	record, _ := jsonfile.Read[memberRecord](file) // empty after an error
 	return record.ClusterID
 }
 
 // watchGeneration ends the run once the record names another cluster than the given one.
 func watchGeneration(ctx context.Context, file, cluster string, end context.CancelCauseFunc) {
-	for cluster != "" {
-		select {
-		case <-ctx.Done():
-			return
-		case <-beat.After(generationEvery):
-		}
+	for cluster != "" && sleep.For(ctx, beat.Pause(generationEvery)) {
 		if now := clusterIn(file); now != "" && now != cluster {
 			end(errNewGeneration)
 			return

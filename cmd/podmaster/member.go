@@ -2,17 +2,16 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"time"
 
 	"github.com/coreos/go-systemd/v22/daemon"
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/singleton"
@@ -34,6 +33,12 @@ const (
 // errOutside is why a podmaster does not campaign.
 var errOutside = errors.New("this machine is not a member of the etcd cluster")
 
+// memberRecord is what podmaster reads of hactl's record of this machine's member.
+type memberRecord struct {
+	MemberID  string `json:"memberID"`
+	ClusterID string `json:"clusterID"`
+}
+
 // membership checks whether this machine is a member of the etcd cluster.
 type membership struct {
 	file   string // hactl's record of this machine's member
@@ -44,7 +49,7 @@ type membership struct {
 // belongs to the cluster that has the lock. A master that was replaced while it was off still has
 // valid certificates and the addresses of running members, but must not even be a candidate. Only a
 // linearizable answer that lacks the member counts.
-func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env, string) error) error {
+func runAsMember(c *cli.Context, e *env) error {
 	file := c.String("etcd-member")
 	if file == "" {
 		return run(c, e, "")
@@ -53,12 +58,8 @@ func runAsMember(c *cli.Context, e *env, run func(*cli.Context, *env, string) er
 	if err != nil {
 		return err
 	}
-	tlsConfig, err := o.tls.Config()
-	if err != nil {
-		return usage("%w", err)
-	}
 	pin := clusterid.Pin{ID: func() string { return clusterIn(file) }}
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig, Pin: &pin})
+	client, err := dial(o.tls, etcdlock.Config{Endpoints: o.endpoints, Pin: &pin})
 	if err != nil {
 		return usage("%w", err)
 	}
@@ -120,10 +121,7 @@ func pingWatchdog(ctx context.Context) {
 // watch ends the run with errOutside once the machine has not been a member for memberGrace.
 func (m membership) watch(ctx context.Context, end context.CancelCauseFunc) {
 	away := etcdlock.Absence{After: memberGrace}
-	for {
-		if !sleep.For(ctx, memberEvery) {
-			return
-		}
+	for sleep.For(ctx, memberEvery) {
 		if is, err := m.isMember(ctx); err == nil && away.Confirmed(is, time.Now()) {
 			end(errOutside)
 			return
@@ -135,20 +133,11 @@ func (m membership) watch(ctx context.Context, end context.CancelCauseFunc) {
 // machine, which would mean that this disk is a copy. A machine without a record counts as a
 // member.
 func (m membership) isMember(ctx context.Context) (bool, error) {
-	var record struct {
-		MemberID string `json:"memberID"`
-	}
-	text, err := os.ReadFile(m.file)
+	record, err := jsonfile.Read[memberRecord](m.file)
 	switch {
-	case errors.Is(err, fs.ErrNotExist):
-		return true, nil
-	case err == nil:
-		err = json.Unmarshal(text, &record)
-	}
-	if err != nil {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, fmt.Errorf("--etcd-member: %w", err)
-	}
-	if record.MemberID == "" {
+	case record.MemberID == "":
 		return true, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, memberTimeout)

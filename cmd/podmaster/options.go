@@ -89,23 +89,15 @@ func parse(c *cli.Context) (*options, error) {
 	} else if err := etcdlock.Usable(o.key); err != nil {
 		add("--%w", err)
 	}
-	if err := o.identity(c); err != nil {
-		errs = append(errs, err)
-	}
-	if err := o.timing(c); err != nil {
-		errs = append(errs, err)
-	}
-	if err := o.mode(c); err != nil {
-		errs = append(errs, err)
-	}
+	errs = append(errs, o.identity(c), o.timing(c), o.mode(c))
 	if g := c.String("gate"); g != "" {
 		var ok bool
 		if o.gateListen, o.gateTarget, ok = strings.Cut(g, "="); !ok || o.gateListen == "" || o.gateTarget == "" {
 			add("--gate %q: want LISTEN=TARGET", g)
 		}
 	}
-	if len(errs) > 0 {
-		return nil, usage("%w", errors.Join(errs...))
+	if err := errors.Join(errs...); err != nil {
+		return nil, usage("%w", err)
 	}
 	return o, nil
 }

@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"path"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -117,11 +118,7 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 			p.close()
 		}
 	}()
-	tlsConfig, err := o.tls.Config()
-	if err != nil {
-		return p, usage("%w", err)
-	}
-	p.client, err = etcdlock.Dial(etcdlock.Config{Endpoints: o.endpoints, TLS: tlsConfig, Logger: o.log, Pin: pinOf(cluster)})
+	p.client, err = dial(o.tls, etcdlock.Config{Endpoints: o.endpoints, Logger: o.log, Pin: pinOf(cluster)})
 	if err != nil {
 		return p, usage("%w", err)
 	}
@@ -185,6 +182,14 @@ func build(c *cli.Context, e *env, o *options, cluster string) (p *podmaster, er
 	return p, err
 }
 
+// dial is etcdlock.Dial with the certificates in files.
+func dial(files etcdlock.TLSFiles, cfg etcdlock.Config) (client *etcdlock.Client, err error) {
+	if cfg.TLS, err = files.Config(); err != nil {
+		return nil, err
+	}
+	return etcdlock.Dial(cfg)
+}
+
 // supervise connects the notifier with the work and with the supervisor, if there is one.
 func (p *podmaster) supervise() {
 	n := p.notifier
@@ -213,14 +218,11 @@ func (p *podmaster) supervise() {
 }
 
 func (p *podmaster) run(ctx context.Context) error {
+	var signals sync.WaitGroup
+	defer signals.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	done := make(chan struct{})
-	defer func() { cancel(); <-done }()
-	go func() {
-		defer close(done)
-		p.forwardSignals(ctx)
-	}()
+	signals.Go(func() { p.forwardSignals(ctx) })
 	if p.metrics != nil {
 		go func() {
 			err := health.Serve(ctx, p.metrics, health.Endpoints{
