@@ -65,7 +65,7 @@ func (c Config) withDefaults() Config {
 func (c Config) validate() error {
 	var errs []error
 	bad := func(format string, args ...any) { errs = append(errs, fmt.Errorf("gossip: "+format, args...)) }
-	if err := c.mesh(nil).Validate(); err != nil {
+	if err := c.mesh().Validate(); err != nil {
 		errs = append(errs, fmt.Errorf("gossip: %w", err))
 	}
 	for _, p := range c.Peers {
@@ -82,7 +82,7 @@ func (c Config) validate() error {
 	return errors.Join(errs...)
 }
 
-func (c Config) mesh(n *Node) mesh.Config {
+func (c Config) mesh() mesh.Config {
 	m := mesh.Config{
 		Name: c.Name, Cluster: c.Cluster, Bind: c.Bind, Key: c.Key, Accepted: c.Accepted, PushPullEvery: pushPullEvery,
 		Logger: c.Logger.With("master", c.Name), Wrap: c.wrap,
@@ -90,21 +90,5 @@ func (c Config) mesh(n *Node) mesh.Config {
 	for _, p := range c.Peers {
 		m.Peers = append(m.Peers, p.Address)
 	}
-	if n != nil {
-		m.OnWarning = n.metrics.troubles.Inc
-	}
 	return m
-}
-
-// memberlistConfig returns the configuration for memberlist.
-func (c Config) memberlistConfig(n *Node) (*memberlist.Config, error) {
-	d, base := delegate{n}, c.mesh(n)
-	base.Events = d
-	m, err := base.MemberlistConfig()
-	if err != nil {
-		return nil, err
-	}
-	m.DeadNodeReclaimTime = ReclaimAfter
-	m.Delegate, m.Conflict, m.Ping = d, d, d
-	return m, nil
 }

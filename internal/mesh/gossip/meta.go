@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"strings"
 	"unicode"
 
 	"github.com/hashicorp/memberlist"
@@ -68,11 +69,8 @@ func (m Meta) validate() error {
 	if len(m.Version) > 64 {
 		errs = append(errs, errors.New("version: longer than 64 bytes"))
 	}
-	for _, r := range m.Version {
-		if !unicode.IsPrint(r) {
-			errs = append(errs, fmt.Errorf("version %q: not printable", m.Version))
-			break
-		}
+	if strings.ContainsFunc(m.Version, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		errs = append(errs, fmt.Errorf("version %q: not printable", m.Version))
 	}
 	return errors.Join(errs...)
 }

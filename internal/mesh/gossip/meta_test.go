@@ -60,12 +60,12 @@ func FuzzDecodeMeta(f *testing.F) {
 
 func TestReview(t *testing.T) {
 	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
-	p := view{peers: map[string]*peer{}}
+	p := view{}
 	for _, name := range []string{"m1", "m2", "m3"} {
 		e := p.get(name, now)
 		e.State, e.answered = Alive, now
 	}
-	p.peers["m1"].Self = true
+	p["m1"].Self = true
 	limit := suspectAfter(3)
 	if limit != 3250*time.Millisecond {
 		t.Errorf("with three nodes, one is suspect after %v, want three rounds of 1 s and a probe's timeout", limit)
@@ -73,27 +73,27 @@ func TestReview(t *testing.T) {
 	if p.review(now.Add(limit)) {
 		t.Error("suspect too early")
 	}
-	p.peers["m3"].answered = now.Add(time.Second)
+	p["m3"].answered = now.Add(time.Second)
 	late := now.Add(limit + time.Millisecond)
-	if !p.review(late) || p.peers["m2"].State != Suspect || p.peers["m3"].State != Alive || p.peers["m1"].State != Alive {
+	if !p.review(late) || p["m2"].State != Suspect || p["m3"].State != Alive || p["m1"].State != Alive {
 		t.Errorf("after the limit: %+v", p.list())
 	}
 	if p.review(late) {
 		t.Error("a second review at the same time changed something")
 	}
-	p.peers["m2"].answered = late
-	if !p.review(late) || p.peers["m2"].State != Alive || !p.peers["m2"].Since.Equal(late) {
+	p["m2"].answered = late
+	if !p.review(late) || p["m2"].State != Alive || !p["m2"].Since.Equal(late) {
 		t.Errorf("after an answer: %+v", p.list())
 	}
-	p.peers["m2"].State = Dead
-	if p.review(late.Add(time.Hour)) && p.peers["m2"].State != Dead {
-		t.Errorf("a dead peer became %+v", p.peers["m2"])
+	p["m2"].State = Dead
+	if p.review(late.Add(time.Hour)) && p["m2"].State != Dead {
+		t.Errorf("a dead peer became %+v", p["m2"])
 	}
-	p.peers["m2"].Conflict, p.peers["m2"].conflictAt = "10.0.0.9:7946", late
-	if p.review(late.Add(time.Minute)); p.peers["m2"].Conflict == "" {
+	p["m2"].Conflict, p["m2"].conflictAt = "10.0.0.9:7946", late
+	if p.review(late.Add(time.Minute)); p["m2"].Conflict == "" {
 		t.Error("a fresh conflict is forgotten")
 	}
-	if p.review(late.Add(time.Minute + time.Second)); p.peers["m2"].Conflict != "" {
+	if p.review(late.Add(time.Minute + time.Second)); p["m2"].Conflict != "" {
 		t.Error("an old conflict is still shown")
 	}
 }

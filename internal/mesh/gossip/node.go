@@ -34,10 +34,7 @@ func New(cfg Config) (*Node, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	n := &Node{
-		cfg: cfg, newMeta: make(chan struct{}, 1),
-		view: view{peers: map[string]*peer{}},
-	}
+	n := &Node{cfg: cfg, newMeta: make(chan struct{}, 1), view: view{}}
 	var err error
 	if n.meta, err = cfg.Meta.encode(); err != nil {
 		return nil, fmt.Errorf("gossip: Meta: %w", err)
@@ -89,11 +86,7 @@ func (n *Node) SetMeta(m Meta) error {
 // Run takes part until ctx ends, then tells the others that it leaves, and returns nil. It
 // fails if it cannot listen on its address.
 func (n *Node) Run(ctx context.Context) error {
-	lib, err := n.cfg.memberlistConfig(n)
-	var ml *memberlist.Memberlist
-	if err == nil {
-		ml, err = memberlist.Create(lib)
-	}
+	ml, err := n.listen()
 	if err != nil {
 		return fmt.Errorf("gossip on %s: %w", n.cfg.Bind, err)
 	}
@@ -106,6 +99,19 @@ func (n *Node) Run(ctx context.Context) error {
 		return fmt.Errorf("gossip on %s: stop: %w", n.cfg.Bind, err)
 	}
 	return nil
+}
+
+// listen starts memberlist on the node's address.
+func (n *Node) listen() (*memberlist.Memberlist, error) {
+	d, base := delegate{n}, n.cfg.mesh()
+	base.Events, base.OnWarning = d, n.metrics.troubles.Inc
+	m, err := base.MemberlistConfig()
+	if err != nil {
+		return nil, err
+	}
+	m.DeadNodeReclaimTime = ReclaimAfter
+	m.Delegate, m.Conflict, m.Ping = d, d, d
+	return memberlist.Create(m)
 }
 
 // announceLeave tells the others that this node leaves on purpose.
@@ -180,7 +186,7 @@ func (n *Node) missing() []Seed {
 			continue
 		}
 		seen := false
-		for _, e := range n.view.peers {
+		for _, e := range n.view {
 			if (e.Name == s.Name || s.Name == "" && e.Address == s.Address) && (e.State == Alive || e.State == Suspect) {
 				seen = true
 			}

@@ -2,7 +2,6 @@ package gossip
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -48,23 +47,21 @@ func suspectAfter(nodes int) time.Duration {
 }
 
 // view is the state from which Peers is made. It is guarded by Node.mu.
-type view struct {
-	peers map[string]*peer
-}
+type view map[string]*peer
 
-func (p *view) get(name string, now time.Time) *peer {
-	e := p.peers[name]
+func (p view) get(name string, now time.Time) *peer {
+	e := p[name]
 	if e == nil {
 		e = &peer{Peer: Peer{Name: name, State: Unseen, Since: now}}
-		p.peers[name] = e
+		p[name] = e
 	}
 	return e
 }
 
 // alive returns how many nodes are alive or suspect, including this one.
-func (p *view) alive() int {
+func (p view) alive() int {
 	n := 0
-	for _, e := range p.peers {
+	for _, e := range p {
 		if e.State == Alive || e.State == Suspect {
 			n++
 		}
@@ -74,10 +71,10 @@ func (p *view) alive() int {
 
 // review moves peers between Alive and Suspect as time passes and forgets old conflicts. It
 // reports whether anything changed.
-func (p *view) review(now time.Time) bool {
+func (p view) review(now time.Time) bool {
 	changed := false
 	limit := suspectAfter(p.alive())
-	for _, e := range p.peers {
+	for _, e := range p {
 		if e.Conflict != "" && now.Sub(e.conflictAt) > conflictShown {
 			e.Conflict, changed = "", true
 		}
@@ -96,9 +93,9 @@ func (p *view) review(now time.Time) bool {
 }
 
 // list returns a copy, ordered by name.
-func (p *view) list() []Peer {
-	out := make([]Peer, 0, len(p.peers))
-	for _, e := range slices.Collect(maps.Values(p.peers)) {
+func (p view) list() []Peer {
+	out := make([]Peer, 0, len(p))
+	for _, e := range p {
 		out = append(out, e.Peer)
 	}
 	slices.SortFunc(out, func(a, b Peer) int { return cmp.Compare(a.Name, b.Name) })
