@@ -1,6 +1,7 @@
 package rendezvous
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
@@ -36,24 +37,25 @@ func (n *Node) answerAll(ctx context.Context, lib *memberlist.Memberlist) {
 // answer returns the answer to a question from the node at the address from.
 func (n *Node) answer(q message, from string) message {
 	a := message{Kind: answer, From: n.self.String(), ID: q.ID}
+	question := "secrets"
 	if q.Kind == askConfig {
-		text, err := n.cfg.Config()
-		if len(text) > maxBody {
-			err = fmt.Errorf("the configuration has %d bytes, at most %d are carried", len(text), maxBody)
-		}
-		if err != nil {
-			a.Code, a.Error = codeFailed, bounded(err.Error())
-		} else {
-			a.Body = text
-		}
+		question, a = "config", n.answerConfig(a)
 	} else {
 		a = n.answerSecrets(a, q, from)
 	}
-	result := a.Code
-	if result == codeOK {
-		result = "ok"
+	n.metrics.answers.WithLabelValues(question, cmp.Or(a.Code, "ok")).Inc()
+	return a
+}
+
+func (n *Node) answerConfig(a message) message {
+	text, err := n.cfg.Config()
+	if len(text) > maxBody {
+		err = fmt.Errorf("the configuration has %d bytes, at most %d are carried", len(text), maxBody)
 	}
-	n.metrics.answers.WithLabelValues(map[string]string{askConfig: "config", askSecrets: "secrets"}[q.Kind], result).Inc()
+	if err != nil {
+		return a.failed(codeFailed, err)
+	}
+	a.Body = text
 	return a
 }
 
@@ -72,22 +74,19 @@ func (n *Node) answerSecrets(a, q message, from string) message {
 		n.mu.Unlock()
 	}
 	if err != nil {
-		a.Code, a.Error = codeRefused, bounded(err.Error())
 		n.refuse(asker.name, from, err)
-		return a
+		return a.failed(codeRefused, err)
 	}
 	secrets, err := n.cfg.Secrets()
 	if err != nil {
-		a.Code, a.Error = codeFailed, bounded(err.Error())
-		return a
+		return a.failed(codeFailed, err)
 	}
 	if len(secrets) == 0 {
 		a.Code = codeNone
 		return a
 	}
 	if a.Public, a.Body, err = seal(secrets, q.Public, n.cfg.Key, q.ID); err != nil {
-		a.Code, a.Error = codeFailed, bounded(err.Error())
-		return a
+		return a.failed(codeFailed, err)
 	}
 	n.mu.Lock()
 	delete(n.refused, asker.name)
@@ -131,9 +130,9 @@ func (n *Node) refuse(name, from string, err error) {
 	}
 }
 
-func bounded(s string) string {
-	if len(s) > maxError {
-		return s[:maxError]
-	}
-	return s
+// failed returns the answer with a code, and as much of err as is carried.
+func (m message) failed(code string, err error) message {
+	text := err.Error()
+	m.Code, m.Error = code, text[:min(len(text), maxError)]
+	return m
 }

@@ -1,7 +1,6 @@
 package rendezvous
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,7 +9,6 @@ import (
 	"github.com/hashicorp/memberlist"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/mesh"
 )
 
@@ -42,11 +40,6 @@ type Config struct {
 
 	// wrap lets tests interrupt the network.
 	wrap func(memberlist.NodeAwareTransport) memberlist.Transport
-}
-
-func (c Config) withDefaults() Config {
-	c.Logger = cmp.Or(c.Logger, logging.Discard())
-	return c
 }
 
 func (c Config) validate() error {

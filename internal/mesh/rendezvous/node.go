@@ -1,6 +1,7 @@
 package rendezvous
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -15,10 +16,10 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/hactl/hactl/internal/base/beat"
+	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/mesh"
-
-	"github.com/hactl/hactl/internal/base/latest"
 )
 
 const (
@@ -56,7 +57,7 @@ type Node struct {
 // New returns a node, which takes part once Run is called. It returns an error that lists every
 // fault in cfg, or if cfg.Card returns an invalid card.
 func New(cfg Config) (*Node, error) {
-	cfg = cfg.withDefaults()
+	cfg.Logger = cmp.Or(cfg.Logger, logging.Discard())
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
@@ -188,17 +189,12 @@ func (n *Node) sendCards(ctx context.Context, lib *memberlist.Memberlist) {
 
 // watchConflicts looks for conflicts, and forgets old ones.
 func (n *Node) watchConflicts(ctx context.Context) {
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-beat.After(mesh.ProbeEvery):
-			n.mu.Lock()
-			if n.review() {
-				n.publish()
-			}
-			n.mu.Unlock()
+	for sleep.For(ctx, beat.Pause(mesh.ProbeEvery)) {
+		n.mu.Lock()
+		if n.review() {
+			n.publish()
 		}
+		n.mu.Unlock()
 	}
 }
 

@@ -10,10 +10,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 )
 
 // sealKey derives the key of one answer from two X25519 keys, which exist only for it, and the
-// key that all machines share. Since it encrypts a single text, the nonce can be zero.
+// key that all machines share. Since it encrypts a single text, the nonce can be zero. transcript is the
+// public key of the asker, and then that of the answerer.
 func sealKey(own *ecdh.PrivateKey, other, shared []byte, id string, transcript []byte) (cipher.AEAD, error) {
 	pub, err := ecdh.X25519().NewPublicKey(other)
 	if err != nil {
@@ -34,10 +36,6 @@ func sealKey(own *ecdh.PrivateKey, other, shared []byte, id string, transcript [
 	return cipher.NewGCM(block)
 }
 
-func transcript(asker, answerer []byte) []byte {
-	return append(append([]byte(nil), asker...), answerer...)
-}
-
 // seal encrypts secrets so that only the owner of the key asker can read them.
 func seal(s Secrets, asker, shared []byte, id string) (public, sealed []byte, err error) {
 	text, err := json.Marshal(s)
@@ -49,7 +47,7 @@ func seal(s Secrets, asker, shared []byte, id string) (public, sealed []byte, er
 		return nil, nil, err
 	}
 	public = own.PublicKey().Bytes()
-	gcm, err := sealKey(own, asker, shared, id, transcript(asker, public))
+	gcm, err := sealKey(own, asker, shared, id, slices.Concat(asker, public))
 	if err != nil {
 		return nil, nil, err
 	}
@@ -65,7 +63,7 @@ func open(own *ecdh.PrivateKey, public, sealed, shared []byte, id string) (Secre
 	if len(public) != publicSize {
 		return nil, errors.New("the answer has no key")
 	}
-	gcm, err := sealKey(own, public, shared, id, transcript(own.PublicKey().Bytes(), public))
+	gcm, err := sealKey(own, public, shared, id, slices.Concat(own.PublicKey().Bytes(), public))
 	if err != nil {
 		return nil, err
 	}
