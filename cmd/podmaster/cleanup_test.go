@@ -19,11 +19,7 @@ import (
 func TestWillReleasesItsOwnTermOnly(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := dialEtcd(t, cluster)
 	lock, err := client.Lock("will")
 	if err != nil {
 		t.Fatal(err)

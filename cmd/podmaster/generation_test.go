@@ -33,11 +33,7 @@ func TestItStaysInItsMachinesGeneration(t *testing.T) {
 	c := startCmd(t, "--etcd-servers", other.Endpoints()[0]+","+own.Endpoints()[0], "--key", "demo", "--whoami", "m2", "--ttl", "30s",
 		"--etcd-member", record, "--", "sh", "-c", "touch "+mark+"; exec sleep 1000")
 	testwait.For(t, "the command to run", time.Minute, func() error { _, err := os.Stat(mark); return err })
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: own.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
+	client := dialEtcd(t, own)
 	if info, err := etcdlock.Get(t.Context(), client, "demo", false); err != nil || info.Holder != "m2" {
 		t.Errorf("the lock in its own cluster: %+v, %v", info, err)
 	}

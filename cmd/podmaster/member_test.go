@@ -36,11 +36,7 @@ func TestANonMemberHoldsNothing(t *testing.T) {
 	mark := filepath.Join(t.TempDir(), "runs")
 	c := startCmd(t, "--etcd-servers", strings.Join(cluster.Endpoints(), ","), "--key", "demo", "--whoami", "m3",
 		"--etcd-member", record, "--", "sh", "-c", "touch "+mark+"; exec sleep 1000")
-	outsider, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer outsider.Close()
+	outsider := dialEtcd(t, cluster)
 	// While another candidate takes, holds and releases the lock, m3 has time to try.
 	other := startCmd(t, "--etcd-servers", strings.Join(cluster.Endpoints(), ","), "--key", "demo", "--whoami", "m1", "--wait", "1m", "--oneshot", "--", "sleep", "3")
 	if code := other.exit(t); code != 0 {

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -24,6 +23,8 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -43,25 +44,7 @@ func TestMain(m *testing.M) {
 // cmd is a podmaster and its output.
 type cmd struct {
 	*exec.Cmd
-	out output
-}
-
-// output can be read while the command runs.
-type output struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
+	out membertest.LockedBuffer
 }
 
 func podmasterCmd(args ...string) *cmd {
@@ -82,22 +65,77 @@ func (c *cmd) exit(t *testing.T) int {
 	return c.ProcessState.ExitCode()
 }
 
-func startCmd(t *testing.T, args ...string) *cmd {
+// stop sends SIGTERM, and returns the status.
+func (c *cmd) stop(t *testing.T) int {
 	t.Helper()
-	c := podmasterCmd(args...)
+	_ = c.Process.Signal(syscall.SIGTERM)
+	return c.exit(t)
+}
+
+// kill kills podmaster, but not its supervisor.
+func (c *cmd) kill() {
+	_ = c.Process.Kill()
+	_ = c.Wait()
+}
+
+// expect waits until the output contains text.
+func (c *cmd) expect(t *testing.T, text string) {
+	t.Helper()
+	testwait.For(t, fmt.Sprintf("podmaster to show %q", text), 20*time.Second, func() error {
+		if said := c.out.String(); !strings.Contains(said, text) {
+			return fmt.Errorf("it shows %q", said)
+		}
+		return nil
+	})
+}
+
+// start starts the command, which is killed at the end of the test.
+func (c *cmd) start(t *testing.T) {
+	t.Helper()
 	if err := c.Start(); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
 		if c.ProcessState == nil {
-			_ = c.Process.Kill()
-			_ = c.Wait()
+			c.kill()
 		}
 		if t.Failed() {
-			t.Logf("%v:\n%s", args, c.out.String())
+			t.Logf("%v:\n%s", c.Args[1:], c.out.String())
 		}
 	})
+}
+
+func startCmd(t *testing.T, args ...string) *cmd {
+	t.Helper()
+	c := podmasterCmd(args...)
+	c.start(t)
 	return c
+}
+
+// startEtcd starts one member, and returns it and the flag for it.
+func startEtcd(t *testing.T) (cluster *etcdtest.Cluster, flag string) {
+	t.Helper()
+	cluster = etcdtest.Start(t, 1, etcdtest.Options{})
+	return cluster, "--etcd-servers=" + cluster.Endpoints()[0]
+}
+
+// dialEtcd returns a client that is closed at the end of the test.
+func dialEtcd(t *testing.T, cluster *etcdtest.Cluster) *etcdlock.Client {
+	t.Helper()
+	c := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints(), TLS: cluster.TLS()}))(t)
+	t.Cleanup(func() { _ = c.Close() })
+	return c
+}
+
+// waitFile waits until file exists and its text is ok.
+func waitFile(t *testing.T, what, file string, ok func(text string) bool) {
+	t.Helper()
+	testwait.For(t, what, 20*time.Second, func() error {
+		if got, err := os.ReadFile(file); err != nil || !ok(string(got)) {
+			return fmt.Errorf("%q: %w", got, err)
+		}
+		return nil
+	})
 }
 
 func keys(t *testing.T, cl *clientv3.Client) []string {
@@ -126,7 +164,7 @@ func leaseCount(t *testing.T, cl *clientv3.Client) int {
 // behind.
 func TestBadInput(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster, etcd := startEtcd(t)
 	tlsCluster := etcdtest.Start(t, 1, etcdtest.Options{TLS: true})
 	otherCA := etcdtest.Start(t, 1, etcdtest.Options{TLS: true}).TLSFiles().CA
 	cl := cluster.Client()
@@ -148,7 +186,6 @@ func TestBadInput(t *testing.T) {
 		t.Fatal(err)
 	}
 	started, installed := filepath.Join(dir, "started"), filepath.Join(dir, "d")
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
 	command := []string{"--", "touch", started}
 	with := func(args ...string) []string { return append(append([]string{etcd, "--key=bad"}, args...), command...) }
 	refused := map[string]struct {
@@ -289,10 +326,20 @@ func waitHolderFor(t *testing.T, cluster *etcdtest.Cluster, key, holder string, 
 	return info
 }
 
+// waitCandidate waits until name, and nobody else, waits for the lock of holder.
+func waitCandidate(t *testing.T, cluster *etcdtest.Cluster, key, holder, name string) {
+	t.Helper()
+	testwait.For(t, name+" to wait", 20*time.Second, func() error {
+		if info := waitHolder(t, cluster, key, holder); len(info.Waiting) != 1 || info.Waiting[0].Name != name {
+			return fmt.Errorf("%+v", info.Waiting)
+		}
+		return nil
+	})
+}
+
 func TestLife(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
+	cluster, etcd := startEtcd(t)
 	metrics, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -327,14 +374,8 @@ func TestLife(t *testing.T) {
 		t.Errorf("metrics: %v\n%s", err, out)
 	}
 	second := startCmd(t, etcd, "--key=life", "--whoami=m2", "--", "sleep", "1000")
-	testwait.For(t, "m2 to wait", 20*time.Second, func() error {
-		if info := waitHolder(t, cluster, "life", "m1"); len(info.Waiting) != 1 || info.Waiting[0].Name != "m2" {
-			return fmt.Errorf("%+v", info.Waiting)
-		}
-		return nil
-	})
-	_ = first.Process.Signal(syscall.SIGTERM)
-	if code := first.exit(t); code != 0 {
+	waitCandidate(t, cluster, "life", "m1", "m2")
+	if code := first.stop(t); code != 0 {
 		t.Errorf("stopped: code %d", code)
 	}
 	two := waitHolder(t, cluster, "life", "m2")
@@ -342,8 +383,7 @@ func TestLife(t *testing.T) {
 		t.Errorf("token %d after %d", two.Token, one.Token)
 	}
 	// When podmaster is killed, the supervisor releases the lock, and the name is free at once.
-	_ = second.Process.Kill()
-	_ = second.Wait()
+	second.kill()
 	third := startCmd(t, etcd, "--key=life", "--whoami=m2", "--", "sleep", "1000")
 	testwait.For(t, "a new term of m2", 20*time.Second, func() error {
 		if three := waitHolder(t, cluster, "life", "m2"); three.Token <= two.Token {
@@ -354,8 +394,7 @@ func TestLife(t *testing.T) {
 		}
 		return nil
 	})
-	_ = third.Process.Signal(syscall.SIGTERM)
-	if code := third.exit(t); code != 0 {
+	if code := third.stop(t); code != 0 {
 		t.Errorf("stopped: code %d", code)
 	}
 	if info := waitHolder(t, cluster, "life", ""); info.Last != "m2" || info.Ended != "stopped" || len(info.Waiting) != 0 {
@@ -367,8 +406,7 @@ func TestLife(t *testing.T) {
 // may be a name or a path.
 func TestPriority(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
+	cluster, etcd := startEtcd(t)
 	for _, key := range []string{"prefer", "/my/own/lock"} {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
@@ -383,11 +421,9 @@ func TestPriority(t *testing.T) {
 			if len(two.Waiting) != 1 || two.Waiting[0].Name != "m1" || two.Waiting[0].Priority != 1 {
 				t.Errorf("waiting: %+v", two.Waiting)
 			}
-			_ = high.Process.Signal(syscall.SIGTERM)
-			high.exit(t)
+			high.stop(t)
 			waitHolder(t, cluster, key, "m1")
-			_ = low.Process.Signal(syscall.SIGTERM)
-			low.exit(t)
+			low.stop(t)
 			if !strings.Contains(low.out.String(), "a preferred candidate waits") {
 				t.Error("m2 did not get it by preference")
 			}
@@ -450,8 +486,7 @@ func TestClientCertificates(t *testing.T) {
 		t.Errorf("token %d after %d: it was never refused", two.Token, one.Token)
 	}
 	// When podmaster is killed, its supervisor releases the lock with the same certificates.
-	_ = c.Process.Kill()
-	_ = c.Wait()
+	c.kill()
 	if info := waitHolder(t, cluster, "tls", ""); info.Ended != "podmaster died" {
 		t.Errorf("%+v", info)
 	}
@@ -459,9 +494,9 @@ func TestClientCertificates(t *testing.T) {
 
 func TestOneShotPassesTheStatusOn(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	_, etcd := startEtcd(t)
 	for script, want := range map[string]int{"echo hello; exit 0": 0, "exit 7": 7, "kill -KILL $$": 137} {
-		c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=once", "--oneshot", "--", "sh", "-c", script)
+		c := startCmd(t, etcd, "--key=once", "--oneshot", "--", "sh", "-c", script)
 		if code := c.exit(t); code != want {
 			t.Errorf("%s: code %d, want %d", script, code, want)
 		}
@@ -475,8 +510,7 @@ func TestOneShotPassesTheStatusOn(t *testing.T) {
 // began, that is an error.
 func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
+	cluster, etcd := startEtcd(t)
 	for name, tc := range map[string]struct {
 		script string
 		want   int
@@ -493,15 +527,9 @@ func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
 				grace = "200ms"
 			}
 			c := startCmd(t, etcd, "--key=half", "--whoami=m1", "--ttl=15s", "--oneshot", "--stop-grace="+grace, "--", "env", "OUT="+out, "sh", "-c", tc.script)
-			testwait.For(t, "the command", 20*time.Second, func() error {
-				if !strings.Contains(c.out.String(), "the command runs") {
-					return errors.New("podmaster does not say so")
-				}
-				_, err := os.Stat(out)
-				return err
-			})
-			_ = c.Process.Signal(syscall.SIGTERM)
-			if code := c.exit(t); code != tc.want {
+			c.expect(t, "the command runs")
+			waitFile(t, "the command", out, func(string) bool { return true })
+			if code := c.stop(t); code != tc.want {
 				t.Errorf("code %d, want %d", code, tc.want)
 			}
 			if info := waitHolder(t, cluster, "half", ""); info.Ended != "stopped" {
@@ -512,26 +540,18 @@ func TestStoppedOneShotPassesTheStatusOn(t *testing.T) {
 	holder := startCmd(t, etcd, "--key=half", "--whoami=m1", "--", "sleep", "1000")
 	waitHolder(t, cluster, "half", "m1")
 	c := startCmd(t, etcd, "--key=half", "--whoami=m2", "--oneshot", "--", "true")
-	testwait.For(t, "m2 to wait", 20*time.Second, func() error {
-		if info := waitHolder(t, cluster, "half", "m1"); len(info.Waiting) != 1 {
-			return fmt.Errorf("%+v", info.Waiting)
-		}
-		return nil
-	})
-	_ = c.Process.Signal(syscall.SIGTERM)
-	if code := c.exit(t); code != 1 || !strings.Contains(c.out.String(), "stopped before the command") {
+	waitCandidate(t, cluster, "half", "m1", "m2")
+	if code := c.stop(t); code != 1 || !strings.Contains(c.out.String(), "stopped before the command") {
 		t.Errorf("stopped while it waited: code %d", code)
 	}
-	_ = holder.Process.Signal(syscall.SIGTERM)
-	holder.exit(t)
+	holder.stop(t)
 }
 
 // A cron job on every host runs on only one of them: the others give up and run nothing.
 func TestWaitGivesUp(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster, etcd := startEtcd(t)
 	ran := filepath.Join(t.TempDir(), "ran")
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
 	first := startCmd(t, etcd, "--key=cron", "--whoami=m1", "--wait=0s", "--", "sleep", "1000")
 	waitHolder(t, cluster, "cron", "m1")
 	for _, wait := range []string{"0s", "1s"} {
@@ -547,8 +567,7 @@ func TestWaitGivesUp(t *testing.T) {
 	if len(info.Waiting) > 0 {
 		t.Errorf("left behind: %+v", info.Waiting)
 	}
-	_ = first.Process.Signal(syscall.SIGTERM)
-	first.exit(t)
+	first.stop(t)
 	c := startCmd(t, etcd, "--key=cron", "--whoami=m2", "--oneshot", "--wait=0s", "--", "touch", ran)
 	if code := c.exit(t); code != 0 {
 		t.Errorf("free: code %d:\n%s", code, c.out.String())
@@ -563,7 +582,7 @@ func TestWaitGivesUp(t *testing.T) {
 // after --stop-grace, before it can end on its own.
 func TestUnhealthyAndStopGrace(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	_, etcd := startEtcd(t)
 	var probes atomic.Int32
 	sick := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		probes.Add(1)
@@ -572,18 +591,11 @@ func TestUnhealthyAndStopGrace(t *testing.T) {
 	defer sick.Close()
 	out := filepath.Join(t.TempDir(), "out")
 	script := `trap 'sleep 8; echo bye >>` + out + `; exit' TERM; echo start >>` + out + `; while :; do sleep 0.02; done`
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=sick", "--whoami=m1", "--stop-grace=50ms",
+	c := startCmd(t, etcd, "--key=sick", "--whoami=m1", "--stop-grace=50ms",
 		"--health-url="+sick.URL, "--health-every=20ms", "--health-timeout=5s", "--health-fails=2", "--health-grace=1ms",
 		"--", "sh", "-c", script)
-	testwait.For(t, "three starts", 20*time.Second, func() error {
-		got, err := os.ReadFile(out)
-		if strings.Count(string(got), "start\n") < 3 {
-			return fmt.Errorf("%q: %w", got, err)
-		}
-		return nil
-	})
-	_ = c.Process.Signal(syscall.SIGTERM)
-	if code := c.exit(t); code != 0 {
+	waitFile(t, "three starts", out, func(text string) bool { return strings.Count(text, "start\n") >= 3 })
+	if code := c.stop(t); code != 0 {
 		t.Errorf("code %d", code)
 	}
 	if got, err := os.ReadFile(out); err != nil || strings.Contains(string(got), "bye") {
@@ -597,7 +609,7 @@ func TestUnhealthyAndStopGrace(t *testing.T) {
 // The holder starts its command only when what that needs has answered. One that is stopped before has run nothing.
 func TestTheWorkWaitsForWhatItNeeds(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	_, etcd := startEtcd(t)
 	var ready atomic.Bool
 	needed := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if !ready.Load() {
@@ -606,18 +618,12 @@ func TestTheWorkWaitsForWhatItNeeds(t *testing.T) {
 	}))
 	defer needed.Close()
 	waiting := func() *cmd {
-		c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=needy", "--whoami=m1", "--ttl=15s", "--oneshot", "--needs-url="+needed.URL, "--", "sh", "-c", "exit 42")
-		testwait.For(t, "the holder to wait", 20*time.Second, func() error {
-			if said := c.out.String(); !strings.Contains(said, "waits for what it needs") {
-				return errors.New(said)
-			}
-			return nil
-		})
+		c := startCmd(t, etcd, "--key=needy", "--whoami=m1", "--ttl=15s", "--oneshot", "--needs-url="+needed.URL, "--", "sh", "-c", "exit 42")
+		c.expect(t, "waits for what it needs")
 		return c
 	}
 	c := waiting()
-	_ = c.Process.Signal(syscall.SIGTERM)
-	if code := c.exit(t); code != 1 || strings.Contains(c.out.String(), "the command runs") {
+	if code := c.stop(t); code != 1 || strings.Contains(c.out.String(), "the command runs") {
 		t.Errorf("stopped while it waits: code %d\n%s", code, c.out.String())
 	}
 	c = waiting()
@@ -630,27 +636,20 @@ func TestTheWorkWaitsForWhatItNeeds(t *testing.T) {
 // A holder renews at the interval of --renew-every, and a large --max-skew is accepted.
 func TestTimesOfTheUsersOwn(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	_, etcd := startEtcd(t)
 	hist := filepath.Join(t.TempDir(), "history")
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=times", "--whoami=m1", "--history="+hist,
+	c := startCmd(t, etcd, "--key=times", "--whoami=m1", "--history="+hist,
 		"--ttl=20s", "--renew-every=20ms", "--max-skew=0.2", "--", "sleep", "1000")
 	// At the default, 2/15 of the TTL, ten renewals would take 27 s.
-	testwait.For(t, "ten renewals", 20*time.Second, func() error {
-		got, err := os.ReadFile(hist)
-		if n := strings.Count(string(got), "renew"); n < 10 {
-			return fmt.Errorf("%d: %w", n, err)
-		}
-		return nil
-	})
-	_ = c.Process.Signal(syscall.SIGTERM)
-	c.exit(t)
+	waitFile(t, "ten renewals", hist, func(text string) bool { return strings.Count(text, "renew") >= 10 })
+	c.stop(t)
 }
 
 // Even without a terminal, the command gets podmaster's three standard streams.
 func TestStandardStreamsArePassedOn(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	c := podmasterCmd("--etcd-servers="+cluster.Endpoints()[0], "--key=streams", "--oneshot", "--log-level=error", "--", "sh", "-c", "cat; echo err >&2")
+	_, etcd := startEtcd(t)
+	c := podmasterCmd(etcd, "--key=streams", "--oneshot", "--log-level=error", "--", "sh", "-c", "cat; echo err >&2")
 	var stdout, stderr bytes.Buffer
 	c.Stdin, c.Stdout, c.Stderr = strings.NewReader("typed\n"), &stdout, &stderr
 	if err := c.Run(); err != nil {
@@ -665,8 +664,8 @@ func TestStandardStreamsArePassedOn(t *testing.T) {
 // was handed over.
 func TestCrashesAreTold(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=crash", "--whoami=m1", "--crash-budget=1", "--", "sh", "-c", "exit 3")
+	cluster, etcd := startEtcd(t)
+	c := startCmd(t, etcd, "--key=crash", "--whoami=m1", "--crash-budget=1", "--", "sh", "-c", "exit 3")
 	const want = "crashed: 2 ends within 1m0s, the last one: exit status 3"
 	testwait.For(t, "the hand-over", 20*time.Second, func() error {
 		if info := waitHolder(t, cluster, "crash", ""); info.Last != "m1" || info.Ended != want {
@@ -674,8 +673,7 @@ func TestCrashesAreTold(t *testing.T) {
 		}
 		return nil
 	})
-	_ = c.Process.Signal(syscall.SIGTERM)
-	c.exit(t)
+	c.stop(t)
 	if out := c.out.String(); !strings.Contains(out, "crash budget is used up") || !strings.Contains(out, `how="exit status 3" ends=2 within=1m0s`) {
 		t.Error("not in the log")
 	}
@@ -685,36 +683,15 @@ func TestCrashesAreTold(t *testing.T) {
 // releases the lock, and does not claim to do so in its log.
 func TestThawedHolderSaysWhatIsTrue(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	etcd := "--etcd-servers=" + cluster.Endpoints()[0]
-	file := filepath.Join(t.TempDir(), "log")
-	log, err := os.Create(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	first := podmasterCmd(etcd, "--key=thaw", "--whoami=m1", "--", "sleep", "1000")
-	first.Stdout, first.Stderr = log, log
-	if err := first.Start(); err != nil {
-		t.Fatal(err)
-	}
-	defer func() {
-		_ = first.Process.Kill()
-		_ = first.Wait()
-	}()
+	cluster, etcd := startEtcd(t)
+	first := startCmd(t, etcd, "--key=thaw", "--whoami=m1", "--", "sleep", "1000")
 	waitHolder(t, cluster, "thaw", "m1")
 	startCmd(t, etcd, "--key=thaw", "--whoami=m2", "--", "sleep", "1000")
 	_ = first.Process.Signal(syscall.SIGSTOP)
 	waitHolder(t, cluster, "thaw", "m2")
 	_ = first.Process.Signal(syscall.SIGCONT)
-	var said string
-	testwait.For(t, "m1 to wait", 20*time.Second, func() error {
-		data, err := os.ReadFile(file)
-		if said = string(data); !strings.Contains(said, "waiting: another one holds the lock") {
-			return fmt.Errorf("%q: %w", said, err)
-		}
-		return nil
-	})
+	first.expect(t, "waiting: another one holds the lock")
+	said := first.out.String()
 	if strings.Contains(said, "is restarted") || strings.Contains(said, "the lock is released") || !strings.Contains(said, "holder=m2") {
 		t.Errorf("m1 says:\n%s", said)
 	}
@@ -722,7 +699,7 @@ func TestThawedHolderSaysWhatIsTrue(t *testing.T) {
 
 func TestLostLeaseExitCode(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster, etcd := startEtcd(t)
 	dir := t.TempDir()
 	src := filepath.Join(dir, "src")
 	if err := os.WriteFile(src, []byte("x"), 0o600); err != nil {
@@ -734,7 +711,7 @@ func TestLostLeaseExitCode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			key := fmt.Sprintf("lost%d", len(work))
-			c := startCmd(t, append([]string{"--etcd-servers=" + cluster.Endpoints()[0], "--key=" + key, "--whoami=m1", "--retry=false"}, work...)...)
+			c := startCmd(t, append([]string{etcd, "--key=" + key, "--whoami=m1", "--retry=false"}, work...)...)
 			waitHolder(t, cluster, key, "m1")
 			if _, err := cluster.Client().Delete(t.Context(), etcdlock.Root+key+"/term"); err != nil {
 				t.Fatal(err)
@@ -774,22 +751,17 @@ func TestConfigFile(t *testing.T) {
 // The first podmaster's command line, as users have it in their manifests.
 func TestTheFirstPodmastersFlags(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster, etcd := startEtcd(t)
 	dir := t.TempDir()
 	src, dst := filepath.Join(dir, "src.manifest"), filepath.Join(dir, "dst.manifest")
 	if err := os.WriteFile(src, []byte("one"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=scheduler", "--source-file="+src, "--dest-file="+dst,
+	c := startCmd(t, etcd, "--key=scheduler", "--source-file="+src, "--dest-file="+dst,
 		"--whoami=m1", "--ttl-secs=4", "--sleep=20ms", "--v=2", "--logtostderr", "--log_flush_frequency=5s")
 	installed := func(want string) {
 		t.Helper()
-		testwait.For(t, "the manifest to hold "+want, 20*time.Second, func() error {
-			if got, err := os.ReadFile(dst); string(got) != want {
-				return fmt.Errorf("%q: %w", got, err)
-			}
-			return nil
-		})
+		waitFile(t, "the manifest to hold "+want, dst, func(text string) bool { return text == want })
 	}
 	installed("one")
 	if info := waitHolder(t, cluster, "scheduler", "m1"); info.TTL != 4*time.Second {
@@ -799,8 +771,7 @@ func TestTheFirstPodmastersFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	installed("two")
-	_ = c.Process.Signal(syscall.SIGTERM)
-	c.exit(t)
+	c.stop(t)
 	if _, err := os.Stat(dst); !errors.Is(err, os.ErrNotExist) {
 		t.Error("the manifest is left behind")
 	}
@@ -814,27 +785,17 @@ func TestTheFirstPodmastersFlags(t *testing.T) {
 // podmaster forwards signals that ask the command for a reload, a new log file or a dump.
 func TestSignalsAreForwarded(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	_, etcd := startEtcd(t)
 	out := filepath.Join(t.TempDir(), "out")
 	script := `exec >` + out + `; for s in HUP USR1 USR2 QUIT WINCH; do trap "echo $s" $s; done; echo ready; while :; do sleep 0.02; done`
-	c := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=signals", "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
+	c := startCmd(t, etcd, "--key=signals", "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
 	expect := func(want string) {
 		t.Helper()
-		testwait.For(t, "the command to say "+want, 20*time.Second, func() error {
-			if got, err := os.ReadFile(out); !strings.HasSuffix(string(got), want+"\n") {
-				return fmt.Errorf("%q: %w", got, err)
-			}
-			return nil
-		})
+		waitFile(t, "the command to say "+want, out, func(text string) bool { return strings.HasSuffix(text, want+"\n") })
 	}
 	expect("ready")
 	// A signal to a command that podmaster does not know yet is dropped.
-	testwait.For(t, "podmaster to know the command", 20*time.Second, func() error {
-		if !strings.Contains(c.out.String(), "the command runs") {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	c.expect(t, "the command runs")
 	for _, s := range []struct {
 		sig  syscall.Signal
 		name string
@@ -844,8 +805,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 		}
 		expect(s.name)
 	}
-	_ = c.Process.Signal(syscall.SIGTERM)
-	if code := c.exit(t); code != 0 {
+	if code := c.stop(t); code != 0 {
 		t.Errorf("code %d", code)
 	}
 }

@@ -1,28 +1,20 @@
 package main
 
 import (
-	"bytes"
 	"fmt"
+	"io"
 	"os"
-	"strings"
-	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // terminal is a pseudo terminal with podmaster in the foreground, as when a person types its
 // command line in a shell.
 type terminal struct {
 	*cmd
-	ptm  *os.File
-	mu   sync.Mutex
-	seen bytes.Buffer
+	ptm *os.File
 }
 
 func startTerminal(t *testing.T, args ...string) *terminal {
@@ -46,48 +38,10 @@ func startTerminal(t *testing.T, args ...string) *terminal {
 	term := &terminal{cmd: podmasterCmd(args...), ptm: ptm}
 	term.Stdin, term.Stdout, term.Stderr = pts, pts, pts
 	term.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 0}
-	if err := term.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		buf := make([]byte, 4096)
-		for {
-			n, err := ptm.Read(buf)
-			if err != nil {
-				return
-			}
-			term.mu.Lock()
-			term.seen.Write(buf[:n])
-			term.mu.Unlock()
-		}
-	}()
-	t.Cleanup(func() {
-		if term.ProcessState == nil {
-			_ = term.Process.Kill()
-			_ = term.Wait()
-		}
-		_ = ptm.Close()
-		if t.Failed() {
-			t.Logf("the terminal shows:\n%s", term.shows())
-		}
-	})
+	t.Cleanup(func() { _ = ptm.Close() })
+	term.start(t)
+	go func() { _, _ = io.Copy(&term.out, ptm) }()
 	return term
-}
-
-func (t *terminal) shows() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.seen.String()
-}
-
-func (t *terminal) expect(tb testing.TB, text string) {
-	tb.Helper()
-	testwait.For(tb, fmt.Sprintf("the terminal to show %q", text), 20*time.Second, func() error {
-		if !strings.Contains(t.shows(), text) {
-			return fmt.Errorf("it shows %q", t.shows())
-		}
-		return nil
-	})
 }
 
 func (t *terminal) types(tb testing.TB, text string) {
@@ -99,10 +53,10 @@ func (t *terminal) types(tb testing.TB, text string) {
 
 func TestTerminal(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
+	cluster, etcd := startEtcd(t)
 	start := func(t *testing.T, key, script string) *terminal {
 		t.Helper()
-		return startTerminal(t, "--etcd-servers="+cluster.Endpoints()[0], "--key="+key, "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
+		return startTerminal(t, etcd, "--key="+key, "--whoami=m1", "--ttl=15s", "--", "sh", "-c", script)
 	}
 	released := func(t *testing.T, key string) {
 		t.Helper()
@@ -127,8 +81,7 @@ func TestTerminal(t *testing.T) {
 		term.types(t, "\x03")
 		term.expect(t, "caught")
 		waitHolder(t, cluster, "trap", "m1")
-		_ = term.Process.Signal(syscall.SIGTERM)
-		if code := term.exit(t); code != 0 {
+		if code := term.stop(t); code != 0 {
 			t.Errorf("SIGTERM: code %d", code)
 		}
 		released(t, "trap")
@@ -159,26 +112,19 @@ func TestTerminal(t *testing.T) {
 		term.expect(t, "<one>")
 		term.types(t, "two\n")
 		term.expect(t, "<two>")
-		_ = term.Process.Signal(syscall.SIGTERM)
-		if code := term.exit(t); code != 0 {
+		if code := term.stop(t); code != 0 {
 			t.Errorf("SIGTERM: code %d", code)
 		}
 	})
 	t.Run("Ctrl-C before the term", func(t *testing.T) {
-		holder := startCmd(t, "--etcd-servers="+cluster.Endpoints()[0], "--key=wait", "--whoami=m2", "--", "sleep", "1000")
+		holder := startCmd(t, etcd, "--key=wait", "--whoami=m2", "--", "sleep", "1000")
 		waitHolder(t, cluster, "wait", "m2")
 		term := start(t, "wait", "echo never")
-		testwait.For(t, "m1 to wait", 20*time.Second, func() error {
-			if info := waitHolder(t, cluster, "wait", "m2"); len(info.Waiting) != 1 {
-				return fmt.Errorf("%+v", info.Waiting)
-			}
-			return nil
-		})
+		waitCandidate(t, cluster, "wait", "m2", "m1")
 		term.types(t, "\x03")
 		if code := term.exit(t); code != 0 {
 			t.Errorf("code %d", code)
 		}
-		_ = holder.Process.Signal(syscall.SIGTERM)
-		holder.exit(t)
+		holder.stop(t)
 	})
 }
