@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -23,7 +24,7 @@ import (
 // removed.
 func TestANonMemberHoldsNothing(t *testing.T) {
 	t.Parallel()
-	cluster := etcdtest.Start(t, 3, etcdtest.Options{})
+	cluster := etcdtest.StartProcesses(t, 3, etcdtest.Options{}) // a removed member may panic in a read that is under way
 	cl := cluster.Client()
 	record := filepath.Join(t.TempDir(), "etcd-intent.json")
 	become := func(id string) {
@@ -58,7 +59,9 @@ func TestANonMemberHoldsNothing(t *testing.T) {
 		return err
 	})
 	testwait.For(t, "the member to be removed", time.Minute, func() error {
-		_, err := cl.MemberRemove(t.Context(), id)
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second) // the removed member itself may never answer
+		defer cancel()
+		_, err := cl.MemberRemove(ctx, id)
 		if errors.Is(err, rpctypes.ErrMemberNotFound) {
 			return nil // an earlier try removed it, but its answer was lost
 		}
