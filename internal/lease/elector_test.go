@@ -54,12 +54,35 @@ func (b *arena) write(line string) {
 	b.diary = append(b.diary, line)
 }
 
-func (b *arena) wantDiary(want ...string) {
-	b.t.Helper()
+// read returns the diary.
+func (b *arena) read() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if !slices.Equal(b.diary, want) {
-		b.t.Errorf("diary %q, want %q", b.diary, want)
+	return slices.Clone(b.diary)
+}
+
+func (b *arena) wantDiary(want ...string) {
+	b.t.Helper()
+	if diary := b.read(); !slices.Equal(diary, want) {
+		b.t.Errorf("diary %q, want %q", diary, want)
+	}
+}
+
+// wantResult waits for the end of a Run, and checks its error.
+func (b *arena) wantResult(res <-chan error, want error) {
+	b.t.Helper()
+	if err := <-res; !errors.Is(err, want) {
+		b.t.Errorf("run: %v, want %v", err, want)
+	}
+}
+
+// resultByNow returns the error of a Run that must have ended.
+func resultByNow(res <-chan error) error {
+	select {
+	case err := <-res:
+		return err
+	default:
+		return errors.New("it goes on")
 	}
 }
 
@@ -95,6 +118,23 @@ func (b *arena) run(name string, e *lease.Elector, lead func(context.Context, *l
 	return cancel, result
 }
 
+// runTimed runs an elector, and tells when each of its leads begins.
+func (b *arena) runTimed(name string, e *lease.Elector) <-chan time.Duration {
+	begins := make(chan time.Duration, 3)
+	b.run(name, e, func(ctx context.Context, _ *lease.Term) error {
+		begins <- b.clock.Now()
+		<-ctx.Done()
+		return nil
+	})
+	return begins
+}
+
+// unconfirmed is work that cannot confirm its end.
+func unconfirmed(ctx context.Context, _ *lease.Term) error {
+	<-ctx.Done()
+	return lease.ErrUnconfirmed
+}
+
 func TestHandOverOnStop(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		stop1, res1 := b.run("m1", b.elector("m1", nil), nil)
@@ -104,9 +144,7 @@ func TestHandOverOnStop(t *testing.T) {
 		b.wantDiary("m1 begins")
 		before := b.clock.Now()
 		stop1()
-		if err := <-res1; err != nil {
-			t.Errorf("run: %v", err)
-		}
+		b.wantResult(res1, nil)
 		synctest.Wait()
 		b.wantDiary("m1 begins", "m1 ends", "m2 begins")
 		if took := b.clock.Now() - before; took > 0 {
@@ -133,12 +171,7 @@ func TestDelay(t *testing.T) {
 		}
 		stop1, _ := b.run("m1", b.elector("m1", nil), nil)
 		synctest.Wait()
-		begins := make(chan time.Duration, 3)
-		b.run("m2", b.elector("m2", late), func(ctx context.Context, _ *lease.Term) error {
-			begins <- b.clock.Now()
-			<-ctx.Done()
-			return nil
-		})
+		begins := b.runTimed("m2", b.elector("m2", late))
 		time.Sleep(30 * time.Second)
 		free := b.clock.Now()
 		stop1()
@@ -204,10 +237,8 @@ func TestOrders(t *testing.T) {
 		b.wantDiary("m1 begins", "m1 ends", "m3 begins", "m3 ends", "m2 begins")
 		b.mem.Move("nobody")
 		time.Sleep(10 * time.Second)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if n := len(b.diary); n != 7 || b.diary[5] != "m2 ends" || b.diary[6] == "m2 begins" {
-			t.Errorf("after a move to nobody: %q", b.diary)
+		if diary := b.read(); len(diary) != 7 || diary[5] != "m2 ends" || diary[6] == "m2 begins" {
+			t.Errorf("after a move to nobody: %q", diary)
 		}
 	})
 }
@@ -255,9 +286,7 @@ func TestLeadsErrorAtAStop(t *testing.T) {
 		stop, res := b.run("m1", b.elector("m1", nil), func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return half })
 		synctest.Wait()
 		stop()
-		if err := <-res; !errors.Is(err, half) {
-			t.Errorf("run: %v", err)
-		}
+		b.wantResult(res, half)
 		if rec, _ := b.mem.Read(b.t.Context()); !rec.Ended || rec.Reason != "stopped" {
 			t.Errorf("%+v", rec)
 		}
@@ -301,10 +330,8 @@ func TestYieldFindsAnother(t *testing.T) {
 		synctest.Wait()
 		b.run("m2", b.elector("m2", nil), nil)
 		time.Sleep(time.Minute)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if last := b.diary[len(b.diary)-1]; last != "m2 begins" {
-			t.Errorf("diary %q", b.diary)
+		if diary := b.read(); diary[len(diary)-1] != "m2 begins" {
+			t.Errorf("diary %q", diary)
 		}
 	})
 }
@@ -330,9 +357,7 @@ func TestLeadsErrorEndsRunAndReleases(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {
 				_, res := b.run("m1", b.elector("m1", nil), func(context.Context, *lease.Term) error { return want })
-				if err := <-res; !errors.Is(err, want) {
-					t.Errorf("run: %v", err)
-				}
+				b.wantResult(res, want)
 				rec, _ := b.mem.Read(b.ctx)
 				if !rec.Ended {
 					t.Errorf("not released: %+v", rec)
@@ -358,10 +383,8 @@ func TestUnconfirmedIsNotReleased(t *testing.T) {
 		time.Sleep(5 * time.Second) // TTL 3 s · 1.01 + 2 s: not even the same candidate takes it earlier
 		b.wantDiary("m1 begins", "m1 ends")
 		time.Sleep(100 * time.Millisecond)
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		if len(b.diary) != 3 {
-			t.Errorf("diary %q", b.diary)
+		if diary := b.read(); len(diary) != 3 {
+			t.Errorf("diary %q", diary)
 		}
 	})
 }
@@ -369,23 +392,18 @@ func TestUnconfirmedIsNotReleased(t *testing.T) {
 // With Once, a lease that is not released counts as lost, whatever ended it: Run does not
 // campaign again.
 func TestUnconfirmedEndsRunWithOnce(t *testing.T) {
-	for name, lead := range map[string]func(context.Context) error{
-		"the term was lost":   func(ctx context.Context) error { <-ctx.Done(); return lease.ErrUnconfirmed },
-		"the work gave it up": func(context.Context) error { return lease.ErrUnconfirmed },
+	for name, lead := range map[string]lead{
+		"the term was lost":   unconfirmed,
+		"the work gave it up": func(context.Context, *lease.Term) error { return lease.ErrUnconfirmed },
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {
-				_, res := b.run("m1", b.elector("m1", func(c *lease.Config) { c.Once = true }), func(ctx context.Context, _ *lease.Term) error { return lead(ctx) })
+				_, res := b.run("m1", b.elector("m1", func(c *lease.Config) { c.Once = true }), lead)
 				synctest.Wait()
 				b.mem.Delete()
 				time.Sleep(time.Minute)
-				select {
-				case err := <-res:
-					if !errors.Is(err, lease.ErrLost) || !errors.Is(err, lease.ErrUnconfirmed) {
-						t.Errorf("run: %v", err)
-					}
-				default:
-					t.Error("it campaigns again")
+				if err := resultByNow(res); !errors.Is(err, lease.ErrLost) || !errors.Is(err, lease.ErrUnconfirmed) {
+					t.Errorf("run: %v", err)
 				}
 				b.wantDiary("m1 begins", "m1 ends")
 			})
@@ -404,13 +422,8 @@ func TestLossIsNoHandOver(t *testing.T) {
 		synctest.Wait()
 		b.mem.Delete()
 		time.Sleep(time.Minute)
-		select {
-		case err := <-res:
-			if !errors.Is(err, lease.ErrLost) {
-				t.Errorf("run: %v", err)
-			}
-		default:
-			t.Error("it campaigns again")
+		if err := resultByNow(res); !errors.Is(err, lease.ErrLost) {
+			t.Errorf("run: %v", err)
 		}
 	})
 }
@@ -419,12 +432,10 @@ func TestLossIsNoHandOver(t *testing.T) {
 func TestUnconfirmedIsWaitedForByTheNextRun(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		e := b.elector("m1", nil)
-		stop, res := b.run("m1", e, func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return lease.ErrUnconfirmed })
+		stop, res := b.run("m1", e, unconfirmed)
 		synctest.Wait()
 		stop()
-		if err := <-res; err != nil {
-			t.Errorf("run: %v", err)
-		}
+		b.wantResult(res, nil)
 		b.run("m1", e, nil)
 		time.Sleep(3 * time.Second)
 		b.wantDiary("m1 begins", "m1 ends")
@@ -494,45 +505,46 @@ func (b *arena) stopAfter(name string, d time.Duration) {
 // dead takes the lock for a holder that never renews it.
 func (b *arena) dead(ttl time.Duration) {
 	b.t.Helper()
-	rec, err := b.mem.Read(b.ctx)
-	if err == nil {
-		_, err = b.mem.Take(b.ctx, rec, lease.Claim{ID: "dead", Holder: "m1", TTL: ttl})
+	b.take(lease.Claim{ID: "dead", Holder: "m1", TTL: ttl})
+}
+
+// take takes the lock as it is now, without an elector.
+func (b *arena) take(c lease.Claim) lease.Held {
+	b.t.Helper()
+	rec, readErr := b.mem.Read(b.ctx)
+	held, err := b.mem.Take(b.ctx, rec, c)
+	if err := errors.Join(readErr, err); err != nil {
+		b.t.Error(err)
 	}
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	return held
+}
+
+// hookedHeld is a lease whose renewals are made by one of the locks of these tests.
+type hookedHeld struct {
+	lease.Held
+	renewal func(h lease.Held, validFor time.Duration) func(context.Context) error
+}
+
+func (h hookedHeld) Renewal(validFor time.Duration) func(context.Context) error {
+	return h.renewal(h.Held, validFor)
 }
 
 // deafLock is a lock that can be told to stop answering renewals.
 type deafLock struct {
 	*leasetest.Memory
-	mu   sync.Mutex
-	deaf bool
-}
-
-func (l *deafLock) set(deaf bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.deaf = deaf
+	deaf atomic.Bool
 }
 
 func (l *deafLock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
 	h, err := l.Memory.Take(ctx, seen, c)
-	return deafHeld{l, h}, err
+	return hookedHeld{h, l.renewal}, err
 }
 
-type deafHeld struct {
-	l *deafLock
-	lease.Held
-}
-
-func (h deafHeld) Renewal(validFor time.Duration) func(context.Context) error {
-	h.l.mu.Lock()
-	defer h.l.mu.Unlock()
-	if h.l.deaf {
+func (l *deafLock) renewal(h lease.Held, validFor time.Duration) func(context.Context) error {
+	if l.deaf.Load() {
 		return noAnswer
 	}
-	return h.Held.Renewal(validFor)
+	return h.Renewal(validFor)
 }
 
 // noAnswer is a request that is not answered.
@@ -561,10 +573,8 @@ func TestLossInTime(t *testing.T) {
 			return nil
 		})
 		time.Sleep(10 * time.Second)
-		lock.set(true)
-		if err := <-res; !errors.Is(err, lease.ErrLost) {
-			t.Errorf("run: %v", err)
-		}
+		lock.deaf.Store(true)
+		b.wantResult(res, lease.ErrLost)
 		if margin := deadline - told; margin != lease.DefaultStopTime {
 			t.Errorf("told %v before the deadline, want %v", margin, lease.DefaultStopTime)
 		}
@@ -585,10 +595,8 @@ func TestStuck(t *testing.T) {
 		})
 		time.Sleep(10 * time.Second)
 		before := b.clock.Now()
-		lock.set(true)
-		if err := <-res; !errors.Is(err, lease.ErrStuck) {
-			t.Errorf("run: %v", err)
-		}
+		lock.deaf.Store(true)
+		b.wantResult(res, lease.ErrStuck)
 		if took := b.clock.Now() - before; took > lease.DefaultTTL {
 			t.Errorf("told %v after the last renewal", took)
 		}
@@ -624,7 +632,7 @@ func TestThawedHolderCampaignsAgain(t *testing.T) {
 				stop, res := b.run("m1", b.elector("m1", func(c *lease.Config) { c.Lock, c.Clock = lock, clock }), func(ctx context.Context, _ *lease.Term) error {
 					<-ctx.Done()
 					if told {
-						lock.set(false)
+						lock.deaf.Store(false)
 						clock.frozen.Store(int64(time.Minute))
 					}
 					time.Sleep(2 * time.Second)
@@ -632,21 +640,16 @@ func TestThawedHolderCampaignsAgain(t *testing.T) {
 				})
 				time.Sleep(10 * time.Second)
 				if told {
-					lock.set(true)
+					lock.deaf.Store(true)
 				} else {
 					clock.frozen.Store(int64(time.Minute))
 				}
 				time.Sleep(20 * time.Second)
-				b.mu.Lock()
-				again := len(b.diary) > 2
-				b.mu.Unlock()
-				if !again {
-					t.Errorf("diary %q: no second term", b.diary)
+				if diary := b.read(); len(diary) <= 2 {
+					t.Errorf("diary %q: no second term", diary)
 				}
 				stop()
-				if err := <-res; err != nil {
-					t.Errorf("run: %v", err)
-				}
+				b.wantResult(res, nil)
 			})
 		})
 	}
@@ -689,17 +692,16 @@ func TestStandingCost(t *testing.T) {
 
 // The record says why the last lease ended, and who should take over.
 func TestWhatATermLeavesBehind(t *testing.T) {
-	wait := func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil }
 	for name, c := range map[string]struct {
-		lead  func(context.Context, *lease.Term) error
+		lead  lead // nil: it stops when it is told to
 		order func(*arena)
 		want  lease.Release
 	}{
 		"finished":    {func(context.Context, *lease.Term) error { return nil }, nil, lease.Release{Reason: "finished"}},
 		"failed":      {func(context.Context, *lease.Term) error { return errors.New("boom") }, nil, lease.Release{Reason: "boom"}},
 		"handed over": {func(context.Context, *lease.Term) error { return &lease.Yield{To: "m2", Reason: "crashed"} }, nil, lease.Release{Next: "m2", Reason: "crashed"}},
-		"moved":       {wait, func(b *arena) { b.mem.Move("m2") }, lease.Release{Next: "m2", Reason: "moved"}},
-		"paused":      {wait, func(b *arena) { b.mem.Pause() }, lease.Release{Reason: "paused"}},
+		"moved":       {nil, func(b *arena) { b.mem.Move("m2") }, lease.Release{Next: "m2", Reason: "moved"}},
+		"paused":      {nil, func(b *arena) { b.mem.Pause() }, lease.Release{Reason: "paused"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/leasetest"
 )
@@ -27,23 +28,15 @@ func late(l lease.Lock, d time.Duration) *lateLock {
 
 func (l *lateLock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
 	h, err := l.Lock.Take(ctx, seen, c)
-	return lateHeld{h, l}, err
+	return hookedHeld{h, l.renewal}, err
 }
 
-type lateHeld struct {
-	lease.Held
-	l *lateLock
-}
-
-func (h lateHeld) Renewal(validFor time.Duration) func(context.Context) error {
-	send := h.Held.Renewal(validFor)
+func (l *lateLock) renewal(h lease.Held, validFor time.Duration) func(context.Context) error {
+	send := h.Renewal(validFor)
 	return func(ctx context.Context) error {
 		err := send(ctx)
-		if d := time.Duration(h.l.late.Load()); d > 0 {
-			select {
-			case <-time.After(d):
-			case <-ctx.Done():
-			}
+		if d := time.Duration(l.late.Load()); d > 0 {
+			sleep.For(ctx, d)
 		}
 		return err
 	}
@@ -100,23 +93,18 @@ func (l *hangingLock) Take(ctx context.Context, seen lease.Record, c lease.Claim
 		return nil, err
 	}
 	h, err := l.Memory.Take(ctx, seen, c)
-	return hangingHeld{h, l}, err
+	return hookedHeld{h, l.renewal}, err
 }
 
-type hangingHeld struct {
-	lease.Held
-	l *hangingLock
-}
-
-func (h hangingHeld) Renewal(validFor time.Duration) func(context.Context) error {
-	h.l.mu.Lock()
-	defer h.l.mu.Unlock()
-	if h.l.loses && h.l.over != nil {
+func (l *hangingLock) renewal(h lease.Held, validFor time.Duration) func(context.Context) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.loses && l.over != nil {
 		return noAnswer
 	}
-	send := h.Held.Renewal(validFor)
+	send := h.Renewal(validFor)
 	return func(ctx context.Context) error {
-		if err := h.l.wait(ctx, 10*time.Millisecond); err != nil {
+		if err := l.wait(ctx, 10*time.Millisecond); err != nil {
 			return err
 		}
 		return send(ctx)
@@ -195,28 +183,23 @@ type strayLock struct {
 
 func (l *strayLock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
 	h, err := l.Memory.Take(ctx, seen, c)
-	return strayHeld{h, l}, err
+	return hookedHeld{h, l.renewal}, err
 }
 
-type strayHeld struct {
-	lease.Held
-	l *strayLock
-}
-
-func (h strayHeld) Renewal(validFor time.Duration) func(context.Context) error {
-	h.l.mu.Lock()
-	defer h.l.mu.Unlock()
+func (l *strayLock) renewal(h lease.Held, validFor time.Duration) func(context.Context) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	switch {
-	case h.l.want && validFor != 0:
-		h.l.want, h.l.stray = false, h.Held.Renewal(validFor)
-		if h.l.forgets {
-			h.l.stray = func(ctx context.Context) error { return h.Held.Renewal(validFor)(ctx) }
+	case l.want && validFor != 0:
+		l.want, l.stray = false, h.Renewal(validFor)
+		if l.forgets {
+			l.stray = func(ctx context.Context) error { return h.Renewal(validFor)(ctx) }
 		}
 		return noAnswer
-	case h.l.silent:
+	case l.silent:
 		return noAnswer
 	default:
-		return h.Held.Renewal(validFor)
+		return h.Renewal(validFor)
 	}
 }
 
@@ -244,12 +227,7 @@ func TestALateQuickRenewalHasNoEffect(t *testing.T) {
 					return lease.ErrUnconfirmed
 				})
 			time.Sleep(time.Minute)
-			taken := make(chan time.Duration, 1)
-			b.run("m2", b.elector("m2", nil), func(ctx context.Context, _ *lease.Term) error {
-				taken <- b.clock.Now()
-				<-ctx.Done()
-				return nil
-			})
+			taken := b.runTimed("m2", b.elector("m2", nil))
 			set := func(f func()) {
 				lock.mu.Lock()
 				defer lock.mu.Unlock()
@@ -286,17 +264,11 @@ func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 			inBubble(t, func(b *arena) {
 				lock := &deafLock{Memory: &b.mem}
 				edit := func(cfg *lease.Config) { cfg.QuickTTL, cfg.Slow = quick, func() bool { return c.slow } }
-				b.run("m1", b.elector("m1", func(cfg *lease.Config) { edit(cfg); cfg.Lock = late(lock, c.late) }),
-					func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return lease.ErrUnconfirmed })
+				b.run("m1", b.elector("m1", func(cfg *lease.Config) { edit(cfg); cfg.Lock = late(lock, c.late) }), unconfirmed)
 				time.Sleep(c.held)
-				taken := make(chan time.Duration, 1)
-				b.run("m2", b.elector("m2", edit), func(ctx context.Context, _ *lease.Term) error {
-					taken <- b.clock.Now()
-					<-ctx.Done()
-					return nil
-				})
+				taken := b.runTimed("m2", b.elector("m2", edit))
 				time.Sleep(10 * time.Millisecond)
-				lock.set(true)
+				lock.deaf.Store(true)
 				rec, err := b.mem.Read(b.ctx)
 				if err != nil {
 					t.Fatal(err)
@@ -319,15 +291,12 @@ func TestASlowAnswerIsRemembered(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		lock := late(&b.mem, 600*time.Millisecond)
 		e := b.elector("m1", func(c *lease.Config) { c.QuickTTL, c.Lock = quick, lock })
-		lead := func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil }
 		announced := func(after time.Duration) time.Duration {
-			stop, res := b.run("m1", e, lead)
+			stop, res := b.run("m1", e, nil)
 			time.Sleep(after)
 			rec, err := b.mem.Read(b.ctx)
 			stop()
-			if err := <-res; err != nil {
-				t.Error(err)
-			}
+			b.wantResult(res, nil)
 			if err != nil {
 				t.Error(err)
 			}
@@ -343,9 +312,7 @@ func TestASlowAnswerIsRemembered(t *testing.T) {
 		time.Sleep(time.Second)
 		lock.late.Store(0)
 		stop()
-		if err := <-res; err != nil {
-			t.Error(err)
-		}
+		b.wantResult(res, nil)
 		if got := announced(time.Hour); got != 0 {
 			t.Errorf("an hour later: %v", got)
 		}

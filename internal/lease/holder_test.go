@@ -70,13 +70,8 @@ func TestTheRecordOfAnotherTermIsALoss(t *testing.T) {
 				time.Sleep(5 * time.Second)
 				lock.edit.Store(&edit)
 				time.Sleep(3 * time.Second)
-				select {
-				case err := <-res:
-					if !errors.Is(err, lease.ErrLost) {
-						t.Errorf("run: %v", err)
-					}
-				default:
-					t.Error("the term goes on")
+				if err := resultByNow(res); !errors.Is(err, lease.ErrLost) {
+					t.Errorf("run: %v", err)
 				}
 			})
 		})
@@ -99,9 +94,7 @@ func TestALossDuringAPoliteStop(t *testing.T) {
 		stop()
 		time.Sleep(time.Second)
 		b.mem.Delete()
-		if err := <-res; err != nil {
-			t.Errorf("run: %v", err)
-		}
+		b.wantResult(res, nil)
 	})
 }
 
@@ -117,7 +110,7 @@ func TestLeadHasTimeToStopAfterALateNotice(t *testing.T) {
 			return nil
 		})
 		time.Sleep(10100 * time.Millisecond)
-		lock.set(true)                                     // the last renewal, sent at 10 s, is valid until 13 s
+		lock.deaf.Store(true)                              // the last renewal, sent at 10 s, is valid until 13 s
 		clock.frozen.Store(int64(2500 * time.Millisecond)) // the next timer fires at 12.9 s
 		if err := <-res; !errors.Is(err, lease.ErrLost) || errors.Is(err, lease.ErrStuck) {
 			t.Errorf("run: %v", err)
@@ -173,15 +166,14 @@ func TestHowLongAHandOverCounts(t *testing.T) {
 func TestWaitIgnoresRenewalsBeforeTheCampaign(t *testing.T) {
 	inBubble(t, func(b *arena) {
 		lock := &deafLock{Memory: &b.mem}
-		b.run("m1", b.elector("m1", func(c *lease.Config) { c.Lock, c.Once = lock, true }),
-			func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return lease.ErrUnconfirmed })
+		b.run("m1", b.elector("m1", func(c *lease.Config) { c.Lock, c.Once = lock, true }), unconfirmed)
 		synctest.Wait()
 		var wait time.Duration
 		m2 := b.elector("m2", func(c *lease.Config) { c.Wait = &wait })
 		if _, res := b.run("m2", m2, nil); !errors.Is(<-res, lease.ErrNotTaken) {
 			t.Error("taken from a living holder")
 		}
-		lock.set(true)
+		lock.deaf.Store(true)
 		b.run("m2", m2, nil)
 		time.Sleep(5 * time.Second)
 		b.wantDiary("m1 begins", "m1 ends", "m2 begins")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -51,10 +50,9 @@ func TestRestoredStore(t *testing.T) {
 					b.mem.Move("m1")
 				}
 				time.Sleep(time.Second)
-				b.mu.Lock()
-				defer b.mu.Unlock()
-				if n := len(b.diary); n != len(story)+2 || b.diary[n-2] != last+" ends" || !strings.HasSuffix(b.diary[n-1], " begins") {
-					t.Errorf("an order after the restore: %q", b.diary)
+				diary := b.read()
+				if n := len(diary); n != len(story)+2 || diary[n-2] != last+" ends" || !strings.HasSuffix(diary[n-1], " begins") {
+					t.Errorf("an order after the restore: %q", diary)
 				}
 			})
 		})
@@ -76,9 +74,7 @@ func TestRestoredAfterOnesOwnTerm(t *testing.T) {
 					restore = b.mem.Backup()
 				}
 				stop()
-				if err := <-res; err != nil {
-					t.Errorf("run: %v", err)
-				}
+				b.wantResult(res, nil)
 				lock.held.Store(false)
 				b.run("m2", b.elector("m2", nil), nil)
 				synctest.Wait()
@@ -120,13 +116,11 @@ func TestRestoredQuickTerm(t *testing.T) {
 		restore := b.mem.Backup()
 		time.Sleep(5 * time.Second)
 		stop()
-		if err := <-res; err != nil {
-			t.Errorf("run: %v", err)
-		}
+		b.wantResult(res, nil)
 		lock := &deafLock{Memory: &b.mem}
 		b.run("m2", b.elector("m2", func(c *lease.Config) { c.Lock, c.Once = &unreadableWhileHeld{Lock: lock}, true }), nil)
 		synctest.Wait()
-		lock.set(true)
+		lock.deaf.Store(true)
 		restore(0, false)
 		b.run("m1", m1, nil)
 		time.Sleep(5 * time.Second)
@@ -156,9 +150,7 @@ func TestTokensThatWentBackAreLogged(t *testing.T) {
 // wantStory is like wantDiary, but a ? in a line matches any digit. It returns the diary.
 func (b *arena) wantStory(want []string) []string {
 	b.t.Helper()
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	story := slices.Clone(b.diary)
+	story := b.read()
 	for i, line := range story {
 		if i < len(want) && strings.Contains(want[i], "?") && len(line) > 1 {
 			line = line[:1] + "?" + line[2:]
@@ -173,6 +165,19 @@ func (b *arena) wantStory(want []string) []string {
 	return story
 }
 
+// wantBeginAfterTTL checks that nobody begins for a TTL, and name within the next.
+func (b *arena) wantBeginAfterTTL(name string) {
+	b.t.Helper()
+	time.Sleep(lease.DefaultTTL)
+	b.wantDiary()
+	time.Sleep(lease.DefaultTTL)
+	b.wantDiary(name + " begins")
+}
+
+func claimOf(name string) lease.Claim {
+	return lease.Claim{ID: name, Holder: name, TTL: lease.DefaultTTL}
+}
+
 // islandLock can be cut off. It hears nothing from its watch.
 type islandLock struct {
 	*leasetest.Memory
@@ -180,30 +185,23 @@ type islandLock struct {
 	cut      atomic.Bool
 }
 
-func (*islandLock) Watch(ctx context.Context, _ lease.Record) <-chan lease.Record {
-	out := make(chan lease.Record)
-	go func() { <-ctx.Done(); close(out) }()
-	return out
+func (*islandLock) Watch(ctx context.Context, after lease.Record) <-chan lease.Record {
+	return silentLock{}.Watch(ctx, after)
 }
 
 func (l *islandLock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
 	h, err := l.Memory.Take(ctx, seen, c)
-	return islandHeld{h, l}, err
+	return hookedHeld{h, l.renewal}, err
 }
 
-type islandHeld struct {
-	lease.Held
-	l *islandLock
-}
-
-func (h islandHeld) Renewal(validFor time.Duration) func(context.Context) error {
-	send := h.Held.Renewal(validFor)
-	if h.l.cut.Load() {
+func (l *islandLock) renewal(h lease.Held, validFor time.Duration) func(context.Context) error {
+	send := h.Renewal(validFor)
+	if l.cut.Load() {
 		return noAnswer
 	}
 	return func(ctx context.Context) error {
 		err := send(ctx)
-		if h.l.believes && errors.Is(err, lease.ErrRestored) {
+		if l.believes && errors.Is(err, lease.ErrRestored) {
 			return nil
 		}
 		return err
@@ -228,12 +226,7 @@ func TestSuspendedWorkDoesNotContinueAfterARestore(t *testing.T) {
 					return nil
 				})
 			time.Sleep(time.Minute)
-			taken := make(chan time.Duration, 1)
-			b.run("m2", b.elector("m2", nil), func(ctx context.Context, _ *lease.Term) error {
-				taken <- b.clock.Now()
-				<-ctx.Done()
-				return nil
-			})
+			taken := b.runTimed("m2", b.elector("m2", nil))
 			restore := b.mem.Backup()
 			lock.cut.Store(true)
 			at := <-taken
@@ -262,15 +255,11 @@ func TestARestoredShortLeaseIsNotBelieved(t *testing.T) {
 				})
 			time.Sleep(time.Minute)
 			synctest.Wait()
-			m2, taken := b.elector("m2", nil), make(chan time.Duration, 1)
+			m2 := b.elector("m2", nil)
 			if mutant != "" {
 				lease.Mutants[mutant](m2)
 			}
-			b.run("m2", m2, func(ctx context.Context, _ *lease.Term) error {
-				taken <- b.clock.Now()
-				<-ctx.Done()
-				return nil
-			})
+			taken := b.runTimed("m2", m2)
 			restore := b.mem.Backup()
 			lock.cut.Store(true) // one renewal gets no answer
 			time.Sleep(500 * time.Millisecond)
@@ -305,10 +294,7 @@ func TestRestoredWhileTheWorkStops(t *testing.T) {
 		})
 		synctest.Wait()
 		restore := b.mem.Backup()
-		rec, _ := b.mem.Read(b.ctx)
-		if _, err := b.mem.Take(b.ctx, rec, lease.Claim{ID: "2", Holder: "m2", TTL: lease.DefaultTTL}); err != nil {
-			b.t.Error(err)
-		}
+		b.take(lease.Claim{ID: "2", Holder: "m2", TTL: lease.DefaultTTL})
 		show()
 		restore(1e9, false)
 		show()
@@ -347,15 +333,7 @@ func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
 	for name, lastMoment := range map[string]bool{"seen while waiting": false, "seen in the last read before a take": true} {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(b *arena) {
-				take := func(name string) lease.Held {
-					rec, _ := b.mem.Read(b.ctx)
-					held, err := b.mem.Take(b.ctx, rec, lease.Claim{ID: name, Holder: name, TTL: lease.DefaultTTL})
-					if err != nil {
-						b.t.Error(err)
-					}
-					return held
-				}
-				first := take("m1")
+				first := b.take(claimOf("m1"))
 				restore, restored := b.mem.Backup(), make(chan struct{})
 				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, take: b.mem.Take}
 				lock.read = func(ctx context.Context) (lease.Record, error) {
@@ -364,17 +342,14 @@ func TestALateReleaseReachesTheRestoredStore(t *testing.T) {
 					}
 					defer close(restored)
 					lock.read = b.mem.Read
-					take("m2")
+					b.take(claimOf("m2"))
 					rec, _ := b.mem.Read(ctx)
 					restore(1e9, false)
 					return rec, first.Release(ctx, lease.Release{})
 				}
 				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
 				<-restored
-				time.Sleep(lease.DefaultTTL) // for which m2 may work
-				b.wantDiary()
-				time.Sleep(lease.DefaultTTL)
-				b.wantDiary("m3 begins")
+				b.wantBeginAfterTTL("m3") // for which m2 may work
 			})
 		})
 	}
@@ -391,7 +366,7 @@ func TestALateTakeReachesTheRestoredStore(t *testing.T) {
 					lock.read = func(ctx context.Context) (lease.Record, error) {
 						defer close(restored)
 						lock.read, lock.take = b.mem.Read, b.mem.Take
-						_, err := b.mem.Take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL})
+						_, err := b.mem.Take(ctx, free, claimOf("m2"))
 						rec, _ := b.mem.Read(ctx)
 						restore(raise, false)
 						if _, lateErr := b.mem.Take(ctx, free, late); err != nil || lateErr != nil {
@@ -403,10 +378,7 @@ func TestALateTakeReachesTheRestoredStore(t *testing.T) {
 				}
 				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
 				<-restored
-				time.Sleep(lease.DefaultTTL) // for which m2 may work
-				b.wantDiary()
-				time.Sleep(lease.DefaultTTL)
-				b.wantDiary("m3 begins")
+				b.wantBeginAfterTTL("m3") // for which m2 may work
 			})
 		})
 	}
@@ -432,13 +404,13 @@ func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
 				}
 				lock := &scriptedLock{fedLock: fedLock{Lock: &b.mem}, read: b.mem.Read}
 				lock.take = func(ctx context.Context, free lease.Record, late lease.Claim) (lease.Held, error) {
-					if err := take(ctx, free, lease.Claim{ID: "m2", Holder: "m2", TTL: lease.DefaultTTL}).Release(ctx, lease.Release{}); err != nil {
+					if err := take(ctx, free, claimOf("m2")).Release(ctx, lease.Release{}); err != nil {
 						b.t.Error(err)
 					}
 					lock.take = func(ctx context.Context, released lease.Record, _ lease.Claim) (lease.Held, error) {
 						defer close(restored)
 						lock.take = b.mem.Take
-						take(ctx, released, lease.Claim{ID: "m1", Holder: "m1", TTL: lease.DefaultTTL})
+						take(ctx, released, claimOf("m1"))
 						restore(1e9, false)
 						take(ctx, free, late)
 						return nil, answers.second
@@ -447,10 +419,7 @@ func TestASecondTakeDoesNotHideALateOne(t *testing.T) {
 				}
 				b.run("m3", b.elector("m3", func(c *lease.Config) { c.Lock = lock }), nil)
 				<-restored
-				time.Sleep(lease.DefaultTTL) // for which m1 may work
-				b.wantDiary()
-				time.Sleep(lease.DefaultTTL)
-				b.wantDiary("m3 begins")
+				b.wantBeginAfterTTL("m3") // for which m1 may work
 			})
 		})
 	}
@@ -474,10 +443,7 @@ func TestARestoreThatOnlyTheTakeNoticed(t *testing.T) {
 		if s, _ := m3.Status(); s.Err != nil {
 			b.t.Errorf("the store counts as down: %v", s.Err)
 		}
-		time.Sleep(lease.DefaultTTL) // for which a forgotten holder may work
-		b.wantDiary()
-		time.Sleep(lease.DefaultTTL)
-		b.wantDiary("m3 begins")
+		b.wantBeginAfterTTL("m3") // for which a forgotten holder may work
 	})
 }
 

@@ -29,20 +29,12 @@ func (s *sickStore) Read(ctx context.Context) (lease.Record, error) {
 
 func (s *sickStore) Take(ctx context.Context, seen lease.Record, c lease.Claim) (lease.Held, error) {
 	held, err := s.Lock.Take(ctx, seen, c)
-	if err != nil {
-		return nil, err
-	}
-	return sickTerm{held, s}, nil
+	return hookedHeld{held, s.renewal}, err
 }
 
-type sickTerm struct {
-	lease.Held
-	s *sickStore
-}
-
-func (h sickTerm) Renewal(time.Duration) func(context.Context) error {
+func (s *sickStore) renewal(lease.Held, time.Duration) func(context.Context) error {
 	return func(context.Context) error {
-		h.s.renewals.Add(1)
+		s.renewals.Add(1)
 		return errSick
 	}
 }
@@ -67,9 +59,7 @@ func TestReadsDoNotExtendTheTerm(t *testing.T) {
 		e := b.elector("m1", func(c *lease.Config) { c.Lock, c.Once = sick, true })
 		began := time.Now()
 		_, result := b.run("m1", e, nil)
-		if err := <-result; !errors.Is(err, lease.ErrLost) {
-			t.Errorf("ended with %v", err)
-		}
+		b.wantResult(result, lease.ErrLost)
 		if took := time.Since(began); took > e.Config().TTL || took < e.Config().TTL/2 {
 			t.Errorf("the term lasted for %v without a renewal, of a TTL of %v", took, e.Config().TTL)
 		}
