@@ -57,22 +57,55 @@ func TestMain(m *testing.M) {
 	etcdtest.VerifyTestMain(m)
 }
 
-// childTest has one elector with a Child, on a lock in memory.
-type childTest struct {
+// supervise starts this binary as a supervisor.
+func supervise(t *testing.T, job supervisorJob) (*supervised, error) {
+	return startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil)
+}
+
+// candidacy is one elector, on a lock in memory.
+type candidacy struct {
 	t      *testing.T
 	mem    leasetest.Memory
 	e      *lease.Elector
-	child  *Child
-	out    string
 	cancel context.CancelFunc
 	res    chan error
-	mu     sync.Mutex
-	ends   []string
+}
+
+// campaign runs the elector until cancel is called, or the test ends.
+func (s *candidacy) campaign(work Work) {
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel, s.res = cancel, make(chan error, 1)
+	var running sync.WaitGroup
+	running.Go(func() { s.res <- s.e.Run(ctx, work.Lead) })
+	s.t.Cleanup(func() { cancel(); running.Wait() })
+}
+
+// stop ends the campaign, which must not fail.
+func (s *candidacy) stop() {
+	s.t.Helper()
+	s.cancel()
+	if err := <-s.res; err != nil {
+		s.t.Errorf("run: %v", err)
+	}
+}
+
+func (s *candidacy) released() bool {
+	rec, _ := s.mem.Read(s.t.Context())
+	return rec.Ended
+}
+
+// childTest is a candidacy with a Child.
+type childTest struct {
+	candidacy
+	child *Child
+	out   string
+	mu    sync.Mutex
+	ends  []string
 }
 
 func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTest {
 	t.Helper()
-	s := &childTest{t: t, out: filepath.Join(t.TempDir(), "out"), res: make(chan error, 1)}
+	s := &childTest{candidacy: candidacy{t: t}, out: filepath.Join(t.TempDir(), "out")}
 	var err error
 	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true, TTL: shortTTL, RenewEvery: 400 * time.Millisecond})
 	if err != nil {
@@ -96,15 +129,12 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	return s
 }
 
-func (s *childTest) run() {
-	ctx, cancel := context.WithCancel(context.Background())
-	s.cancel = cancel
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.res <- s.e.Run(ctx, s.child.Lead)
-	}()
-	s.t.Cleanup(func() { cancel(); <-done })
+// startChild is newChildTest with an elector that runs.
+func startChild(t *testing.T, script string, edit func(*ChildConfig)) *childTest {
+	t.Helper()
+	s := newChildTest(t, script, edit)
+	s.campaign(s.child)
+	return s
 }
 
 // lines waits for n lines of output of the script.
@@ -166,38 +196,29 @@ const forever = `while :; do sleep 0.02; done`
 
 func TestChildsEnvironment(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "/nowhere")
-	s := newChildTest(t, `echo "$PODMASTER_TOKEN/$PODMASTER_KEY/$PODMASTER_HOLDER/$NOTIFY_SOCKET/" >>$OUT; `+forever, nil)
-	s.run()
+	s := startChild(t, `echo "$PODMASTER_TOKEN/$PODMASTER_KEY/$PODMASTER_HOLDER/$NOTIFY_SOCKET/" >>$OUT; `+forever, nil)
 	if got := s.lines(1)[0]; got != "1/k/m1//" {
 		t.Errorf("environment %q", got)
 	}
 }
 
 func TestPoliteStopConfirmsAndReleases(t *testing.T) {
-	s := newChildTest(t, `trap 'echo bye >>$OUT; exit 0' TERM; echo $$ >>$OUT; `+forever, nil)
-	s.run()
+	s := startChild(t, `trap 'echo bye >>$OUT; exit 0' TERM; echo $$ >>$OUT; `+forever, nil)
 	pid := s.pid()
-	s.cancel()
-	if err := <-s.res; err != nil {
-		t.Errorf("run: %v", err)
-	}
+	s.stop()
 	if got := s.lines(2)[1]; got != "bye" {
 		t.Errorf("the command did not get SIGTERM: %q", got)
 	}
 	awaitDeath(t, pid)
-	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+	if !s.released() {
 		t.Error("not released")
 	}
 }
 
 func TestStubbornChildIsKilledAfterTheGrace(t *testing.T) {
-	s := newChildTest(t, `trap '' TERM; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 50 * time.Millisecond })
-	s.run()
+	s := startChild(t, `trap '' TERM; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 50 * time.Millisecond })
 	pid := s.pid()
-	s.cancel()
-	if err := <-s.res; err != nil {
-		t.Errorf("run: %v", err)
-	}
+	s.stop()
 	awaitDeath(t, pid)
 	if ends := s.ended(); len(ends) != 1 || ends[0] != "stopped, killed" {
 		t.Errorf("ends %q", ends)
@@ -205,8 +226,7 @@ func TestStubbornChildIsKilledAfterTheGrace(t *testing.T) {
 }
 
 func TestRestartInPlaceKeepsTheTerm(t *testing.T) {
-	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; [ $(wc -l <$OUT) -ge 3 ] && `+forever+`; exit 3`, nil)
-	s.run()
+	s := startChild(t, `echo $PODMASTER_TOKEN >>$OUT; [ $(wc -l <$OUT) -ge 3 ] && `+forever+`; exit 3`, nil)
 	got := s.lines(3)
 	if got[0] != "1" || got[1] != "1" || got[2] != "1" {
 		t.Errorf("tokens %q", got)
@@ -218,10 +238,9 @@ func TestRestartInPlaceKeepsTheTerm(t *testing.T) {
 
 func TestCrashBudgetHandsOver(t *testing.T) {
 	var failures atomic.Int32
-	s := newChildTest(t, `echo $PODMASTER_TOKEN >>$OUT; exit 1`, func(c *ChildConfig) {
+	s := startChild(t, `echo $PODMASTER_TOKEN >>$OUT; exit 1`, func(c *ChildConfig) {
 		c.CrashBudget, c.Events.Failed = 2, func(int) { failures.Add(1) }
 	})
-	s.run()
 	s.lines(3)
 	testwait.For(t, "the hand-over", 10*time.Second, func() error {
 		rec, _ := s.mem.Read(context.Background())
@@ -234,22 +253,20 @@ func TestCrashBudgetHandsOver(t *testing.T) {
 
 func TestOneShot(t *testing.T) {
 	for code, want := range map[string]bool{"0": true, "7": false} {
-		s := newChildTest(t, `echo x >>$OUT; exit `+code, func(c *ChildConfig) { c.OneShot = true })
-		s.run()
+		s := startChild(t, `echo x >>$OUT; exit `+code, func(c *ChildConfig) { c.OneShot = true })
 		err := <-s.res
 		var exit *ExitError
 		if want != (err == nil) || (!want && (!errors.As(err, &exit) || exit.Exit.ShellCode() != 7)) {
 			t.Errorf("exit %s: %v", code, err)
 		}
-		if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+		if !s.released() {
 			t.Errorf("exit %s: not released", code)
 		}
 	}
 }
 
 func TestLostRecordKillsTheChild(t *testing.T) {
-	s := newChildTest(t, `trap '' TERM; echo $$ >>$OUT; `+forever, nil)
-	s.run()
+	s := startChild(t, `trap '' TERM; echo $$ >>$OUT; `+forever, nil)
 	pid := s.pid()
 	s.mem.Delete()
 	if err := <-s.res; !errors.Is(err, lease.ErrLost) {
@@ -267,11 +284,11 @@ func TestSuspendedCommand(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "out")
 	clock := lease.Boottime{}
 	deadline := clock.Now() + shortTTL
-	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Deadline: deadline, Command: &supervisedCommand{
+	g, err := supervise(t, supervisorJob{Deadline: deadline, Command: &supervisedCommand{
 		// For a command in the foreground sh uses vfork, and if it is suspended during that, its state is D and not T.
 		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01 & wait; done`},
 		Env: []string{"OUT=" + out, "PATH=" + os.Getenv("PATH")}, Slack: time.Minute, Suspend: time.Minute,
-	}}, nil)
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -348,10 +365,10 @@ func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{
+	g, err := supervise(t, supervisorJob{
 		Deadline: lease.Boottime{}.Now() + shortTTL,
 		Command:  &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
-	}, nil)
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -364,8 +381,7 @@ func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
 }
 
 func TestDaemonDiesWithTheTerm(t *testing.T) {
-	s := newChildTest(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & `+forever, nil)
-	s.run()
+	s := startChild(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & `+forever, nil)
 	pid := s.pid()
 	s.cancel()
 	<-s.res
@@ -373,8 +389,7 @@ func TestDaemonDiesWithTheTerm(t *testing.T) {
 }
 
 func TestKilledGuardTakesTheChildAlong(t *testing.T) {
-	s := newChildTest(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & echo $PPID >>$OUT; `+forever, nil)
-	s.run()
+	s := startChild(t, `setsid sh -c 'echo $$ >>$OUT; exec sleep 1000' </dev/null >/dev/null 2>&1 & echo $PPID >>$OUT; `+forever, nil)
 	first := s.lines(2)
 	var supervisor, daemon int
 	for _, line := range first {
@@ -393,8 +408,7 @@ func TestKilledGuardTakesTheChildAlong(t *testing.T) {
 }
 
 func TestStopWorksWithAStoppedGuard(t *testing.T) {
-	s := newChildTest(t, `echo $PPID >>$OUT; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 100 * time.Millisecond })
-	s.run()
+	s := startChild(t, `echo $PPID >>$OUT; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 100 * time.Millisecond })
 	got := s.lines(2)
 	s.pid()
 	if err := syscall.Kill(atoi(t, got[0]), syscall.SIGSTOP); err != nil {
@@ -403,7 +417,7 @@ func TestStopWorksWithAStoppedGuard(t *testing.T) {
 	s.cancel()
 	<-s.res
 	awaitDeath(t, atoi(t, got[1]))
-	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+	if !s.released() {
 		t.Error("not released")
 	}
 }
@@ -421,7 +435,7 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 		t.Fatal(err)
 	}
 	var probed atomic.Int32
-	s := newChildTest(t, `echo $$ >>$OUT; `+forever, func(c *ChildConfig) {
+	s := startChild(t, `echo $$ >>$OUT; `+forever, func(c *ChildConfig) {
 		c.Health = h
 		c.Events.Health = func(err error) {
 			if err == nil {
@@ -429,7 +443,6 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 			}
 		}
 	})
-	s.run()
 	s.lines(1)
 	testwait.For(t, "a good probe", 10*time.Second, func() error {
 		if probed.Load() == 0 {
@@ -456,7 +469,7 @@ func TestOrphanedGuardKillsTheCommandAndCallsOrphan(t *testing.T) {
 		t.Fatal(err)
 	}
 	start := &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}
-	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Command: start, Orphan: cleanup, Deadline: lease.Boottime{}.Now() + time.Hour}, nil)
+	g, err := supervise(t, supervisorJob{Command: start, Orphan: cleanup, Deadline: lease.Boottime{}.Now() + time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -480,7 +493,7 @@ func TestGuardKeepsTheDeadline(t *testing.T) {
 	for d := 300 * time.Millisecond; err != nil && strings.Contains(err.Error(), "ended before") && d < time.Minute; d *= 2 {
 		deadline = clock.Now() + d
 		job.Deadline = deadline
-		g, err = startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil)
+		g, err = supervise(t, job)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -497,7 +510,7 @@ func TestGuardKeepsTheDeadline(t *testing.T) {
 	}
 	// After the deadline it starts nothing.
 	job.Deadline = 1
-	if _, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil); err == nil || !strings.Contains(err.Error(), "ended before") {
+	if _, err := supervise(t, job); err == nil || !strings.Contains(err.Error(), "ended before") {
 		t.Errorf("a start after the deadline: %v", err)
 	}
 }
@@ -543,7 +556,7 @@ func stopSupervisor(t *testing.T, suspend, patience time.Duration, mistake func(
 	if mistake != nil {
 		mistake(&job)
 	}
-	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, job, nil)
+	g, err := supervise(t, job)
 	if err != nil {
 		if !strings.Contains(err.Error(), "ended before") {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -118,6 +119,17 @@ func through(t *testing.T, g *Gate, term *lease.Term) net.Conn {
 	return conn
 }
 
+// connected is during with a connection through g.
+func connected(t *testing.T, g *Gate, ttl time.Duration, f func(term *lease.Term, conn net.Conn)) {
+	t.Helper()
+	during(t, ttl, func(term *lease.Term) {
+		if conn := through(t, g, term); conn != nil {
+			defer conn.Close()
+			f(term, conn)
+		}
+	})
+}
+
 // mustReset waits until conn is reset. It ignores what is echoed until then, because a signal
 // takes a moment.
 func mustReset(t *testing.T, conn net.Conn) {
@@ -136,12 +148,7 @@ func TestGate(t *testing.T) {
 	if _, err := echo(g.Addr().String()); err == nil {
 		t.Error("open without a term")
 	}
-	during(t, shortTTL, func(term *lease.Term) {
-		conn := through(t, g, term)
-		if conn == nil {
-			return
-		}
-		defer conn.Close()
+	connected(t, g, shortTTL, func(term *lease.Term, conn net.Conn) {
 		// The work ignores the end of its lease, but the gate resets the connection at the
 		// deadline.
 		mustReset(t, conn)
@@ -163,12 +170,7 @@ func TestStoppedGateIsCutAtTheDeadline(t *testing.T) {
 		return
 	}
 	g := openGate(t)
-	during(t, shortTTL, func(term *lease.Term) {
-		conn := through(t, g, term)
-		if conn == nil {
-			return
-		}
-		defer conn.Close()
+	connected(t, g, shortTTL, func(term *lease.Term, conn net.Conn) {
 		pid := gateProcess(t)
 		if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
 			t.Error(err)
@@ -188,12 +190,7 @@ func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
 	}
 	g := openGate(t)
 	g.margin = -time.Hour
-	during(t, shortTTL, func(term *lease.Term) {
-		conn := through(t, g, term)
-		if conn == nil {
-			return
-		}
-		defer conn.Close()
+	connected(t, g, shortTTL, func(term *lease.Term, conn net.Conn) {
 		deadline, _ := term.Deadline()
 		over, stop := lease.Boottime{}.At(deadline)
 		defer stop()
@@ -211,12 +208,7 @@ func TestAGateWithALaterDeadlineIsOpen(t *testing.T) {
 // again. It is not killed together with the work of a supervisor that has died.
 func TestGateComesBack(t *testing.T) {
 	g := openGate(t)
-	during(t, time.Minute, func(term *lease.Term) {
-		conn := through(t, g, term)
-		if conn == nil {
-			return
-		}
-		defer conn.Close()
+	connected(t, g, time.Minute, func(_ *lease.Term, conn net.Conn) {
 		pid := gateProcess(t)
 		if err := process.KillDescendants(t.Context()); err != nil {
 			t.Error(err)
@@ -246,7 +238,7 @@ func TestGateThatCannotStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	good := g.self
-	var said logBuffer
+	var said membertest.LockedBuffer
 	g.log = slog.New(slog.NewTextHandler(&said, nil))
 	during(t, time.Minute, func(term *lease.Term) {
 		for round := 1; round <= 2; round++ {

@@ -1,7 +1,6 @@
 package singleton
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -10,32 +9,28 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// manifestTest has a Manifest on a lock in memory. Its pod "runs" while the file exists, and while
+// manifestTest is a candidacy with a Manifest. Its pod "runs" while the file exists, and while
 // slow is set.
 type manifestTest struct {
-	t        *testing.T
+	candidacy
 	src, dst string
-	mem      leasetest.Memory
 	slow     atomic.Bool
-	cancel   context.CancelFunc
-	res      chan error
 }
 
 func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	t.Helper()
 	dir := t.TempDir()
-	s := &manifestTest{t: t, src: filepath.Join(dir, "src.yaml"), dst: filepath.Join(dir, "dst.yaml"), res: make(chan error, 1)}
+	s := &manifestTest{candidacy: candidacy{t: t}, src: filepath.Join(dir, "src.yaml"), dst: filepath.Join(dir, "dst.yaml")}
 	s.write("one")
 	cfg := ManifestConfig{
 		Source: s.src, Dest: s.dst, Every: 10 * time.Millisecond,
@@ -53,18 +48,11 @@ func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	if err != nil {
 		t.Fatal(err)
 	}
-	e, err := lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, LockDelay: time.Minute})
+	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, LockDelay: time.Minute})
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	s.cancel = cancel
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		s.res <- e.Run(ctx, m.Lead)
-	}()
-	t.Cleanup(func() { cancel(); <-done })
+	s.campaign(m)
 	return s
 }
 
@@ -102,12 +90,9 @@ func TestManifestComesAndGoes(t *testing.T) {
 	if err := os.Remove(s.src); err != nil { // the pod continues
 		t.Fatal(err)
 	}
-	s.cancel()
-	if err := <-s.res; err != nil {
-		t.Error(err)
-	}
+	s.stop()
 	s.want("")
-	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+	if !s.released() {
 		t.Error("stopped and confirmed, but not released")
 	}
 }
@@ -115,7 +100,7 @@ func TestManifestComesAndGoes(t *testing.T) {
 // If the destination cannot be read, that is an error: it is not overwritten, and the lease
 // continues.
 func TestUnreadableManifestIsAnError(t *testing.T) {
-	var said logBuffer
+	var said membertest.LockedBuffer
 	s := newManifestTest(t, func(c *ManifestConfig) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
 	s.want("one")
 	loop := s.dst + ".loop"
@@ -134,34 +119,13 @@ func TestUnreadableManifestIsAnError(t *testing.T) {
 	if fi, err := os.Lstat(s.dst); err != nil || fi.Mode().Type() != fs.ModeSymlink {
 		t.Errorf("written over: %v, %v", fi, err)
 	}
-	if rec, _ := s.mem.Read(t.Context()); rec.Ended {
+	if s.released() {
 		t.Error("the term ended")
 	}
-	s.cancel()
-	if err := <-s.res; err != nil {
-		t.Error(err)
-	}
+	s.stop()
 	if _, err := os.Lstat(s.dst); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("left behind: %v", err)
 	}
-}
-
-// logBuffer is a log that can be read while it is written.
-type logBuffer struct {
-	mu  sync.Mutex
-	buf bytes.Buffer
-}
-
-func (b *logBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.Write(p)
-}
-
-func (b *logBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.buf.String()
 }
 
 // The lock is kept until the pod has stopped, which takes longer than deleting its manifest.
@@ -171,12 +135,12 @@ func TestManifestWaitsForThePod(t *testing.T) {
 	s.slow.Store(true)
 	s.cancel()
 	s.want("")
-	if rec, _ := s.mem.Read(t.Context()); rec.Ended {
+	if s.released() {
 		t.Error("released while the pod still runs")
 	}
 	s.slow.Store(false)
 	<-s.res
-	if rec, _ := s.mem.Read(t.Context()); !rec.Ended {
+	if !s.released() {
 		t.Error("not released after the pod stopped")
 	}
 }
@@ -220,7 +184,7 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 				wait = 200 * time.Millisecond
 			}
 			deadline := lease.Boottime{}.Now() + wait
-			g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{File: supervisedFile(dst), Deadline: deadline}, nil)
+			g, err := supervise(t, supervisorJob{File: supervisedFile(dst), Deadline: deadline})
 			if err != nil {
 				t.Fatal(err)
 			}

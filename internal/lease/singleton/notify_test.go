@@ -2,15 +2,17 @@ package singleton
 
 import (
 	"context"
+	"fmt"
 	"slices"
-	"strconv"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -123,37 +125,23 @@ func TestStatusText(t *testing.T) {
 
 func TestNotifierRuns(t *testing.T) {
 	n := notifier(t)
-	sent := make(chan string, 1000)
-	n.Send = func(s string) error { sent <- s; return nil }
+	var sent membertest.LockedBuffer
+	n.Send = func(s string) error { _, err := fmt.Fprintln(&sent, s); return err }
 	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan struct{})
-	go func() { defer close(done); n.Run(ctx) }()
-	run := make(chan error, 1)
-	go func() {
-		run <- n.Elector.Run(ctx, func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil })
-	}()
-	all := ""
+	var running sync.WaitGroup
+	running.Go(func() { n.Run(ctx) })
+	running.Go(func() { _ = n.Elector.Run(ctx, idle{}.Lead) })
 	testwait.For(t, "readiness, status and a ping for a term", 20*time.Second, func() error {
-		for {
-			select {
-			case s := <-sent:
-				all += s + "\n"
-				continue
-			default:
-			}
-			break
-		}
 		for _, want := range []string{"READY=1", "STATUS=holding", "WATCHDOG_USEC="} {
-			if !strings.Contains(all, want) {
-				return strconv.ErrSyntax
+			if !strings.Contains(sent.String(), want) {
+				return fmt.Errorf("no %s", want)
 			}
 		}
 		return nil
 	})
 	cancel()
-	<-done
-	<-run
-	if strings.Count(all, "READY=1") != 1 {
+	running.Wait()
+	if all := sent.String(); strings.Count(all, "READY=1") != 1 {
 		t.Errorf("READY=1 more than once:\n%s", all)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
+	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -25,23 +27,17 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget, c.Logger = 1, slog.New(slog.NewTextHandler(log, nil)) })
+	var log membertest.LockedBuffer
+	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget, c.Logger = 1, slog.New(slog.NewTextHandler(&log, nil)) })
 	w := NewWarm(s.child)
 	w.rest = 0
-	if s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, YieldFor: time.Hour}); err != nil {
-		t.Fatal(err)
-	}
+	s.e = must.Get(lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, YieldFor: time.Hour}))(t)
 	s.mem.Pause()
 	w.StandBy()
 	ctx, cancel := context.WithCancel(t.Context())
-	thirdMayBegin, leases := make(chan struct{}), 0
+	thirdMayBegin, ended, leases := make(chan struct{}), make(chan error, 1), 0
 	go func() {
-		s.res <- s.e.Run(ctx, func(ctx context.Context, term *lease.Term) error {
+		ended <- s.e.Run(ctx, func(ctx context.Context, term *lease.Term) error {
 			if leases++; leases == 3 {
 				select {
 				case <-thirdMayBegin:
@@ -51,7 +47,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 			return w.Lead(ctx, term)
 		})
 	}()
-	defer func() { cancel(); <-s.res; w.StopStandby() }()
+	defer func() { cancel(); <-ended; w.StopStandby() }()
 	line := func(n int) int { return atoi(t, s.lines(n)[n-1]) }
 	kill := func(pid int) {
 		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
@@ -62,8 +58,8 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	standby := func(n int) int {
 		pid := line(n)
 		testwait.For(t, "the standby's start", time.Minute, func() error {
-			if text, err := os.ReadFile(log.Name()); !strings.Contains(string(text), fmt.Sprintf("stands by\" pid=%d\n", pid)) {
-				return errors.Join(err, errors.New(string(text)))
+			if text := log.String(); !strings.Contains(text, fmt.Sprintf("stands by\" pid=%d\n", pid)) {
+				return errors.New(text)
 			}
 			return nil
 		})
@@ -110,10 +106,10 @@ func TestAStandbyServesOneLease(t *testing.T) {
 
 // startStandby starts standsBy under a supervisor, as podmaster does.
 func startStandby(t *testing.T, slack time.Duration) (*childTest, *supervised) {
-	s := &childTest{t: t, out: filepath.Join(t.TempDir(), "out")}
-	g, err := startSupervised(t.Context(), []string{os.Args[0], SupervisorArg}, supervisorJob{Command: &supervisedCommand{
+	s := &childTest{candidacy: candidacy{t: t}, out: filepath.Join(t.TempDir(), "out")}
+	g, err := supervise(t, supervisorJob{Command: &supervisedCommand{
 		Path: "sh", Args: []string{"-c", standsBy}, Env: append(os.Environ(), "OUT="+s.out), Slack: slack, Standby: true,
-	}}, nil)
+	}})
 	if err != nil {
 		t.Fatal(err)
 	}
