@@ -58,7 +58,12 @@ func dial(t *testing.T, cluster *etcdtest.Cluster) *Client {
 func take(t *testing.T, c *Client, name, holder string) (*Lock, lease.Held) {
 	t.Helper()
 	l := must.Get(c.Lock(name))(t)
-	return l, must.Get(l.Take(t.Context(), must.Get(l.Read(t.Context()))(t), claim(holder)))(t)
+	return l, must.Get(l.Take(t.Context(), read(t, l), claim(holder)))(t)
+}
+
+func read(t *testing.T, l *Lock) lease.Record {
+	t.Helper()
+	return must.Get(l.Read(t.Context()))(t)
 }
 
 func TestLockSuite(t *testing.T) {
@@ -96,18 +101,7 @@ func TestLockSuite(t *testing.T) {
 // arrives. If it arrives twice, both succeed. After a restore, each renewal tells of it.
 func TestALateQuickRenewalIsRefused(t *testing.T) {
 	c := dial(t, etcdtest.Start(t, 1, etcdtest.Options{TLS: true}))
-	l, err := c.Lock("late")
-	if err != nil {
-		t.Fatal(err)
-	}
-	rec, err := l.Read(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	taken, err := l.Take(t.Context(), rec, lease.Claim{ID: "a", Holder: "m1", TTL: 3 * time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l, taken := take(t, c, "late", "m1")
 	const quick = 1300 * time.Millisecond
 	stray := taken.Renewal(quick)
 	if err := taken.Renewal(0)(t.Context()); err != nil {

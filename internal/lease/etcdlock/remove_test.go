@@ -12,28 +12,7 @@ import (
 func TestRemoveOnlyWhatWasSeen(t *testing.T) {
 	cluster := etcdtest.Shared(t)
 	c := dial(t, cluster)
-	lock := func(name string) *Lock {
-		l, err := c.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}
-	claim := lease.Claim{ID: "1", Holder: "m1", TTL: lease.DefaultTTL}
-	take := func(l *Lock) lease.Held {
-		t.Helper()
-		seen, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		h, err := l.Take(t.Context(), seen, claim)
-		if err != nil {
-			t.Fatal(err)
-		}
-		return h
-	}
-	neighbour := lock("after-nothing2")
-	take(neighbour)
+	neighbour, _ := take(t, c, "after-nothing2", "m1")
 	for name, change := range map[string]func(l *Lock, h lease.Held) error{
 		"nothing": nil,
 		"renewal": func(_ *Lock, h lease.Held) error { return h.Renewal(0)(t.Context()) },
@@ -44,22 +23,15 @@ func TestRemoveOnlyWhatWasSeen(t *testing.T) {
 			return err
 		},
 	} {
-		l := lock("after-" + name)
-		h := take(l)
-		seen, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		l, h := take(t, c, "after-"+name, "m1")
+		seen := read(t, l)
 		if change != nil {
 			if err := change(l, h); err != nil {
 				t.Fatal(err)
 			}
 		}
-		err = l.Remove(t.Context(), seen)
-		now, readErr := l.Read(t.Context())
-		if readErr != nil {
-			t.Fatal(readErr)
-		}
+		err := l.Remove(t.Context(), seen)
+		now := read(t, l)
 		if gone := now.Token == 0 && now.Beat == 0; (err == nil) != (change == nil) || gone != (err == nil) || err != nil && !errors.Is(err, ErrInUse) {
 			t.Errorf("after a change, %s: %v, the record is %+v", name, err, now)
 		}

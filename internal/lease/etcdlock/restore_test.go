@@ -17,29 +17,7 @@ import (
 // candidate from before the restore mistakes what it finds there for its own.
 func TestRestoredEtcd(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
-	member, l := cluster.Members[0], func() *Lock {
-		l, err := dial(t, cluster).Lock("restored")
-		if err != nil {
-			t.Fatal(err)
-		}
-		return l
-	}()
-	read := func() lease.Record {
-		t.Helper()
-		rec, err := l.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		return rec
-	}
-	take := func(who string) lease.Held {
-		t.Helper()
-		h, err := l.Take(t.Context(), read(), claim(who))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return h
-	}
+	member, c := cluster.Members[0], dial(t, cluster)
 	backup := t.TempDir()
 	member.Stop()
 	if err := os.CopyFS(backup, os.DirFS(member.Dir())); err != nil {
@@ -47,8 +25,8 @@ func TestRestoredEtcd(t *testing.T) {
 	}
 	member.Restart()
 	member.WaitServing()
-	first := take("first")
-	seen, receipt := read(), l.Receipt(first.Token())
+	l, first := take(t, c, "restored", "first")
+	seen, receipt := read(t, l), l.Receipt(first.Token())
 
 	member.Kill()
 	if err := errors.Join(os.RemoveAll(member.Dir()), os.CopyFS(member.Dir(), os.DirFS(backup))); err != nil {
@@ -56,11 +34,11 @@ func TestRestoredEtcd(t *testing.T) {
 	}
 	member.Restart()
 	member.WaitServing()
-	if rec := read(); !rec.Forgets(seen) {
+	if rec := read(t, l); !rec.Forgets(seen) {
 		t.Errorf("%+v does not show that it is older than %+v", rec, seen)
 	}
-	second := take("second")
-	if now := read(); second.Token() != first.Token() || now.Token != seen.Token || now.Beat != seen.Beat || now.Order != seen.Order {
+	_, second := take(t, c, "restored", "second")
+	if now := read(t, l); second.Token() != first.Token() || now.Token != seen.Token || now.Beat != seen.Beat || now.Order != seen.Order {
 		t.Fatalf("the revisions are not the same: %+v, %+v", now, seen)
 	}
 	if _, err := l.Take(t.Context(), seen, claim("third")); !errors.Is(err, lease.ErrChanged) {
@@ -99,10 +77,7 @@ func TestATakeThatReachesARestoredEtcd(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			seen, err := l.Read(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			seen := read(t, l)
 			if answered == "second" {
 				c.endpoints[0].kv = twice{c.endpoints[0].kv}
 			}

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/history"
 	"github.com/hactl/hactl/test/history/linear"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // tick is a clock that advances by a second each time it is read.
@@ -37,33 +38,28 @@ func (mute) Renewal(time.Duration) func(context.Context) error {
 	return func(context.Context) error { return context.DeadlineExceeded }
 }
 
+// recorded returns lock with a recorder, and the reader of its history.
+func recorded(t *testing.T, lock lease.Lock) (lease.Lock, *linear.Tail) {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "h")
+	out := must.Get(history.Open(file))(t)
+	t.Cleanup(func() { _ = out.Close() })
+	return history.New(history.Config{Who: "m1", Out: out, Clock: &tick{}}).Lock(lock), &linear.Tail{Name: file}
+}
+
 // Such a take has written its claim, but has no token to record.
 func TestATakeInARestoredStoreHasAnUnknownAnswer(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "h")
-	out, err := history.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	l := history.New(history.Config{Who: "m1", Out: out, Clock: &tick{}}).Lock(&leasetest.Memory{})
+	l, tail := recorded(t, &leasetest.Memory{})
 	if _, err := l.Take(t.Context(), lease.Record{Store: 1}, lease.Claim{ID: "x"}); !errors.Is(err, lease.ErrRestored) {
 		t.Fatal(err)
 	}
-	tail := linear.Tail{Name: file}
 	if ops, err := tail.Next(); err != nil || len(ops) != 1 || ops[0].Answer != history.Unknown {
 		t.Errorf("%+v, %v", ops, err)
 	}
 }
 
 func TestRecorderWritesEveryCall(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "h")
-	out, err := history.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer out.Close()
-	r := history.New(history.Config{Who: "m1", Out: out, Clock: &tick{}})
-	l := r.Lock(silent{&leasetest.Memory{}})
+	l, tail := recorded(t, silent{&leasetest.Memory{}})
 	ctx := t.Context()
 	rec, err := l.Read(ctx)
 	if err != nil {
@@ -82,7 +78,6 @@ func TestRecorderWritesEveryCall(t *testing.T) {
 	if err := h.Release(ctx, lease.Release{}); err != nil {
 		t.Fatal(err)
 	}
-	tail := linear.Tail{Name: file}
 	ops, err := tail.Next()
 	if err != nil {
 		t.Fatal(err)
