@@ -71,8 +71,7 @@ func newNode(tb testing.TB, self Seed, seeds []Seed, w *meshtest.Wire) *testNode
 	t.cfg = Config{
 		Name: self.Name, Cluster: "prod", Bind: self.Address, Key: key, Peers: seeds,
 		Meta: Meta{Version: "v1", APIServer: strings.Replace(self.Address, ":7946", ":6444", 1)}, RejoinEvery: 200 * time.Millisecond,
-		Logger:     slog.New(slog.NewTextHandler(t.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
-		Registerer: prometheus.NewRegistry(),
+		Logger: slog.New(slog.NewTextHandler(t.log, &slog.HandlerOptions{Level: slog.LevelInfo})),
 	}
 	if w != nil {
 		t.cfg.wrap = w.Plug(self.Address)
@@ -82,24 +81,20 @@ func newNode(tb testing.TB, self Seed, seeds []Seed, w *meshtest.Wire) *testNode
 
 func (t *testNode) start() {
 	t.tb.Helper()
-	t.cfg.Registerer = prometheus.NewRegistry()
-	node, err := New(t.cfg)
+	node, err := New(t.cfg.withRegistry())
 	if err != nil {
 		t.tb.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- node.Run(ctx) }()
-	var once sync.Once
 	t.node = node
-	t.stop = func() {
-		once.Do(func() {
-			cancel()
-			if err := <-done; err != nil {
-				t.tb.Errorf("run %s: %v", t.cfg.Name, err)
-			}
-		})
-	}
+	t.stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			t.tb.Errorf("run %s: %v", t.cfg.Name, err)
+		}
+	})
 	t.tb.Cleanup(t.stop)
 }
 
@@ -112,17 +107,21 @@ func (t *testNode) peer(name string) Peer {
 	return peers[i]
 }
 
-// waitPeer waits until t sees a peer in one of the states.
-func (t *testNode) waitPeer(name string, states ...State) Peer {
+// waitUntil waits until ok returns true for what t sees of a peer.
+func (t *testNode) waitUntil(name, what string, ok func(Peer) bool) {
 	t.tb.Helper()
-	var p Peer
-	testwait.For(t.tb, fmt.Sprintf("%s to see %s %v", t.cfg.Name, name, states), patience, func() error {
-		if p = t.peer(name); !slices.Contains(states, p.State) {
+	testwait.For(t.tb, fmt.Sprintf("%s to see %s %s", t.cfg.Name, name, what), patience, func() error {
+		if p := t.peer(name); !ok(p) {
 			return fmt.Errorf("it is %+v\nlog: %s", p, t.log)
 		}
 		return nil
 	})
-	return p
+}
+
+// waitPeer waits until t sees a peer in a state.
+func (t *testNode) waitPeer(name string, state State) {
+	t.tb.Helper()
+	t.waitUntil(name, string(state), func(p Peer) bool { return p.State == state })
 }
 
 func startAll(nodes []*testNode) {
@@ -130,6 +129,11 @@ func startAll(nodes []*testNode) {
 		n.tb.Helper()
 		n.start()
 	}
+	meet(nodes)
+}
+
+// meet waits until all nodes see each other alive.
+func meet(nodes []*testNode) {
 	for _, n := range nodes {
 		for _, o := range nodes {
 			n.waitPeer(o.cfg.Name, Alive)
@@ -167,12 +171,7 @@ func TestThreeNodes(t *testing.T) {
 	case <-time.After(patience):
 		t.Fatal("the list did not change")
 	}
-	testwait.For(t, "the update of m2", patience, func() error {
-		if p := m1.peer("m2"); p.Meta != update {
-			return fmt.Errorf("m2 is %+v", p)
-		}
-		return nil
-	})
+	m1.waitUntil("m2", "updated", func(p Peer) bool { return p.Meta == update })
 	if err := m2.node.SetMeta(Meta{Agent: "nowhere"}); err == nil {
 		t.Error("a meta with a bad address was taken")
 	}
@@ -211,11 +210,7 @@ func TestPartition(t *testing.T) {
 	}
 
 	w.Set()
-	for _, n := range nodes {
-		for _, o := range nodes {
-			n.waitPeer(o.cfg.Name, Alive)
-		}
-	}
+	meet(nodes)
 }
 
 func TestNewAddressUnderAnOldName(t *testing.T) {
@@ -225,12 +220,7 @@ func TestNewAddressUnderAnOldName(t *testing.T) {
 	nodes[0].waitPeer("m3", Left)
 	moved := newNode(t, Seed{"m3", meshtest.FreeAddress(t, 7946)}, nodes[0].cfg.Peers, nil)
 	moved.start()
-	testwait.For(t, "m3 at its new address", patience, func() error {
-		if p := nodes[0].peer("m3"); p.State != Alive || p.Address != moved.cfg.Bind {
-			return fmt.Errorf("m3 is %+v", p)
-		}
-		return nil
-	})
+	nodes[0].waitUntil("m3", "at its new address", func(p Peer) bool { return p.State == Alive && p.Address == moved.cfg.Bind })
 }
 
 func TestTwoNodesWithOneName(t *testing.T) {
@@ -238,12 +228,7 @@ func TestTwoNodesWithOneName(t *testing.T) {
 	startAll(nodes)
 	twin := newNode(t, Seed{"m2", meshtest.FreeAddress(t, 7946)}, nodes[0].cfg.Peers, nil)
 	twin.start()
-	testwait.For(t, "m1 to see the conflict", patience, func() error {
-		if p := nodes[0].peer("m2"); p.Conflict == "" {
-			return fmt.Errorf("m2 is %+v", p)
-		}
-		return nil
-	})
+	nodes[0].waitUntil("m2", "in a conflict", func(p Peer) bool { return p.Conflict != "" })
 	err := nodes[0].node.Conflicts()
 	if err == nil || !strings.Contains(err.Error(), twin.cfg.Bind) || !strings.Contains(err.Error(), nodes[1].cfg.Bind) {
 		t.Errorf("the conflict is %v, want both addresses", err)

@@ -84,6 +84,12 @@ func newMachine(tb testing.TB, name, address string, c *config.Cluster, w *mesht
 	return m
 }
 
+// outsider returns a machine with m's configuration, at an address that is not in it.
+func (m *machine) outsider(name string) *machine {
+	address := netip.MustParseAddrPort(meshtest.FreeAddress(m.tb, 7947)).Addr()
+	return newMachine(m.tb, name, address.String(), m.config, nil)
+}
+
 func (m *machine) text() ([]byte, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -125,16 +131,13 @@ func (m *machine) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- node.Run(ctx) }()
-	var once sync.Once
 	m.node = node
-	m.stop = func() {
-		once.Do(func() {
-			cancel()
-			if err := <-done; err != nil {
-				m.tb.Errorf("run %s: %v", m.cfg.Name, err)
-			}
-		})
-	}
+	m.stop = sync.OnceFunc(func() {
+		cancel()
+		if err := <-done; err != nil {
+			m.tb.Errorf("run %s: %v", m.cfg.Name, err)
+		}
+	})
 	m.tb.Cleanup(m.stop)
 }
 
@@ -166,29 +169,26 @@ func (m *machine) waitCard(name, what string, ok func(Seen) bool) Seen {
 	return out
 }
 
-func (m *machine) waitAlive(names ...string) {
-	m.tb.Helper()
-	for _, name := range names {
-		if name != m.cfg.Name {
-			m.waitCard(name, "alive", func(s Seen) bool { return s.Alive })
-		}
-	}
-}
-
 func meet(ms ...*machine) {
 	for _, m := range ms {
 		m.tb.Helper()
 		for _, o := range ms {
-			m.waitAlive(o.cfg.Name)
+			if o.cfg.Name != m.cfg.Name {
+				m.waitCard(o.cfg.Name, "alive", func(s Seen) bool { return s.Alive })
+			}
 		}
 	}
+}
+
+func startAndMeet(ms ...*machine) {
+	start(ms...)
+	meet(ms...)
 }
 
 func TestThreeMachinesMeetAndOneIsLate(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 3, nil)
-	start(ms[:2]...)
-	meet(ms[:2]...)
+	startAndMeet(ms[:2]...)
 	testwait.For(t, "m1 to know that m3 is not there", patience, func() error {
 		un := ms[0].node.Unmet()
 		if len(un) != 1 || un[0].Address != ms[2].cfg.Bind || un[0].Stranger || !strings.Contains(un[0].Err.Error(), "refused") {
@@ -233,8 +233,7 @@ var secrets = Secrets{"etc/kubernetes/pki/ca.key": []byte("the CA's key \x00\xff
 func TestSecretsAreHandedOver(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 2, nil)
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	if _, err := ms[1].node.SecretsOf(t.Context(), "m1"); !errors.Is(err, ErrNone) {
 		t.Errorf("before there are any: %v, want ErrNone", err)
 	}
@@ -277,8 +276,7 @@ func TestAnotherConfigGetsNoSecrets(t *testing.T) {
 	other.Kubernetes.Version = "v1.35.4"
 	ms[1].config = &other
 	ms[0].secrets = secrets
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	if why := ms[1].refusal(); !strings.Contains(why, "a different configuration") {
 		t.Error(why)
 	}
@@ -304,12 +302,10 @@ func TestWhoIsNotInTheConfigGetsNoSecrets(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 2, nil)
 	ms[0].secrets = secrets
-	address := netip.MustParseAddrPort(meshtest.FreeAddress(t, 7947)).Addr().String()
-	stranger := newMachine(t, "m9", address, ms[0].config, nil)
+	stranger := ms[0].outsider("m9")
 	// The configuration has another address for m2.
-	moved := newMachine(t, "m2", netip.MustParseAddrPort(meshtest.FreeAddress(t, 7947)).Addr().String(), ms[0].config, nil)
-	start(ms[0], stranger, moved)
-	meet(ms[0], stranger, moved)
+	moved := ms[0].outsider("m2")
+	startAndMeet(ms[0], stranger, moved)
 	if why := stranger.refusal(); !strings.Contains(why, "no master m9") {
 		t.Error(why)
 	}
@@ -322,7 +318,7 @@ func TestTwoMachinesOfOneName(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 3, nil)
 	ms[0].secrets = secrets
-	twin := newMachine(t, "m2", netip.MustParseAddrPort(meshtest.FreeAddress(t, 7947)).Addr().String(), ms[0].config, nil)
+	twin := ms[0].outsider("m2")
 	start(append(ms, twin)...)
 	for _, m := range append(ms, twin) {
 		testwait.For(t, fmt.Sprintf("%s at %s to see the conflict", m.cfg.Name, m.cfg.Bind), patience, func() error {
@@ -359,9 +355,9 @@ func TestTwoMachinesOfOneName(t *testing.T) {
 func TestAnotherTokenSeesNobody(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 2, nil)
-	wrong := newMachine(t, "m9", netip.MustParseAddrPort(meshtest.FreeAddress(t, 7947)).Addr().String(), ms[0].config, nil)
+	wrong := ms[0].outsider("m9")
 	wrong.cfg.Key = bytes.Repeat([]byte{8}, 32)
-	other := newMachine(t, "m8", netip.MustParseAddrPort(meshtest.FreeAddress(t, 7947)).Addr().String(), ms[0].config, nil)
+	other := ms[0].outsider("m8")
 	other.cfg.Cluster = "test"
 	start(append(ms, wrong, other)...)
 	meet(ms...)
@@ -394,8 +390,7 @@ func TestRestart(t *testing.T) {
 	t.Parallel()
 	ms := machines(t, 3, nil)
 	ms[0].secrets = secrets
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	ms[2].stop() // leaves properly
 	ms[0].waitCard("m3", "gone", func(s Seen) bool { return !s.Alive })
 	// memberlist may still be answering a connection from before the stop.
@@ -421,8 +416,7 @@ func TestKilledAndStartedAgain(t *testing.T) {
 	w := &meshtest.Wire{}
 	ms := machines(t, 2, w)
 	ms[0].secrets = secrets
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	w.Set(ms[1].cfg.Bind) // its leave message is lost
 	ms[1].stop()
 	w.Set()
@@ -441,8 +435,7 @@ func TestPartition(t *testing.T) {
 	w := &meshtest.Wire{}
 	ms := machines(t, 3, w)
 	ms[0].secrets = secrets
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	w.Set(ms[2].cfg.Bind)
 	ms[0].waitCard("m3", "gone", func(s Seen) bool { return !s.Alive })
 	ms[2].waitCard("m1", "gone", func(s Seen) bool { return !s.Alive })
@@ -462,8 +455,7 @@ func TestNoAnswer(t *testing.T) {
 	t.Parallel()
 	w := &meshtest.Wire{}
 	ms := machines(t, 2, w)
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	ctx, cancel := context.WithTimeoutCause(t.Context(), time.Second, ErrNoAnswer)
 	defer cancel()
 	w.Set(ms[1].cfg.Bind)
@@ -504,8 +496,7 @@ func TestManyJoinsAndLeavesLeakNothing(t *testing.T) {
 
 func TestPortTaken(t *testing.T) {
 	ms := machines(t, 2, nil)
-	start(ms...)
-	meet(ms...)
+	startAndMeet(ms...)
 	other, err := New(ms[0].cfg)
 	if err != nil {
 		t.Fatal(err) // with the metrics of the first one
