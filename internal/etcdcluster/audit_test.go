@@ -21,21 +21,18 @@ func TestOneDamagedMemberStopsOnlyItself(t *testing.T) {
 
 	t.Log("a healthy member restarts beside it")
 	membertest.StopEach(good[0])
-	good[0].Start()
-	good[0].WaitSaid("READY=1")
+	membertest.StartEach(good[0])
 
 	t.Log("after a power cut, the damaged one and one other return first: nobody can tell")
 	membertest.StopEach(bad, good[0], good[1])
 	bad.Start()
-	good[0].Start()
-	good[0].WaitSaid("READY=1")
+	membertest.StartEach(good[0])
 	if why := etcddata.Fault(bad.Cfg.StateDir) + etcddata.Fault(good[0].Cfg.StateDir); why != "" {
 		t.Fatalf("one against one: %s", why)
 	}
 
 	t.Log("the third one decides")
-	good[1].Start()
-	good[1].WaitSaid("READY=1")
+	membertest.StartEach(good[1])
 	membertest.WantErr(t, bad.Wait(), ErrCorrupt)
 	if h := etcddata.ReadDataStatus(bad.Cfg.StateDir, bad.Cfg.DataDir); h.State != etcddata.DataDamaged || !h.Differs || h.Index == 0 {
 		t.Errorf("the agent and a recovery are told %+v", h)

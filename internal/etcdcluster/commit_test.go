@@ -22,9 +22,8 @@ const nodeLease = "/registry/leases/kube-node-lease/n1"
 
 func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	s, client := ms[0].Server(), ms[0].Client()
+	m := soleMember(t)
+	s, client := m.Server(), m.Client()
 	must := func(_ any, err error) {
 		t.Helper()
 		if err != nil {
@@ -80,7 +79,7 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 		"a large lease":       func(int) { put(nodeLease, strings.Repeat("x", maxRenewalBytes)) },
 		"a new lease":         func(i int) { put(fmt.Sprint(nodeLease, i), "x") },
 		"a member's address": func(i int) {
-			must(client.MemberUpdate(t.Context(), uint64(s.MemberID()), []string{fmt.Sprint(ms[0].Cfg.PeerURL, i)}))
+			must(client.MemberUpdate(t.Context(), uint64(s.MemberID()), []string{fmt.Sprint(m.Cfg.PeerURL, i)}))
 		},
 	} {
 		all, timed := commits(func() {
@@ -97,10 +96,9 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 
 func TestCommitterSurvivesAReplacedDatabase(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	server := ms[0].Server()
-	ms[0].WaitServing() // there are applied entries to examine
+	m := soleMember(t)
+	server := m.Server()
+	m.WaitServing() // there are applied entries to examine
 	for name, tc := range map[string]struct {
 		current int // how often the closed database is still reported as the server's
 		panics  bool

@@ -13,9 +13,7 @@ import (
 
 // Clients wait while etcd compacts a part of its history, so the parts are small.
 func TestHistoryIsCompactedInSteps(t *testing.T) {
-	ms := membertest.NewMasters(t, 1)
-	m := ms[0]
-	membertest.StartAll(ms)
+	m := soleMember(t)
 	// etcd's own is 10 ms after 1,000 revisions, and zero means that.
 	if c := m.Server().Cfg; c.CompactionSleepInterval == 0 || c.CompactionSleepInterval*1000 > 10*time.Millisecond*time.Duration(c.CompactionBatchLimit) {
 		t.Errorf("a pause of %v after %d revisions makes compactions slower than etcd's", c.CompactionSleepInterval, c.CompactionBatchLimit)

@@ -21,8 +21,7 @@ func TestReadData(t *testing.T) {
 	if d, err := etcddata.ReadIdentity(filepath.Join(t.TempDir(), "none")); err != nil || d.WAL || d.DB {
 		t.Errorf("of no directory: %+v, %v", d, err)
 	}
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
+	m := soleMember(t)
 	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
@@ -84,15 +83,13 @@ func flip(b []byte, at int) []byte {
 
 func TestTheCopyOfAnInterruptedDefragmentationIsRemoved(t *testing.T) {
 	t.Parallel()
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
+	m := soleMember(t)
 	membertest.StopEach(m)
 	left := filepath.Join(m.Cfg.DataDir, "member", "snap", "db.tmp.1234567")
 	if err := os.WriteFile(left, []byte("half of the database"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	m.Start()
-	m.WaitSaid("READY=1")
+	membertest.StartEach(m)
 	_, err := os.Stat(left)
 	membertest.WantErr(t, err, os.ErrNotExist)
 }

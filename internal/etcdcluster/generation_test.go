@@ -79,40 +79,39 @@ func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
 		}
 	}
 	membertest.StopEach(ms[0])
-	restart := func(at time.Time) {
-		t.Helper()
-		membertest.StopEach(others...)
-		began.Store(&at) // only now, or a member might end by itself before it is stopped
+	start := func() {
 		for _, m := range others {
 			m.Start()
 		}
 	}
+	serve := func() {
+		t.Helper()
+		for _, m := range others {
+			m.WaitSaid("READY=1")
+		}
+	}
+	restart := func(at time.Time) {
+		t.Helper()
+		membertest.StopEach(others...)
+		began.Store(&at) // only now, or a member might end by itself before it is stopped
+		start()
+	}
 
 	membertest.MustPut(t, others[0], "k", "written meanwhile")
 	restart(time.Now().Add(-time.Hour))
-	for _, m := range others {
-		m.WaitSaid("READY=1")
-	}
+	serve()
 	restart(time.Time{}) // without the time it would be unknown that they have newer writes
 	for _, m := range others {
 		membertest.WantErr(t, m.Wait(), ErrOvertaken)
 	}
 
 	began.Store(nil)
-	for _, m := range others {
-		m.Start()
-	}
-	for _, m := range others {
-		m.WaitSaid("READY=1")
-	}
+	start()
+	serve()
 	membertest.StopEach(others...)
 	now := time.Now()
-	for _, m := range others {
-		m.Start()
-	}
-	for _, m := range others {
-		m.WaitSaid("READY=1")
-	}
+	start()
+	serve()
 	began.Store(&now)
 	for _, m := range others {
 		membertest.WantErr(t, m.Wait(), ErrOvertaken)

@@ -5,8 +5,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-
-	"github.com/hactl/hactl/test/membertest"
 )
 
 // etcd's HTTP listener answers everybody who can connect. So its socket is in a directory that
@@ -14,8 +12,7 @@ import (
 // permissions.
 func TestHTTPIsOutOfReach(t *testing.T) {
 	t.Parallel()
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
+	m := soleMember(t)
 	table, err := os.ReadFile("/proc/self/net/unix")
 	if err != nil {
 		t.Fatal(err)

@@ -17,7 +17,7 @@ func TestANewMemberWaitsForOthersThatAreDown(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	in := etcddata.NewIntent(young.Cfg.Cluster, young.Cfg.Name, []etcddata.Peer{{Name: old.Cfg.Name, URL: old.Cfg.PeerURL}, {Name: young.Cfg.Name, URL: young.Cfg.PeerURL}})
+	in := etcddata.NewIntent(young.Cfg.Cluster, young.Cfg.Name, []etcddata.Peer{old.Cfg.Peer(), young.Cfg.Peer()})
 	in.Action, in.MemberID, in.ClusterID = etcddata.Join, wire.ID(added.Member.ID), wire.ID(added.Header.ClusterId)
 	if err := etcddata.WriteIntent(young.Cfg.StateDir, young.Cfg.DataDir, in); err != nil {
 		t.Fatal(err)

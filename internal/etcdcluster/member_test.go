@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -82,8 +81,7 @@ func TestThreeMembers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	leader.Start()
-	leader.WaitSaid("READY=1")
+	membertest.StartEach(leader)
 	if after, err := etcddata.ReadIntent(leader.Cfg.StateDir); err != nil || after.MemberID != before.MemberID || !after.Changed.Equal(before.Changed) {
 		t.Errorf("after a restart the intent is %+v, %v; want it as before: %+v", after, err, before)
 	}
@@ -91,17 +89,9 @@ func TestThreeMembers(t *testing.T) {
 
 func wantOK(t *testing.T, url string) {
 	t.Helper()
-	defer http.DefaultClient.CloseIdleConnections()
 	testwait.For(t, "200 from "+url, membertest.Patience, func() error {
-		resp, err := http.Get(url)
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK {
-			return fmt.Errorf("%s: %s", resp.Status, body)
-		}
-		return nil
+		_, err := get(t.Context(), url)
+		return err
 	})
 }
 
@@ -393,9 +383,8 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 
 func TestSecondProcessIsRefused(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	twin := &membertest.Master{TB: t, Cfg: ms[0].Cfg}
+	m := soleMember(t)
+	twin := &membertest.Master{TB: t, Cfg: m.Cfg}
 	twin.Start()
 	err := twin.Wait()
 	membertest.WantErr(t, err, etcddata.ErrInUse)

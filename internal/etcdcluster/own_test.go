@@ -17,9 +17,8 @@ import (
 
 func TestTheBacklogIsWhatAWatchDelivers(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	cl, ctx, large := ms[0].Client(), membertest.Within(t), strings.Repeat("v", 600<<10)
+	m := soleMember(t)
+	cl, ctx, large := m.Client(), membertest.Within(t), strings.Repeat("v", 600<<10)
 	var last int64
 	for range 4 { // each transaction is larger than a page
 		must.Get(cl.Txn(ctx).Then(clientv3.OpPut("k/a", large), clientv3.OpPut("k/b", large), clientv3.OpPut("k/c", "")).Commit())(t)
@@ -27,14 +26,14 @@ func TestTheBacklogIsWhatAWatchDelivers(t *testing.T) {
 	}
 	fetch := func(from int64) (page *backlog.Page) {
 		testwait.For(t, "the socket", membertest.Patience, func() (err error) {
-			page, err = backlog.Fetch(ctx, ms[0].Cfg.StateDir, from)
+			page, err = backlog.Fetch(ctx, m.Cfg.StateDir, from)
 			return err
 		})
 		return page
 	}
 	for from := int64(2); from < last; from++ {
 		got := fetch(from).GetEvents()
-		ms[0].Server().Backend().ForceCommit() // the last rows are then both in the file and in a cached buffer
+		m.Server().Backend().ForceCommit() // the last rows are then both in the file and in a cached buffer
 		if len(got) != 6 {
 			t.Fatalf("the page from revision %d has %d events, want two revisions with three each", from, len(got))
 		}

@@ -71,8 +71,7 @@ func refuseAndRestart(t *testing.T, killed bool) {
 			t.Fatal(err)
 		}
 	}
-	m.Start()
-	m.WaitSaid("READY=1")
+	membertest.StartEach(m)
 	if killed {
 		refused.Store(0) // it was called for a moment, until the server started again
 	}

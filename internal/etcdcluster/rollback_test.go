@@ -251,7 +251,7 @@ func TestOneOldImageIsNoticed(t *testing.T) {
 		t.Fatalf("%+v, %v", done, err)
 	}
 	membertest.StartEach(old)
-	if _, err := admin.Do(membertest.Within(t), etcdadmin.Step{Kind: etcdadmin.Promote, Peer: etcddata.Peer{Name: old.Cfg.Name, URL: old.Cfg.PeerURL}}); err != nil || !hasLate(t, old) {
+	if _, err := admin.Do(membertest.Within(t), etcdadmin.Step{Kind: etcdadmin.Promote, Peer: old.Cfg.Peer()}); err != nil || !hasLate(t, old) {
 		t.Fatalf("the new member lacks the write: %v", err)
 	}
 
@@ -270,10 +270,9 @@ func TestOneOldImageIsNoticed(t *testing.T) {
 
 func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
+	m := soleMember(t)
 	put := func(pin clusterid.Pin) error {
-		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{ms[0].Cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
+		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{m.Cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -283,10 +282,10 @@ func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 		_, err = cl.Put(ctx, "late", "")
 		return err
 	}
-	if err := put(clusterid.Pin{ID: func() string { return "abc" }}); err == nil || hasLate(t, ms[0]) {
+	if err := put(clusterid.Pin{ID: func() string { return "abc" }}); err == nil || hasLate(t, m) {
 		t.Errorf("another generation: %v", err)
 	}
-	if err := put(etcddata.Pin(ms[0].Cfg.StateDir)); err != nil {
+	if err := put(etcddata.Pin(m.Cfg.StateDir)); err != nil {
 		t.Errorf("its own: %v", err)
 	}
 }

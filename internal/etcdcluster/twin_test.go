@@ -6,11 +6,20 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/testwait"
 )
+
+// copyOf returns a machine at another address, with m's name and a copy of its disk.
+func copyOf(t *testing.T, m *membertest.Master) *membertest.Master {
+	t.Helper()
+	clone := membertest.NewMaster(t, m.Cfg.Name)
+	if err := os.CopyFS(clone.Cfg.StateDir, os.DirFS(m.Cfg.StateDir)); err != nil {
+		t.Fatal(err)
+	}
+	return clone
+}
 
 // A master's disk was copied to another machine, which has been that master since. Then the
 // original is switched on again. Two processes with one ID must not run, whichever was first.
@@ -24,16 +33,12 @@ func TestTheOriginalStaysOutOnceItsCopyIsTheMember(t *testing.T) {
 		t.Fatal(err)
 	}
 	membertest.StopEach(old)
-	moved := membertest.NewMaster(t, old.Cfg.Name)
-	if err := os.CopyFS(moved.Cfg.StateDir, os.DirFS(old.Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
-	admin := etcdadmin.New(etcdadmin.Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL}})
+	moved := copyOf(t, old)
+	admin := adminOf(ms[:2])
 	testwait.For(t, "the others to know the new address", membertest.Patience, func() error {
 		return admin.Move(t.Context(), in.MemberID, moved.Cfg.PeerURL)
 	})
-	moved.Start()
-	moved.WaitSaid("READY=1")
+	membertest.StartEach(moved)
 
 	old.Start()
 	membertest.WantErr(t, old.Wait(), etcddata.ErrOtherMember)
@@ -63,32 +68,22 @@ func TestACopyReplacesNobody(t *testing.T) {
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
 	membertest.StopEach(ms[0])
-	elsewhere := membertest.NewMaster(t, "m1").Cfg
+	elsewhere := copyOf(t, ms[0]).Cfg
 	elsewhere.PeerURL = "https://192.0.2.9:2380" // an address of no machine; nothing connects to it
-	if err := os.CopyFS(elsewhere.StateDir, os.DirFS(ms[0].Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
-	admin := etcdadmin.New(etcdadmin.Config{Endpoints: []string{ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
-	if _, err := admin.Replace(t.Context(), elsewhere); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "192.0.2.9") {
+	if _, err := adminOf(ms[1:]).Replace(t.Context(), elsewhere); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "192.0.2.9") {
 		t.Errorf("it says %v", err)
 	}
-	ms[0].Start()
-	ms[0].WaitSaid("READY=1")
+	membertest.StartEach(ms[0])
 }
 
 // A copy of a disk does not start as a member that runs elsewhere, whatever address is in its
 // configuration.
 func TestACopyDoesNotStart(t *testing.T) {
 	t.Parallel()
-	original := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{original})
+	original := soleMember(t)
 	membertest.StopEach(original)
-	clone := membertest.NewMaster(t, "m1")
-	if err := os.CopyFS(clone.Cfg.StateDir, os.DirFS(original.Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
-	original.Start()
-	original.WaitSaid("READY=1")
+	clone := copyOf(t, original)
+	membertest.StartEach(original)
 	clone.Start()
 	err := clone.Wait()
 	membertest.WantErr(t, err, etcddata.ErrOtherMember)
@@ -97,6 +92,5 @@ func TestACopyDoesNotStart(t *testing.T) {
 	}
 	// If the original is permanently gone, the copy is the master at a new address.
 	membertest.StopEach(original)
-	clone.Start()
-	clone.WaitSaid("READY=1")
+	membertest.StartEach(clone)
 }

@@ -12,9 +12,9 @@ import (
 // Agents make an event of each term that a leader's status names.
 func TestALeaderNamesOnlyItsOwnTerm(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 3)
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 	for _, m := range ms {
-		m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.NoFsync = membertest.Calm.Heartbeat, membertest.Calm.Election, false
+		m.Cfg.NoFsync = false
 	}
 	membertest.StartAll(ms)
 	for range 6 {

@@ -24,11 +24,9 @@ func TestDisabledAdditions(t *testing.T) {
 		t.Run(string(off), func(t *testing.T) {
 			var log membertest.LockedBuffer
 			ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
-			for _, m := range ms {
-				m.Cfg.Disabled, m.Cfg.Logger = []config.Addition{off}, slog.New(slog.NewTextHandler(&log, nil))
-			}
 			registries := map[*membertest.Master]*prometheus.Registry{}
 			for _, m := range ms {
+				m.Cfg.Disabled, m.Cfg.Logger = []config.Addition{off}, slog.New(slog.NewTextHandler(&log, nil))
 				registries[m] = prometheus.NewRegistry()
 				m.Cfg.Registerer = registries[m]
 			}

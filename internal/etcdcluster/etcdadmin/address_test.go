@@ -10,7 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/testwait"
@@ -54,6 +53,13 @@ func moveTo(m *membertest.Master, address string) {
 	m.Cfg.ClientURL, m.Cfg.PeerURL, m.Cfg.MetricsURL = "http://"+address+":2379", "http://"+address+":2380", "http://"+address+":2381"
 }
 
+// tellAddress tells the cluster of ms where m is now.
+func tellAddress(t *testing.T, ms []*membertest.Master, m *membertest.Master) {
+	t.Helper()
+	id := membertest.MemberID(t, m)
+	testwait.For(t, "the others to know the new address", membertest.Patience, func() error { return adminOf(ms).Move(t.Context(), id, m.Cfg.PeerURL) })
+}
+
 // Two of three masters get new addresses, one after the other, the second while it is off. All
 // find each other again, and the death of each is noticed at its new address.
 func TestMembersMove(t *testing.T) {
@@ -63,22 +69,15 @@ func TestMembersMove(t *testing.T) {
 	ms[2].Cfg.Registerer = registry
 	membertest.StartAll(ms)
 	for i, m := range ms[:2] {
-		in, err := etcddata.ReadIntent(m.Cfg.StateDir)
-		if err != nil {
-			t.Fatal(err)
-		}
 		old := m.Cfg.PeerURL
 		membertest.StopEach(m)
 		moveTo(m, etcdtest.Address(t))
-		admin := New(Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
 		if i == 0 {
-			m.Start() // before the others know where it is
-			m.WaitSaid("READY=1")
+			membertest.StartEach(m) // before the others know where it is
 		}
-		testwait.For(t, "the others to know the new address", membertest.Patience, func() error { return admin.Move(t.Context(), in.MemberID, m.Cfg.PeerURL) })
+		tellAddress(t, ms, m)
 		if i > 0 {
-			m.Start()
-			m.WaitSaid("READY=1")
+			membertest.StartEach(m)
 		}
 		testwait.For(t, "everybody to know the new address", membertest.Patience, func() error {
 			list, err := m.Client().MemberList(t.Context())
@@ -95,8 +94,7 @@ func TestMembersMove(t *testing.T) {
 	}
 	// If a link still used the old address, a living leader would seem dead, and writes would
 	// wait.
-	admin := New(Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
-	if _, err := admin.MoveLeader(t.Context(), ms[1].Cfg.Name); err != nil {
+	if _, err := adminOf(ms).MoveLeader(t.Context(), ms[1].Cfg.Name); err != nil {
 		t.Fatal(err)
 	}
 	before := membertest.Observed(t, registry, "hactl_etcd_held_write_seconds")
@@ -127,15 +125,10 @@ func TestMostMembersMoveAtOnce(t *testing.T) {
 	for _, m := range ms[:2] {
 		m.Start()
 	}
-	admin := New(Config{Endpoints: []string{ms[0].Cfg.ClientURL, ms[1].Cfg.ClientURL, ms[2].Cfg.ClientURL}})
 	// Move them while they start, as bootstrap does: if one of the two is the leader, the other
 	// gets nothing from it until the cluster knows the new addresses.
 	for _, m := range ms[:2] {
-		in, err := etcddata.ReadIntent(m.Cfg.StateDir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		testwait.For(t, "the others to know the new address", membertest.Patience, func() error { return admin.Move(t.Context(), in.MemberID, m.Cfg.PeerURL) })
+		tellAddress(t, ms, m)
 	}
 	for _, m := range ms[:2] {
 		m.WaitSaid("READY=1")

@@ -61,10 +61,9 @@ func TestReplaceALostMember(t *testing.T) {
 		t.Errorf("a second learner: %v, want a refusal", err)
 	}
 
-	lost.Start()
-	lost.WaitSaid("READY=1")
+	membertest.StartEach(lost)
 	lost.WaitSaid("STATUS=learner")
-	m, err := admin.Do(membertest.Within(t), Step{Kind: Promote, Peer: etcddata.Peer{Name: lost.Cfg.Name, URL: lost.Cfg.PeerURL}, Why: "test"})
+	m, err := admin.Do(membertest.Within(t), Step{Kind: Promote, Peer: lost.Cfg.Peer(), Why: "test"})
 	if err != nil || m.Role == Learner || m.Name != lost.Cfg.Name {
 		t.Fatalf("promoted: %+v, %v", m, err)
 	}
@@ -83,8 +82,7 @@ func TestReplaceALostMember(t *testing.T) {
 	membertest.StopEach(ms[1])
 	membertest.StopEach(lost)
 	ms[1].Start()
-	lost.Start()
-	lost.WaitSaid("READY=1")
+	membertest.StartEach(lost)
 }
 
 func TestMembershipStepByStep(t *testing.T) {
@@ -92,8 +90,8 @@ func TestMembershipStepByStep(t *testing.T) {
 	ms := calmMasters(t, 4)
 	membertest.StartAll(ms[:3])
 	admin := adminOf(ms[:3])
-	lead, m4 := membertest.LeaderOf(t, ms[:3]), etcddata.Peer{Name: ms[3].Cfg.Name, URL: ms[3].Cfg.PeerURL}
-	for i, s := range []Step{{Kind: AddLearner, Peer: m4}, {Kind: Promote, Peer: m4}, {Kind: Remove, Peer: etcddata.Peer{Name: lead.Cfg.Name, URL: lead.Cfg.PeerURL}}} {
+	lead, m4 := membertest.LeaderOf(t, ms[:3]), ms[3].Cfg.Peer()
+	for i, s := range []Step{{Kind: AddLearner, Peer: m4}, {Kind: Promote, Peer: m4}, {Kind: Remove, Peer: lead.Cfg.Peer()}} {
 		if _, err := admin.Do(membertest.Within(t), s); err != nil {
 			t.Fatalf("step %d, %v: %v", i, s, err)
 		}

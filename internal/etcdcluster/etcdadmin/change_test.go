@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
 )
 
@@ -29,7 +28,7 @@ func (h onMessage) Handle(_ context.Context, r slog.Record) error { h.f(r.Messag
 func TestMembersChangeWhileTheLeaderIsLost(t *testing.T) {
 	t.Parallel()
 	ms := calmMasters(t, 4)
-	three, add := ms[:3], Step{Kind: AddLearner, Peer: etcddata.Peer{Name: ms[3].Cfg.Name, URL: ms[3].Cfg.PeerURL}}
+	three, add := ms[:3], Step{Kind: AddLearner, Peer: ms[3].Cfg.Peer()}
 	procs := map[*membertest.Master]*membertest.Process{}
 	for _, m := range three {
 		procs[m] = membertest.StartProcess(t, m, three)

@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
-	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/testwait"
@@ -42,8 +41,7 @@ func TestReplaceChecksItsSource(t *testing.T) {
 	if err := admin.Disarm(membertest.Within(t)); !errors.Is(err, ErrRefused) {
 		t.Fatalf("disarm without a majority: %v", err)
 	}
-	blamed.Start()
-	blamed.WaitSaid("READY=1")
+	membertest.StartEach(blamed)
 
 	membertest.StopEach(bad)
 	testwait.For(t, "the replacement of the damaged member", membertest.Patience, func() error {
@@ -64,7 +62,7 @@ func TestWithoutAMajorityAPersonDecides(t *testing.T) {
 	waitAlarms(t, admin, Alarm{ID: "0", Kind: Corrupt})
 	membertest.WantErr(t, admin.Disarm(membertest.Within(t)), ErrRefused)
 	for _, m := range []*membertest.Master{good[1], bad} {
-		if _, err := admin.Do(membertest.Within(t), Step{Kind: Remove, Peer: etcddata.Peer{Name: m.Cfg.Name, URL: m.Cfg.PeerURL}}); err != nil {
+		if _, err := admin.Do(membertest.Within(t), Step{Kind: Remove, Peer: m.Cfg.Peer()}); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -66,14 +67,17 @@ func TestObserve(t *testing.T) {
 	}
 }
 
+// hangingEndpoint returns an endpoint at which the kernel accepts, but nobody answers.
+func hangingEndpoint(t *testing.T) string {
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
+	t.Cleanup(func() { _ = ln.Close() })
+	return "http://" + ln.Addr().String()
+}
+
 func TestObserveAHangingMember(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close() // the kernel accepts, but nobody answers
-	eps := []string{"http://" + ln.Addr().String(), "http://" + ln.Addr().String(), "https://127.0.0.1:1", "nonsense"}
+	hangs := hangingEndpoint(t)
+	eps := []string{hangs, hangs, "https://127.0.0.1:1", "nonsense"}
 	got := Observe(t.Context(), eps, nil)
 	if len(got) != 4 {
 		t.Fatalf("got %+v, want one for each endpoint", got)
@@ -87,12 +91,7 @@ func TestObserveAHangingMember(t *testing.T) {
 
 func TestWhoHasNotAnsweredYetIsNamed(t *testing.T) {
 	t.Parallel()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close() // the kernel accepts, but nobody answers
-	hangs := "http://" + ln.Addr().String()
+	hangs := hangingEndpoint(t)
 	ctx, enough := context.WithCancel(t.Context())
 	named := make(chan string, 1)
 	observe(ctx, []string{hangs}, nil, membertest.Patience, func(endpoint string) { named <- endpoint; enough() })

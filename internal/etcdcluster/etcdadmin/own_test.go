@@ -1,6 +1,7 @@
 package etcdadmin
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,12 +16,24 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
+// withOwnSocket returns the only member of a cluster, with so many MiB of values, once it has its socket.
+func withOwnSocket(t *testing.T, mib int) *membertest.Master {
+	t.Helper()
+	ms := membertest.NewMasters(t, 1)
+	membertest.StartAll(ms)
+	m := ms[0]
+	for i := range mib {
+		membertest.MustPut(t, m, fmt.Sprint("k", i), strings.Repeat("v", 1<<20))
+	}
+	testwait.For(t, "the socket", membertest.Patience, func() error { _, err := os.Stat(etcddata.OwnSocket(m.Cfg.StateDir)); return err })
+	return m
+}
+
 // The snapshot of a master's own member comes through its socket, and is like any other. A
 // member without the socket is asked through the network.
 func TestOwnSnapshot(t *testing.T) {
 	t.Parallel()
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
+	m := withOwnSocket(t, 0)
 	cl := m.Client()
 	var revision int64
 	for i := range 20 {
@@ -30,8 +43,6 @@ func TestOwnSnapshot(t *testing.T) {
 		}
 		revision = resp.Header.Revision
 	}
-	socket := etcddata.OwnSocket(m.Cfg.StateDir)
-	testwait.For(t, "the socket", membertest.Patience, func() error { _, err := os.Stat(socket); return err })
 	admin := New(Config{Endpoints: []string{m.Cfg.ClientURL}, StateDir: m.Cfg.StateDir})
 	save := func(name string) Snapshot {
 		t.Helper()
@@ -58,7 +69,7 @@ func TestOwnSnapshot(t *testing.T) {
 		t.Errorf("through the socket: %+v, %v", s, err)
 	}
 	save("own")
-	if err := os.Remove(socket); err != nil {
+	if err := os.Remove(etcddata.OwnSocket(m.Cfg.StateDir)); err != nil {
 		t.Fatal(err)
 	}
 	if err := new(Snapshot).receiveOwn(membertest.Within(t), m.Cfg.StateDir, nil, nil); !errors.Is(err, errNotOwn) {
@@ -70,15 +81,7 @@ func TestOwnSnapshot(t *testing.T) {
 // A client that has stopped reading does not delay the member's end.
 func TestOwnSnapshotLeftLying(t *testing.T) {
 	t.Parallel()
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
-	cl := m.Client()
-	for i := range 20 {
-		if _, err := cl.Put(membertest.Within(t), fmt.Sprint("k", i), strings.Repeat("v", 1<<20)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	testwait.For(t, "the socket", membertest.Patience, func() error { _, err := os.Stat(etcddata.OwnSocket(m.Cfg.StateDir)); return err })
+	m := withOwnSocket(t, 20)
 	stopped := errors.New("enough")
 	err := new(Snapshot).receiveOwn(membertest.Within(t), m.Cfg.StateDir, func(int64) (io.Writer, error) {
 		return nil, errors.Join(stopped, m.Stop()) // wait for the member's end
@@ -91,13 +94,8 @@ func TestOwnSnapshotLeftLying(t *testing.T) {
 // A defragmentation would lock the database, and then wait for the snapshot's reader.
 func TestOwnSnapshotAndDefragmentationExcludeEachOther(t *testing.T) {
 	t.Parallel()
-	m := membertest.NewMaster(t, "m1")
-	membertest.StartAll([]*membertest.Master{m})
+	m := withOwnSocket(t, 8) // more than the socket's buffer
 	cl := m.Client()
-	for i := range 8 { // more than the socket's buffer
-		membertest.MustPut(t, m, fmt.Sprint("k", i), strings.Repeat("v", 1<<20))
-	}
-	testwait.For(t, "the socket", membertest.Patience, func() error { _, err := os.Stat(etcddata.OwnSocket(m.Cfg.StateDir)); return err })
 	err := new(Snapshot).receiveOwn(membertest.Within(t), m.Cfg.StateDir, func(int64) (io.Writer, error) {
 		if _, err := cl.Defragment(membertest.Within(t), m.Cfg.ClientURL); err == nil || !strings.Contains(err.Error(), "snapshot of this member is being read") {
 			t.Errorf("a defragmentation meanwhile: %v", err)
@@ -116,5 +114,34 @@ func TestOwnSnapshotAndDefragmentationExcludeEachOther(t *testing.T) {
 	membertest.WantErr(t, err, errNotOwn)
 	if err := <-ended; err != nil {
 		t.Error(err)
+	}
+}
+
+// On a young cluster, the first scheduled backup is under way when an administrator tries the commands.
+func TestDefragWaitsForASnapshot(t *testing.T) {
+	t.Parallel()
+	m := withOwnSocket(t, 8) // more than the socket's buffer
+	waiting, ended := make(chan string, 1), make(chan error, 1)
+	admin := New(Config{Endpoints: []string{m.Cfg.ClientURL}, Waiting: func(why string) { waiting <- why }})
+	ctx, cancel := context.WithCancel(membertest.Within(t))
+	defer cancel()
+	done := 0
+	err := new(Snapshot).receiveOwn(ctx, m.Cfg.StateDir, func(int64) (io.Writer, error) {
+		go func() { ended <- admin.Defrag(ctx, func(Defragmented) { done++ }) }()
+		select {
+		case why := <-waiting:
+			if why != "m1: a snapshot of this member is being read" {
+				t.Errorf("it waits for %q", why)
+			}
+			return io.Discard, nil
+		case err := <-ended:
+			return nil, fmt.Errorf("it does not wait: %w", err)
+		}
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := <-ended; err != nil || done != 1 {
+		t.Errorf("%d members were defragmented: %v", done, err)
 	}
 }

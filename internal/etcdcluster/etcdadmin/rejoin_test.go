@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -16,7 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
-	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
+	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
 )
 
@@ -103,8 +102,7 @@ func TestACopyTakesNobodyOut(t *testing.T) {
 	if _, err := admin.Rejoin(membertest.Within(t), twin.Cfg); !errors.As(err, &refused) || !strings.Contains(refused.Safe, "copy of its disk") {
 		t.Errorf("the copy: %v, want a refusal", err)
 	}
-	ms[2].Start()
-	ms[2].WaitSaid("READY=1")
+	membertest.StartEach(ms[2])
 }
 
 // A damaged database makes etcd exit at its start without a trace. The next start finds out
@@ -169,23 +167,8 @@ func TestTheAlarmGoesWithTheDamagedMember(t *testing.T) {
 	ms := calmMasters(t, 3)
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "kept", "1")
-	in, err := etcddata.ReadIntent(ms[2].Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	id, err := strconv.ParseUint(in.MemberID, 16, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
-	conn, err := wire.Dial(ms[0].Cfg.ClientURL, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	raise := &etcdserverpb.AlarmRequest{Action: etcdserverpb.AlarmRequest_ACTIVATE, MemberID: id, Alarm: etcdserverpb.AlarmType_CORRUPT}
-	if _, err := etcdserverpb.NewMaintenanceClient(conn).Alarm(membertest.Within(t), raise); err != nil {
-		t.Fatal(err)
-	}
+	id := ms[2].Server().MemberID()
+	etcdtest.Raise(t, ms[0].Client(), etcdserverpb.AlarmType_CORRUPT, uint64(id))
 	if _, err := ms[0].Client().Put(membertest.Within(t), "kept", "2"); err == nil {
 		t.Fatal("a cluster with the alarm CORRUPT takes a write")
 	}
@@ -194,7 +177,7 @@ func TestTheAlarmGoesWithTheDamagedMember(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if corrupt, spared := MayRebuild(members, in.MemberID, ms[2].Cfg.PeerURL); !corrupt || !spared {
+	if corrupt, spared := MayRebuild(members, membertest.MemberID(t, ms[2]), ms[2].Cfg.PeerURL); !corrupt || !spared {
 		t.Errorf("corrupt %v, spared %v: %+v", corrupt, spared, members)
 	}
 	membertest.StopEach(ms[2])

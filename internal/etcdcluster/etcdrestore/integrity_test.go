@@ -146,7 +146,6 @@ func TestRestoreWithEtcdsOwnSettings(t *testing.T) {
 	if _, began := p.Begin(); err != nil || began != nil {
 		t.Fatal(err, began)
 	}
-	m.Start()
-	m.WaitSaid("READY=1")
+	membertest.StartEach(m)
 	membertest.MustPut(t, m, "new", "write")
 }

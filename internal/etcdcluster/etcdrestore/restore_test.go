@@ -21,9 +21,11 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
+	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -35,7 +37,7 @@ func saved(t *testing.T) (ms []*membertest.Master, file string, revision int64) 
 	membertest.StartAll(ms)
 	membertest.MustPut(t, ms[0], "kept", "before")
 	// The snapshot contains an alarm, with which a restored cluster would refuse all writes.
-	alarm(t, ms[0], etcdserverpb.AlarmRequest_ACTIVATE)
+	etcdtest.Raise(t, ms[0].Client(), etcdserverpb.AlarmType_NOSPACE, 1)
 	for _, m := range ms {
 		m.WaitServing() // the snapshot is a follower's
 	}
@@ -44,22 +46,9 @@ func saved(t *testing.T) (ms []*membertest.Master, file string, revision int64) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	alarm(t, ms[0], etcdserverpb.AlarmRequest_DEACTIVATE)
+	must.Get(ms[0].Client().AlarmDisarm(membertest.Within(t), &clientv3.AlarmMember{MemberID: 1, Alarm: etcdserverpb.AlarmType_NOSPACE}))(t)
 	membertest.MustPut(t, ms[0], "lost", "after")
 	return ms, file, s.Revision
-}
-
-func alarm(t *testing.T, m *membertest.Master, do etcdserverpb.AlarmRequest_AlarmAction) {
-	t.Helper()
-	conn, err := wire.Dial(m.Cfg.ClientURL, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer conn.Close()
-	req := &etcdserverpb.AlarmRequest{Action: do, MemberID: 1, Alarm: etcdserverpb.AlarmType_NOSPACE}
-	if _, err := etcdserverpb.NewMaintenanceClient(conn).Alarm(membertest.Within(t), req); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // If an older backup is restored after a newer one, the revisions must still grow.
@@ -102,8 +91,7 @@ func TestRestore(t *testing.T) {
 	if r.Revision != revision || r.Raised < revision+RevisionBump || r.Aside == "" || r.MemberID == "" || r.ClusterID == "" {
 		t.Errorf("got %+v, want revision %d", r, revision)
 	}
-	m.Start()
-	m.WaitSaid("READY=1")
+	membertest.StartEach(m)
 	cl := m.Client()
 	got, err := cl.Get(membertest.Within(t), layout.KeyGenerations+"\xff", clientv3.WithFromKey())
 	if err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "before" {
@@ -217,8 +205,7 @@ func TestRestoreRefusesWhatIsNotWhole(t *testing.T) {
 			t.Errorf("%s: the machine's files changed from\n%s to\n%s", name, before, after)
 		}
 	}
-	m.Start()
-	m.WaitSaid("READY=1")
+	membertest.StartEach(m)
 }
 
 // fingerprint lists the files below dir with their times, except the lock.
@@ -266,4 +253,12 @@ func TestStripHashReturnsErrorOfSource(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+func adminOf(ms []*membertest.Master) *etcdadmin.Admin {
+	var eps []string
+	for _, m := range ms {
+		eps = append(eps, m.Cfg.ClientURL)
+	}
+	return etcdadmin.New(etcdadmin.Config{Endpoints: eps})
 }

@@ -22,8 +22,7 @@ import (
 func TestClientsNoticeNoDefragmentation(t *testing.T) {
 	t.Parallel()
 	ms, ls, _ := membertest.TLSMasters(t, 3)
-	membertest.MakeCalm(ms)
-	membertest.StartAll(ms)
+	membertest.StartAll(membertest.MakeCalm(ms))
 	for i, m := range ms {
 		s := m.Server()
 		led := s.Leader() == s.MemberID()

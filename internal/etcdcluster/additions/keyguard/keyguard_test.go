@@ -1,7 +1,6 @@
 package keyguard
 
 import (
-	"context"
 	"testing"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -152,8 +151,7 @@ func TestOnlyAPIServersWriteKubernetesKeys(t *testing.T) {
 	ms, ls, _ := membertest.TLSMasters(t, 1)
 	membertest.StartAll(ms)
 	client := func(name string) *clientv3.Client { return membertest.ClientWith(t, ms[0], ls[0], name) }
-	ctx, cancel := context.WithTimeout(t.Context(), membertest.Patience)
-	defer cancel()
+	ctx := membertest.Within(t)
 	kube, ours := client("apiserver-etcd-client"), client("etcd/healthcheck-client")
 	event, err := kube.Grant(ctx, 3600)
 	if err != nil {

@@ -150,8 +150,7 @@ func must(t *testing.T, err error) {
 func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 	t.Parallel()
 	ms, ls, _ := membertest.TLSMasters(t, 3)
-	membertest.MakeCalm(ms)
-	membertest.StartAll(ms)
+	membertest.StartAll(membertest.MakeCalm(ms))
 	m, ctx := ms[0], membertest.Within(t)
 	conf, full := limitedTLS(t, ls[0]), membertest.ClientWith(t, m, ls[0], "etcd/healthcheck-client")
 	others, err := full.Grant(ctx, 3600)

@@ -27,14 +27,20 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
+// withStandIn starts three masters with TLS, and returns the first, which has a stand-in, and its layout.
+func withStandIn(t *testing.T) (*membertest.Master, layout.Layout) {
+	t.Helper()
+	ms, ls, _ := membertest.TLSMasters(t, 3)
+	membertest.StartAll(ms)
+	membertest.StandIn(t, ms[0], ls[0], ms)
+	ms[0].WaitServes()
+	return ms[0], ls[0]
+}
+
 // An API server works on while its own member is stopped, gone, and back.
 func TestAnotherMemberStandsIn(t *testing.T) {
 	t.Parallel()
-	ms, ls, _ := membertest.TLSMasters(t, 3)
-	membertest.StartAll(ms)
-	m := ms[0]
-	membertest.StandIn(t, m, ls[0], ms)
-	m.WaitServes()
+	m, l := withStandIn(t)
 	ctx := membertest.Within(t)
 	cl := localClient(t, m, m.Cfg.ClientTLS)
 	answeredBy := func(want bool, who string) {
@@ -84,7 +90,7 @@ func TestAnotherMemberStandsIn(t *testing.T) {
 
 	// hactl's own client may not use the way of the API server.
 	membertest.StopEach(m)
-	other := localClient(t, m, etcdconf.ClientFiles(ls[0]))
+	other := localClient(t, m, etcdconf.ClientFiles(l))
 	if _, err := other.Get(ctx, "/registry/a"); err == nil || !strings.Contains(err.Error(), "only for the master's API server") {
 		t.Errorf("another client: %v", err)
 	}
@@ -109,11 +115,7 @@ func localClient(t *testing.T, m *membertest.Master, f etcdconf.TLSFiles) *clien
 // the same, by the member and in its place.
 func TestUnfinishedHandshakesKeepNobodyAway(t *testing.T) {
 	t.Parallel()
-	ms, ls, _ := membertest.TLSMasters(t, 3)
-	membertest.StartAll(ms)
-	m := ms[0]
-	membertest.StandIn(t, m, ls[0], ms)
-	m.WaitServes()
+	m, _ := withStandIn(t)
 	for _, who := range []string{"the member", "another member"} {
 		for range 50 {
 			c, err := net.Dial("tcp", m.Cfg.LocalAddress)
@@ -139,11 +141,7 @@ func TestUnfinishedHandshakesKeepNobodyAway(t *testing.T) {
 // A client that connects and says nothing keeps neither the member nor the stand-in from ending.
 func TestASilentClientIsNotWaitedFor(t *testing.T) {
 	t.Parallel()
-	ms, ls, _ := membertest.TLSMasters(t, 3)
-	membertest.StartAll(ms)
-	m := ms[0]
-	membertest.StandIn(t, m, ls[0], ms)
-	m.WaitServes()
+	m, _ := withStandIn(t)
 	connect := func() {
 		t.Helper()
 		c, err := net.Dial("tcp", m.Cfg.LocalAddress)
