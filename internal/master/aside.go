@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -21,7 +20,7 @@ const asideSuffix = ".before-restore-"
 
 // NewSecretsAside returns the path of a new directory for old keys.
 func NewSecretsAside(l layout.Layout) string {
-	return l.PKI() + asideSuffix + time.Now().UTC().Format("20060102-150405.000")
+	return atomicfile.UnusedName(l.PKI()+asideSuffix, "20060102-150405.000")
 }
 
 // MoveSecretsAside is MoveSecretsTo a new directory, whose path it returns.

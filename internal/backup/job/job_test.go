@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -22,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/must"
 )
@@ -382,4 +384,16 @@ func TestAllMastersGetTheKeysThatARestoreHasAdded(t *testing.T) {
 			t.Error("a master lacks a key")
 		}
 	}
+}
+
+func TestNoReplacedRecoveryKeyIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) { // all in the same second
+		l := layout.Layout{Root: t.TempDir()}
+		for range 3 {
+			must.Do(t, WriteRecoveryKey(l, must.Get(backup.NewRecoveryKey("prod"))(t)))
+		}
+		if kept := must.Get(filepath.Glob(filepath.Join(l.PKI(), pki.RecoveryKeyFile) + ".before-*"))(t); len(kept) != 2 {
+			t.Errorf("kept %q, want the first two keys", kept)
+		}
+	})
 }

@@ -219,7 +219,7 @@ func KeepRecoveryKey(ctx context.Context, l *ledger.Ledger, files layout.Layout)
 func WriteRecoveryKey(l layout.Layout, key []byte) error {
 	path := RecoveryKeyFile(l)
 	if have, err := ReadRecoveryKey(l); err == nil && !bytes.Equal(have, key) {
-		if err := atomicfile.Write(path+time.Now().UTC().Format(".before-20060102T150405Z"), have, 0o600); err != nil {
+		if err := atomicfile.Write(atomicfile.UnusedName(path+".before-", "20060102T150405Z"), have, 0o600); err != nil {
 			return fmt.Errorf("keep the old recovery key: %w", err)
 		}
 	}

@@ -8,6 +8,9 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
 const copySuffix = ".before-hactl"
@@ -43,6 +46,16 @@ func keepCopy(path string) (string, error) {
 		}
 	}
 	return "", err
+}
+
+// UnusedName returns prefix and the present time in a format. If that path exists, it takes a later time, so that
+// what is kept there never replaces what was kept a moment before.
+func UnusedName(prefix, format string) string {
+	for at := time.Now().UTC(); ; at = at.Add(time.Millisecond) {
+		if name := prefix + at.Format(format); !ondisk.Exists(name) {
+			return name
+		}
+	}
 }
 
 // Copies lists the copies that KeepCopy has made in dir.

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -55,7 +56,7 @@ func (a *Admin) PlanReplace(ctx context.Context, cfg etcdconf.Config) (Replaceme
 func planReplace(ms []MemberStatus, cfg etcdconf.Config, data bool) (Replacement, error) {
 	var r Replacement
 	if data {
-		r.Aside = fmt.Sprintf("%s%s%s", cfg.DataDir, etcddata.ReplaceMark, time.Now().UTC().Format(etcddata.AsideTime))
+		r.Aside = atomicfile.UnusedName(cfg.DataDir+etcddata.ReplaceMark, etcddata.AsideTime)
 	}
 	add := Step{AddLearner, cfg.Peer(), "", "this machine becomes a new member"}
 	for _, m := range onlyMembers(ms) {

@@ -249,7 +249,7 @@ func moveDataAside(cfg etcdconf.Config) (string, error) {
 	if err := etcddata.LabelData(cfg.StateDir, cfg.DataDir); err != nil {
 		return "", err
 	}
-	aside := fmt.Sprintf("%s%s%s", cfg.DataDir, etcddata.RestoreMark, time.Now().UTC().Format(etcddata.AsideTime+".000"))
+	aside := atomicfile.UnusedName(cfg.DataDir+etcddata.RestoreMark, etcddata.AsideTime+".000")
 	if err := etcddata.MoveAside(cfg.DataDir, aside); err != nil {
 		return "", fmt.Errorf("move the old data aside: %w", err)
 	}

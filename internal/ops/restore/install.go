@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"time"
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/checkpoint"
@@ -134,7 +133,7 @@ func keepConfig(l layout.Layout, next string) (string, error) {
 	if err := errors.Join(err, err2); err != nil || bytes.Equal(was, text) {
 		return "", err
 	}
-	aside := l.ConfigFile() + asideMark + time.Now().UTC().Format("20060102-150405.000")
+	aside := atomicfile.UnusedName(l.ConfigFile()+asideMark, "20060102-150405.000")
 	return aside, atomicfile.Write(aside, was, 0o644)
 }
 

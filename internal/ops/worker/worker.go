@@ -239,5 +239,5 @@ func (r *run) place(path string, text []byte, perm fs.FileMode, mark string) err
 
 // asideOf is the name for the copy of path.
 func asideOf(path string) string {
-	return path + ".before-hactl-" + time.Now().UTC().Format("20060102-150405")
+	return atomicfile.UnusedName(path+".before-hactl-", "20060102-150405")
 }
