@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The key is needed most when etcd is gone.
@@ -32,9 +33,7 @@ func TestRecoveryKeyWithoutEtcd(t *testing.T) {
 	if err != nil || out != key || !strings.Contains(talk, "etcd does not respond") {
 		t.Errorf("without etcd: %q, %v, %v", talk, err, out == key)
 	}
-	if err := os.Remove(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile)))
 	out, talk, err = hactl(t, "", "backup", "key", "--root", m.layout.Root, "--timeout", "100ms")
 	if exitcode.Of(err) != exitcode.Unreachable || out != "" || !strings.Contains(talk, "try: the same command on another master") {
 		t.Errorf("with neither etcd nor a file: %q, %q", out, talk)
@@ -49,22 +48,14 @@ func (f onLine) Write(line []byte) (int, error) { f(string(line)); return len(li
 func TestSaveWaitsForAScheduledBackup(t *testing.T) {
 	m := newOnlyMaster(t)
 	m.run(func(etcd *clientv3.Client) {
-		book, err := ledger.New(etcd, make([]byte, 32), "prod")
-		if err != nil {
-			t.Fatal(err)
-		}
-		release, err := book.Lock(t.Context(), ledger.Saving)
-		if err != nil {
-			t.Fatal(err)
-		}
+		book := must.Get(ledger.New(etcd, make([]byte, 32), "prod"))(t)
+		release := must.Get(book.Lock(t.Context(), ledger.Saving))(t)
 		c, err := backups.Open(backups.Config{Layout: m.layout, Master: "m1", Progress: onLine(func(line string) {
 			if strings.HasPrefix(line, "waiting for the backup") {
 				release()
 			}
 		})})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer c.Close()
 		if _, err := c.Save(t.Context(), backups.SaveOptions{Due: new(time.Time)}); exitcode.ReasonOf(err) != exitcode.BackupBusy {
 			t.Errorf("another scheduled one: %v", err)
@@ -111,9 +102,7 @@ func TestPrune(t *testing.T) {
 		for revision := 1; revision <= 3; revision++ {
 			m.write(m.layout.Under("/a/"+name(revision)), make([]byte, 648))
 		}
-		if err := backups.Protect(t.Context(), m.layout, name(2)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, backups.Protect(t.Context(), m.layout, name(2)))
 		if _, talk := run("prune", "--dry-run"); !strings.Contains(talk, "2 to remove; nothing was changed") || !strings.Contains(talk, place+"/"+name(1)) || strings.Contains(talk, name(2)) {
 			t.Errorf("dry run: %s", talk)
 		}
@@ -138,10 +127,7 @@ func TestVerifyReadsAnotherCopy(t *testing.T) {
 	m.run(func(*clientv3.Client) {
 		m.succeeds("backup", "save", file, "--name", "m1")
 	})
-	whole, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	whole := must.Get(os.ReadFile(file))(t)
 	damaged := slices.Clone(whole)
 	damaged[len(damaged)/2] ^= 1
 	told := 0

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/compat"
+	"github.com/hactl/hactl/test/must"
 )
 
 // asTyped runs a command line like a user of the first release.
@@ -46,10 +47,7 @@ var corrected = []string{
 }
 
 func TestCommandsOfTheFirstReleaseWork(t *testing.T) {
-	now, err := compat.Help("hactl", func(args ...string) (string, error) { return asTyped(t.Context(), args...) })
-	if err != nil {
-		t.Fatal(err)
-	}
+	now := must.Get(compat.Help("hactl", func(args ...string) (string, error) { return asTyped(t.Context(), args...) }))(t)
 	for _, lost := range compat.LostOptions("hactl", now) {
 		if !slices.Contains(corrected, lost) {
 			t.Error(lost)

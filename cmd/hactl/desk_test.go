@@ -26,9 +26,7 @@ func (d desk) become(name, cluster string) {
 	if err != nil || err2 != nil {
 		d.t.Fatal(err, err2)
 	}
-	if _, err := store.EnsureCAs(); err != nil {
-		d.t.Fatal(err)
-	}
+	must.Get(store.EnsureCAs())(d.t)
 }
 
 // writePrinted writes the file "printed", with a kubeconfig for the masters to print, and returns its text.
@@ -102,9 +100,7 @@ func TestApplyLeavesAContextItsCluster(t *testing.T) {
 		}
 		defer session.Close()
 		r := &apply.Result{Lead: "m1"}
-		if err := keepAccess(t.Context(), session, r, kubeconfig.Options{Cluster: cluster, ClusterFile: filepath.Join(d.dir, file), Getenv: d.getenv}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, keepAccess(t.Context(), session, r, kubeconfig.Options{Cluster: cluster, ClusterFile: filepath.Join(d.dir, file), Getenv: d.getenv}))
 		return strings.Join(r.Notes, "\n")
 	}
 	d.become("m1", "prod")

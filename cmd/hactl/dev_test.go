@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/dev"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -82,10 +83,7 @@ func TestPurgeSaysThatBackupsGoToo(t *testing.T) {
 // superviseNothing runs a host's supervisor until the test ends.
 func superviseNothing(t *testing.T, l layout.Layout) {
 	t.Helper()
-	s, err := child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket()}))(t)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -140,9 +138,7 @@ func TestSignalsAreNamedAsUsersKnowThem(t *testing.T) {
 
 func TestDryRunsOfDevChangeNothing(t *testing.T) {
 	dir, err := os.MkdirTemp("", "dev") // short enough for a socket's path
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 1}`)
 	l := layout.Layout{Root: filepath.Join(dir, "m1")}

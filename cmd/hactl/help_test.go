@@ -7,13 +7,12 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestHelpListsEveryCommandInAGroup(t *testing.T) {
-	help, err := asTyped(t.Context(), "--help")
-	if err != nil {
-		t.Fatal(err)
-	}
+	help := must.Get(asTyped(t.Context(), "--help"))(t)
 	var titles []string
 	for _, m := range regexp.MustCompile(`(?m)^  ([A-Z][a-z ]*[a-z]).*:$`).FindAllStringSubmatch(help, -1) {
 		titles = append(titles, m[1])

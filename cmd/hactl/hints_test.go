@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheCommandsOfAllHintsExist(t *testing.T) {
@@ -34,9 +36,7 @@ func TestTheCommandsOfAllHintsExist(t *testing.T) {
 		return err
 	}
 	for _, dir := range []string{".", "../../internal"} {
-		if err := filepath.WalkDir(dir, check); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, filepath.WalkDir(dir, check))
 	}
 	if checked < 200 {
 		t.Errorf("only %d commands were found", checked)

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -25,10 +26,7 @@ import (
 func namedServer(t *testing.T, name string) (address string) {
 	t.Helper()
 	address = etcdtest.Address(t)
-	ln, err := net.Listen("tcp", net.JoinHostPort(address, "6444"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", net.JoinHostPort(address, "6444")))(t)
 	var (
 		wg    sync.WaitGroup
 		mu    sync.Mutex
@@ -70,16 +68,11 @@ type masterClient struct {
 
 func dialFront(t *testing.T, front string) masterClient {
 	t.Helper()
-	c, err := net.Dial("unix", front)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(net.Dial("unix", front))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(20 * time.Second))
 	name := make([]byte, 2)
-	if _, err := io.ReadFull(c, name); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.ReadFull(c, name))(t)
 	return masterClient{c, string(name)}
 }
 
@@ -129,9 +122,7 @@ func TestLBFollowsTheMasters(t *testing.T) {
 	front := filepath.Join(dir, "front.sock")
 	file := filepath.Join(dir, "etc", "hactl", "cluster.yaml")
 	dropIn := filepath.Join(dir, "etc", "hactl", "cluster.yaml.d", "masters.yaml")
-	if err := os.MkdirAll(filepath.Dir(dropIn), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(dropIn), 0o755))
 	addr := map[string]string{}
 	for _, m := range []string{"m1", "m2", "m3"} {
 		addr[m] = namedServer(t, m)
@@ -237,8 +228,6 @@ func TestLBFollowsTheMasters(t *testing.T) {
 			t.Errorf("status: %+v, %v", s, err)
 		}
 		stop()
-		if err := os.RemoveAll(filepath.Dir(file)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.RemoveAll(filepath.Dir(file)))
 	}
 }

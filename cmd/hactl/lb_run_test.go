@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/server"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -36,10 +37,7 @@ func writeTestPair(t *testing.T, cert, key string) {
 	s := httptest.NewTLSServer(http.NotFoundHandler())
 	defer s.Close()
 	pair := s.TLS.Certificates[0]
-	der, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.MarshalPKCS8PrivateKey(pair.PrivateKey))(t)
 	writeFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]})))
 	writeFile(t, key, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
@@ -143,10 +141,7 @@ func TestLBRunFlags(t *testing.T) {
 			if !strings.Contains(tc.args, "--check ") {
 				args = append(args, "--check", "tcp")
 			}
-			o, err := configuredLB(t, args...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			o := must.Get(configuredLB(t, args...))(t)
 			if !slices.Equal(o.Listen, []string{":1", "unix:/front"}) {
 				t.Errorf("listens on %q", o.Listen)
 			}
@@ -179,14 +174,10 @@ func TestLBReadsItsListOnSIGHUP(t *testing.T) {
 	write := func(content string) { // so that its time, size and inode stay the same
 		t.Helper()
 		f, err := os.OpenFile(file, os.O_CREATE|os.O_WRONLY, 0o600)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer f.Close()
 		_, err = f.WriteAt([]byte(content+strings.Repeat("#", 200-len(content)-1)+"\n"), 0)
-		if err := errors.Join(err, os.Chtimes(file, past, past)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, os.Chtimes(file, past, past)))
 	}
 	hangUp := func(what string, ok func(lb.Status) bool) {
 		t.Helper()
@@ -258,9 +249,7 @@ func TestLBServesMetricsAndHealth(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		data, err := io.ReadAll(resp.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		return resp.StatusCode, string(data)
 	}
 	backend := namedServer(t, "m1") + ":6444"

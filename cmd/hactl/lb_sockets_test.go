@@ -15,21 +15,16 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // systemdSocket returns a socket like that of a socket unit, and its address.
 func systemdSocket(t *testing.T) (*os.File, string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer ln.Close()
-	f, err := ln.(*net.TCPListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(ln.(*net.TCPListener).File())(t)
 	t.Cleanup(func() { _ = f.Close() })
 	return f, ln.Addr().String()
 }
@@ -38,19 +33,14 @@ func systemdSocket(t *testing.T) (*os.File, string) {
 // returns its log.
 func withSockets(t *testing.T, dir string, sockets []*os.File, args ...string) string {
 	t.Helper()
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(os.Create(filepath.Join(dir, "log")))(t)
 	defer log.Close()
 	// LISTEN_PID must be the process's own pid, which exec keeps.
 	cmd := exec.CommandContext(t.Context(), "sh", append([]string{"-c", `LISTEN_PID=$$ exec hactl "$@"`, "sh", "lb", "run", "--root", dir, "--check", "tcp"}, args...)...)
 	cmd.Env = append(os.Environ(), fmt.Sprintf("LISTEN_FDS=%d", len(sockets)))
 	cmd.ExtraFiles = sockets
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	said := func() string { data, _ := os.ReadFile(log.Name()); return string(data) }
 	testwait.For(t, "the balancer to serve", 20*time.Second, func() error {
 		if s := said(); !strings.Contains(s, "load balancer serves") {
@@ -58,9 +48,7 @@ func withSockets(t *testing.T, dir string, sockets []*os.File, args ...string) s
 		}
 		return nil
 	})
-	if err := cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Process.Signal(syscall.SIGTERM))
 	if err := cmd.Wait(); err != nil {
 		t.Errorf("%v\n%s", err, said())
 	}
@@ -98,15 +86,9 @@ func TestLBServesAnAddressThatMoves(t *testing.T) {
 		var err error
 		return errors.Join(c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) }), err)
 	}}
-	ln, err := free.Listen(t.Context(), "tcp", moves)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(free.Listen(t.Context(), "tcp", moves))(t)
 	defer ln.Close()
-	socket, err := ln.(*net.TCPListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	socket := must.Get(ln.(*net.TCPListener).File())(t)
 	defer socket.Close()
 	for _, c := range []struct {
 		sockets []*os.File

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -41,9 +42,7 @@ func TestLBRunStatusDrain(t *testing.T) {
 	dir := t.TempDir()
 	backend := filepath.Join(dir, "b.sock")
 	ln, err := net.Listen("unix", backend)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	served := make(chan struct{})
 	go func() {
 		defer close(served)
@@ -72,14 +71,10 @@ func TestLBRunStatusDrain(t *testing.T) {
 		t.Errorf("status: %+v", s)
 	}
 	c, err := net.Dial("unix", front)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer c.Close()
 	fmt.Fprint(c, "hello")
-	if _, err := io.ReadFull(c, make([]byte, 5)); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.ReadFull(c, make([]byte, 5)))(t)
 	_, _, err = hactlLB(ctx, "drain", "--root", dir, "a")
 	if exitcode.Of(err) != exitcode.Refused || !strings.Contains(exitcode.HintOf(err), "hactl lb status --root "+dir) {
 		t.Errorf("drain of the last one: %#v", err)
@@ -141,9 +136,7 @@ func sampleLBStatus(now time.Time) lb.Status {
 // Scripts rely on this format.
 func TestLBStatusJSON(t *testing.T) {
 	var b bytes.Buffer
-	if err := writeEscapedJSON(&b, sampleLBStatus(time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, writeEscapedJSON(&b, sampleLBStatus(time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC))))
 	sameAsFile(t, "testdata/lb-status.json", b.String())
 }
 
@@ -151,9 +144,7 @@ func TestPrintLBStatus(t *testing.T) {
 	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
 	s := sampleLBStatus(now)
 	var b bytes.Buffer
-	if err := printLBStatus(&b, s, now); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, printLBStatus(&b, s, now))
 	want := `m1  ready  listens on 10.0.0.1:6443, check https, up 2d
 connections 0 of 9744, accepted 0, retries 0, replays 0, shed 0
 the list of backends comes from the copy on disk

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -23,18 +24,12 @@ import (
 func installHactl(t *testing.T, path string) {
 	t.Helper()
 	from, err := os.Open("/proc/self/exe")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer from.Close()
 	to, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY, 0o700)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	_, err = io.Copy(to, from)
-	if err := errors.Join(err, to.Close(), os.Rename(path+".new", path)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, to.Close(), os.Rename(path+".new", path)))
 }
 
 // SIGUSR2 starts the program on disk, whatever happened to the running one's file, for several
@@ -44,10 +39,7 @@ func TestLBUpgrade(t *testing.T) {
 	dir := t.TempDir()
 	program := filepath.Join(dir, "hactl") // testscript runs the command that the file is named after
 	installHactl(t, program)
-	log, err := os.Create(filepath.Join(dir, "log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(os.Create(filepath.Join(dir, "log")))(t)
 	defer log.Close()
 	said := func() string { data, _ := os.ReadFile(log.Name()); return string(data) }
 	backends := []string{namedServer(t, "m1") + ":6444", namedServer(t, "m2") + ":6444"}
@@ -57,9 +49,7 @@ func TestLBUpgrade(t *testing.T) {
 		cmd := exec.Command(program, "lb", "run", "--root", dir, "--check", "tcp", "--listen", "unix:"+filepath.Join(dir, "front.sock"),
 			"--drain-timeout", "1ms", "--backend", backends[0]+",name=m1", "--backend", backends[1]+",name=m2")
 		cmd.Stdout, cmd.Stderr = log, log
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Start())
 		pid = cmd.Process.Pid
 		t.Cleanup(func() {
 			if pid > 0 {
@@ -103,13 +93,9 @@ func TestLBUpgrade(t *testing.T) {
 	}
 	for n := range 2 {
 		old := pid
-		if err := os.Rename(program, fmt.Sprint(program, ".old", n)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Rename(program, fmt.Sprint(program, ".old", n)))
 		installHactl(t, program)
-		if err := syscall.Kill(old, syscall.SIGUSR2); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, syscall.Kill(old, syscall.SIGUSR2))
 		served("a successor", func(s lb.Status) error {
 			if s.PID == old {
 				return errors.New("the old one answers")
@@ -131,13 +117,9 @@ func TestLBUpgrade(t *testing.T) {
 			return errors.New(said())
 		})
 	}
-	if err := os.Remove(program); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(program))
 	old := pid
-	if err := syscall.Kill(old, syscall.SIGUSR2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(old, syscall.SIGUSR2))
 	testwait.For(t, "the log to tell that there is no program", 30*time.Second, func() error {
 		if s := said(); !strings.Contains(s, "continues to serve") || !strings.Contains(s, program+": no such file") {
 			return errors.New(s)
@@ -148,9 +130,7 @@ func TestLBUpgrade(t *testing.T) {
 	if pid != old {
 		t.Errorf("%d serves, not %d", pid, old)
 	}
-	if err := syscall.Kill(pid, syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(pid, syscall.SIGTERM))
 	testwait.For(t, "it to end", 30*time.Second, func() error {
 		if c, err := net.Dial("unix", filepath.Join(dir, "run/hactl/lb.sock")); err == nil {
 			return errors.Join(errors.New("it still answers"), c.Close())
@@ -167,9 +147,7 @@ func TestLBUpgrade(t *testing.T) {
 // If an address is already in use, the message says what to do.
 func TestLBAddressInUse(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer ln.Close()
 	_, _, err = hactlLB(t.Context(), "run", "--root", t.TempDir(), "--check", "tcp", "--backend", "127.0.0.1:1", "--listen", ln.Addr().String())
 	var e *exitcode.Error

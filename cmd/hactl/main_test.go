@@ -86,9 +86,7 @@ func run(ctx context.Context, args ...string) (stdout string, err error) {
 // writeFile also creates the file's directory.
 func writeFile(t testing.TB, path, text string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600)))
 }
 
 func readFile(t testing.TB, path string) string {
@@ -117,9 +115,7 @@ func clusterOf(addresses ...string) *config.Cluster {
 func rootWith(t *testing.T, c *config.Cluster) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	writeConfig(t, l, c)
 	return l
 }

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var (
@@ -68,15 +70,9 @@ func unknownWord(app *cli.App, words []string) string {
 func TestTheManualsCommandsExist(t *testing.T) {
 	app, total := testApp(), 0
 	for _, pattern := range []string{"README.md", "CHANGELOG.md", "docs/*.md", "docs/reference/*.md"} {
-		paths, err := filepath.Glob(filepath.Join("..", "..", pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
+		paths := must.Get(filepath.Glob(filepath.Join("..", "..", pattern)))(t)
 		for _, path := range paths {
-			page, err := os.ReadFile(path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			page := must.Get(os.ReadFile(path))(t)
 			mistakes, checked := mistakesIn(app, string(page))
 			total += checked
 			for _, mistake := range mistakes {

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/watchdogs"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Names that come from others can neither control the terminal nor forge a row.
@@ -49,9 +50,7 @@ func TestOthersTextStaysText(t *testing.T) {
 		},
 	} {
 		var b strings.Builder
-		if err := print(&b); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, print(&b))
 		if lines := strings.Count(b.String(), "\n"); lines != 2 || strings.ContainsAny(b.String(), "\x1b\u202e") || !strings.Contains(b.String(), "m9 [2J m1 leader") {
 			t.Errorf("%s: %q", name, b.String())
 		}
@@ -62,9 +61,7 @@ func TestOthersTextStaysText(t *testing.T) {
 func TestALongErrorIsInTheLastColumn(t *testing.T) {
 	long := strings.Repeat("it failed ", 20)
 	var b strings.Builder
-	if err := event.Table(&b, []event.Event{{Unit: "a", Result: "ok", Detail: "as asked"}, {Unit: "b", Result: long, Took: 2, Detail: "m1"}}, true); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, event.Table(&b, []event.Event{{Unit: "a", Result: "ok", Detail: "as asked"}, {Unit: "b", Result: long, Took: 2, Detail: "m1"}}, true))
 	header, rows, _ := strings.Cut(b.String(), "\n")
 	if detail := strings.Index(header, "DETAIL"); detail > 100 || !strings.Contains(rows, "failed after 2.0s  m1: it failed it failed") {
 		t.Errorf("DETAIL begins at %d:\n%s", detail, b.String())
@@ -80,9 +77,7 @@ func TestLBStatusIsText(t *testing.T) {
 		Unresolved: []lb.UnresolvedBackend{{Name: evil + "\nx", Address: evil + "\nx", Err: evil + "\nx"}},
 	}
 	var b strings.Builder
-	if err := printLBStatus(&b, s, now); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, printLBStatus(&b, s, now))
 	if lines := strings.Count(b.String(), "\n"); lines != 9 || strings.ContainsAny(b.String(), "\x1b\u202e") {
 		t.Errorf("%d lines: %q", lines, b.String())
 	}
@@ -91,9 +86,7 @@ func TestLBStatusIsText(t *testing.T) {
 // Anybody with the public key can write a backup, with any cluster name.
 func TestVerifiedBackupIsText(t *testing.T) {
 	id, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	dir := t.TempDir()
 	file, key := filepath.Join(dir, "x"), filepath.Join(dir, "key")
 	var sealed bytes.Buffer
@@ -104,13 +97,9 @@ func TestVerifiedBackupIsText(t *testing.T) {
 			return fmt.Sprintf("%x", sha256.Sum256(nil)), err
 		},
 	})
-	if err := errors.Join(err, os.WriteFile(file, sealed.Bytes(), 0o600), os.WriteFile(key, []byte(id.String()+"\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, os.WriteFile(file, sealed.Bytes(), 0o600), os.WriteFile(key, []byte(id.String()+"\n"), 0o600)))
 	var out bytes.Buffer
-	if err := testEnv(&out).run(t.Context(), "backup", "verify", "--root", dir, "--identity", key, file); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, testEnv(&out).run(t.Context(), "backup", "verify", "--root", dir, "--identity", key, file))
 	if strings.Count(out.String(), "\n") != 1 || strings.ContainsAny(out.String(), "\x1b\u202e") || !strings.Contains(out.String(), "prod [2J at revision 7") {
 		t.Errorf("%q", out.String())
 	}

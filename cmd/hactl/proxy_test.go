@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // firstToBeCalled runs hactl with a proxy in its environment, and reports whether it connects to "the proxy" or
@@ -18,10 +19,7 @@ import (
 func firstToBeCalled(t *testing.T, args string) string {
 	called := make(chan string, 3)
 	listen := func(name string) (port string) {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 		t.Cleanup(func() { l.Close() })
 		go func() {
 			if c, err := l.Accept(); err == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // looking lists commands that change no cluster, or that no person types.
@@ -47,10 +48,7 @@ func TestSafeguardsListsWhatDestroys(t *testing.T) {
 		"dev drill run", "dev kill", "dev pause", "dev resume", "dev start", "dev stop", "etcd member add", "etcd member promote",
 		"lb undrain", "maintenance end", "singleton resume", "token create", "upgrade pause", "watchdog pause", "watchdog resume",
 	}
-	page, err := os.ReadFile("../../docs/safeguards.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must.Get(os.ReadFile("../../docs/safeguards.md"))(t)
 	var listed string
 	for line := range strings.Lines(string(page)) {
 		if cells := strings.Split(line, "|"); len(cells) > 1 {

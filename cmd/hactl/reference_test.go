@@ -11,6 +11,7 @@ import (
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/cli.md")
@@ -19,9 +20,7 @@ func TestCommandReferenceIsCurrent(t *testing.T) {
 	const path = "../../docs/reference/cli.md"
 	want := reference()
 	if *update {
-		if err := atomicfile.MkdirWrite(path, []byte(want), 0o644, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(path, []byte(want), 0o644, 0o755))
 	}
 	if got, err := os.ReadFile(path); err != nil || string(got) != want {
 		t.Errorf("%s differs from the help (%v); run: go test ./cmd/hactl -run TestCommandReference -update", path, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/relay"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/remotetest"
 	"github.com/hactl/hactl/test/testwait"
@@ -32,9 +33,7 @@ func newDesk(t testing.TB, script string) desk {
 	t.Chdir(d.dir)
 	t.Setenv("DESK", d.dir)
 	t.Setenv("TMPDIR", t.TempDir())
-	if err := os.Rename(bin+"/ssh", bin+"/ssh-fake"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(bin+"/ssh", bin+"/ssh-fake"))
 	d.write(bin+"/ssh", "#!/bin/sh\nHACTL_ROOT=$DESK/master\nexport HACTL_ROOT\n. "+bin+"/ssh-fake\n")
 	d.write(bin+"/hactl", "#!/bin/sh\n"+script+"\n")
 	d.write(layout.Layout{Root: "master"}.Kubeconfig("admin"), "")
@@ -52,12 +51,8 @@ func clusterAt(host string) string {
 }
 
 func (d desk) write(path, text string) {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		d.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o700); err != nil {
-		d.t.Fatal(err)
-	}
+	must.Do(d.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	must.Do(d.t, os.WriteFile(path, []byte(text), 0o700))
 }
 
 func (d desk) run(ctx context.Context, stdin string, args ...string) (string, error) {
@@ -196,9 +191,7 @@ func TestRelayPassesAnswersAndInterrupts(t *testing.T) {
 	d = newDesk(t, `read -r answer; echo "$HACTL_TERMINAL $answer"`)
 	t.Setenv(terminalEnv, "stdin")
 	in, keyboard, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer keyboard.Close()
 	fmt.Fprintln(keyboard, "yes")
 	var out strings.Builder

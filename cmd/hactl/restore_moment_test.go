@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -30,9 +31,7 @@ func TestRestoreToAMoment(t *testing.T) {
 	}
 	ok := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	old, key := newOnlyMaster(t), filepath.Join(t.TempDir(), "key")
 	from := "dir://" + old.layout.Under("/var/backups/hactl")

@@ -49,13 +49,9 @@ func newOnlyMaster(t *testing.T) onlyMaster {
 	t.Helper()
 	cluster := clusterOf(etcdtest.Address(t))
 	m := onlyMaster{t, cluster, rootWith(t, cluster)}
-	if _, err := master.EnsureSecrets(m.layout, m.cluster); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(m.layout, m.cluster))(t)
 	cfg := m.member()
-	if err := etcddata.WriteIntent(cfg.StateDir, cfg.DataDir, etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: cfg.PeerURL}})); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.WriteIntent(cfg.StateDir, cfg.DataDir, etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: cfg.PeerURL}})))
 	return m
 }
 
@@ -156,9 +152,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	old := newOnlyMaster(t)
 	file, key, plain := filepath.Join(t.TempDir(), "prod.age"), filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "snapshot.db")
 	old.run(func(cl *clientv3.Client) {
-		if _, err := cl.Put(t.Context(), "/x/kept", "before"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(cl.Put(t.Context(), "/x/kept", "before"))(t)
 		old.writeSecret()
 		old.succeeds("backup", "save", file, "--name", "m1")
 		old.succeeds("etcd", "snapshot", "save", plain)
@@ -170,9 +164,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	}
 	dir := t.TempDir() // like hactl dev
 	empty := onlyMaster{t, old.cluster, layout.Layout{Root: filepath.Join(dir, "m1")}}
-	if err := errors.Join(os.Mkdir(empty.layout.Root, 0o755), os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"format": 1, "masters": 3}`), 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(empty.layout.Root, 0o755), os.WriteFile(filepath.Join(dir, "dev.json"), []byte(`{"format": 1, "masters": 3}`), 0o644)))
 	next := "Next: hactl dev up --dir " + dir + "\n"
 	restore(empty.layout.Root, "--dry-run").want("dry run", exitcode.OK, "nothing was changed")
 	if _, err := os.Stat(empty.layout.PKI()); err == nil {
@@ -224,16 +216,12 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	restore(empty.layout.Root, "--yes", "--put-back", aside[0]).want("put back", exitcode.OK, "before the restore", next)
 	empty.wantKey("/x/later", "after the data were put back")
 
-	if err := os.RemoveAll(empty.layout.EtcdData()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.RemoveAll(empty.layout.EtcdData()))
 	restore(empty.layout.Root, "--yes").want("restored, and then the data were lost", exitcode.OK)
 
 	foreign := newOnlyMaster(t)
 	hadKey, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	restore(foreign.layout.Root, "--yes").want("over another cluster", exitcode.Refused, "another cluster's")
 	if after, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key")); err != nil || string(after) != string(hadKey) {
 		t.Errorf("its key has changed: %v", err)
@@ -256,9 +244,7 @@ func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 	old.writeDropIn(fmt.Sprintf("etcd: {backup: {recipients: [%s]}}\n", recipient.Recipient()))
 	var piped string
 	old.run(func(cl *clientv3.Client) {
-		if _, err := cl.Put(t.Context(), "/x/kept", "before"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(cl.Put(t.Context(), "/x/kept", "before"))(t)
 		piped, _ = old.succeeds("backup", "save", "-", "--name", "m1")
 	})
 	next := onlyMaster{t, old.cluster, layout.Layout{Root: t.TempDir()}}
@@ -363,13 +349,9 @@ func devTakesASnapshotWithoutAKey(t *testing.T, file string) {
 	t.Helper()
 	flags := flag.NewFlagSet("up", flag.ContinueOnError)
 	for _, f := range append(devRestoreFlags(), rootFlag()) {
-		if err := f.Apply(flags); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, f.Apply(flags))
 	}
-	if err := flags.Parse([]string{"--restore", file, "--root", t.TempDir()}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, flags.Parse([]string{"--restore", file, "--root", t.TempDir()}))
 	if _, _, err := devRestore(cli.NewContext(cli.NewApp(), flags, nil), &env{getenv: os.Getenv}); err == nil || !strings.Contains(err.Error(), "contains no keys") {
 		t.Errorf("dev up --restore with a snapshot: %v", err)
 	}
@@ -458,8 +440,6 @@ func listing(t *testing.T, dir string) string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return b.String()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 )
 
@@ -21,18 +22,12 @@ func TestSingletonRm(t *testing.T) {
 	const holder = "m1\x1b[2J"
 	take := func(name string) (*etcdlock.Lock, lease.Held) { return s.take(name, holder, time.Second) }
 	_, h := take("ended")
-	if err := h.Release(t.Context(), lease.Release{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.Release(t.Context(), lease.Release{}))
 	waited, h := take("waited")
-	if err := h.Release(t.Context(), lease.Release{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.Release(t.Context(), lease.Release{}))
 	enlist(t, waited, "m2\nfake")
 	paused, h := take("paused")
-	if err := errors.Join(h.Release(t.Context(), lease.Release{}), paused.Pause(t.Context(), "test")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(h.Release(t.Context(), lease.Release{}), paused.Pause(t.Context(), "test")))
 	take("dead")
 	take("/registry/secrets")                        // an earlier podmaster allowed this
 	_, alive := s.take("alive", holder, time.Minute) // also if its renewals stall

@@ -37,16 +37,9 @@ func serveAPI(t *testing.T, l layout.Layout, address string, cfg api.Config) {
 func masterRoot(t *testing.T, address string) layout.Layout {
 	t.Helper()
 	l := rootWith(t, clusterOf(address))
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: address}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: address}, ServiceIP: "10.96.0.1"}))(t)
 	return l
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/token"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 )
 
@@ -185,9 +186,7 @@ func TestTokenJSON(t *testing.T) {
 		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Until: &until, Status: jointoken.Valid, Confirmed: true},
 		{File: "/etc/hactl/token", Status: jointoken.Missing, Problem: "revoked on m1 at 2026-11-22T12:00:00Z"},
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	sameAsFile(t, "testdata/token-ls.json", out.String())
 }
 
@@ -199,9 +198,7 @@ func TestTokenTable(t *testing.T) {
 		{File: "/etc/hactl/token", Status: jointoken.Missing, Problem: "revoked on m1"},
 		{File: "/etc/hactl/token", Fingerprint: "2f6a01bc", Status: jointoken.Valid},
 	} {
-		if err := printToken(&out, r, until.Add(-90*time.Minute)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, printToken(&out, r, until.Add(-90*time.Minute)))
 	}
 	want := `FILE              TOKEN     UNTIL                 LEFT     STATUS  NOTE
 /etc/hactl/token  2f6a01bc  2026-11-23T12:00:00Z  1h30m0s  valid   -

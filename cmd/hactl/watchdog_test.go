@@ -43,13 +43,9 @@ func watchedMaster(t *testing.T, l layout.Layout, address string) (state string)
 			}
 		},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	local, err := api.ListenUnix(l.AgentSocket())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	serveAPI(t, l, address, api.Config{
 		Local: local, Master: "m1", Watchdog: dog,
 		Node:   func(context.Context) (*status.Node, error) { return &status.Node{Name: "m1"}, nil },
@@ -81,9 +77,7 @@ func TestWatchdogCommands(t *testing.T) {
 		t.Errorf("pause of all:\n%s", out)
 	}
 	var r watchdogs.Report
-	if err := json.Unmarshal([]byte(hactl("watchdog", "status", root, "-o", "json")), &r); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal([]byte(hactl("watchdog", "status", root, "-o", "json")), &r))
 	if w := r.Watchdogs[0]; !w.Paused || w.Master != "m1" || len(w.Pauses) != 2 || w.Pauses["hactl-lb"].Until.IsZero() || !w.Pauses[""].Until.IsZero() {
 		t.Errorf("json: %+v", w)
 	}
@@ -100,9 +94,7 @@ func TestWatchdogCommands(t *testing.T) {
 
 	// Every command is recorded as an event.
 	var events observe.EventReport
-	if err := json.Unmarshal([]byte(hactl("events", root, "-o", "json")), &events); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal([]byte(hactl("events", root, "-o", "json")), &events))
 	var actions []string
 	for _, e := range events.Events {
 		actions = append(actions, e.Action)
@@ -133,9 +125,7 @@ func TestWithoutAnAgent(t *testing.T) {
 			t.Errorf("%v: %v, want unreachable with a hint", args, err)
 		}
 	}
-	if err := event.Append(l.EventsFile(), event.Event{Time: time.Now(), Master: "m1", Unit: "u", Action: "restart"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, event.Append(l.EventsFile(), event.Event{Time: time.Now(), Master: "m1", Unit: "u", Action: "restart"}))
 	if out, err := run(t.Context(), "events", root); err != nil || !strings.Contains(out, "restart") {
 		t.Errorf("events: %q, %v", out, err)
 	}
@@ -148,9 +138,7 @@ func TestEventsAreFollowed(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	add := func(unit string) {
-		if err := event.Append(l.EventsFile(), event.Event{Time: time.Now(), Master: "m1", Unit: unit, Action: "restart"}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, event.Append(l.EventsFile(), event.Event{Time: time.Now(), Master: "m1", Unit: unit, Action: "restart"}))
 	}
 	add("first")
 	done := make(chan error, 1)
@@ -229,9 +217,7 @@ func TestWatchdogJSON(t *testing.T) {
 		Unreachable: []watchdogs.Unreachable{{Master: "m3", Error: "connection refused"}},
 	}
 	var out strings.Builder
-	if err := printWatchdogs(&out, r, true, at(20)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, printWatchdogs(&out, r, true, at(20)))
 	sameAsFile(t, "testdata/watchdog-status.json", out.String())
 }
 
@@ -245,9 +231,6 @@ func TestEventsJSON(t *testing.T) {
 	); err != nil {
 		t.Fatal(err)
 	}
-	out, err := run(t.Context(), "events", "--root="+l.Root, "--since", "all", "-o", "json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(run(t.Context(), "events", "--root="+l.Root, "--since", "all", "-o", "json"))(t)
 	sameAsFile(t, "testdata/events.json", out)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A cleanup record releases only the lease for which it was made, even if it has no receipt, like one of an
@@ -20,37 +21,20 @@ func TestWillReleasesItsOwnTermOnly(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	client := dialEtcd(t, cluster)
-	lock, err := client.Lock("will")
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(client.Lock("will"))(t)
 	release := func(token int64, receipt string) string {
 		t.Helper()
-		raw, err := json.Marshal(cleanup{Endpoints: cluster.Endpoints(), Key: "will", Token: token, Receipt: receipt, Claim: lease.Claim{Holder: "m1", TTL: 3 * time.Second}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := releaseCleanup(t.Context(), raw); err != nil {
-			t.Fatal(err)
-		}
-		rec, err := lock.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		raw := must.Get(json.Marshal(cleanup{Endpoints: cluster.Endpoints(), Key: "will", Token: token, Receipt: receipt, Claim: lease.Claim{Holder: "m1", TTL: 3 * time.Second}}))(t)
+		must.Do(t, releaseCleanup(t.Context(), raw))
+		rec := must.Get(lock.Read(t.Context()))(t)
 		if rec.Ended {
 			return rec.Reason
 		}
 		return ""
 	}
 	for _, old := range []bool{false, true} {
-		seen, err := lock.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		held, err := lock.Take(t.Context(), seen, lease.Claim{ID: "a", Holder: "m1", TTL: 3 * time.Second})
-		if err != nil {
-			t.Fatal(err)
-		}
+		seen := must.Get(lock.Read(t.Context()))(t)
+		held := must.Get(lock.Take(t.Context(), seen, lease.Claim{ID: "a", Holder: "m1", TTL: 3 * time.Second}))(t)
 		receipt := lock.Receipt(held.Token())
 		if old {
 			receipt = ""
@@ -70,9 +54,7 @@ func TestWillNamesItsUnit(t *testing.T) {
 	o := &options{key: "k", whoami: "m1", lock: &etcdlock.Lock{}}
 	target := systemd.Target{Unit: "u", Group: "/system.slice/u.service", File: "/run/podmaster/u.service"}
 	var w cleanup
-	if err := json.Unmarshal(o.cleanup(7, &target), &w); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal(o.cleanup(7, &target), &w))
 	if !w.Unit || w.Target == nil || *w.Target != target || w.Token != 7 {
 		t.Errorf("%+v", w)
 	}

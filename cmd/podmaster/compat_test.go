@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/compat"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestFlagsOfTheFirstReleaseWork(t *testing.T) {
@@ -14,9 +15,7 @@ func TestFlagsOfTheFirstReleaseWork(t *testing.T) {
 		err := newApp(&env{stdout: &b, stderr: io.Discard}).RunContext(t.Context(), append([]string{"podmaster"}, args...))
 		return b.String(), err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for _, lost := range compat.LostOptions("podmaster", now) {
 		t.Error(lost)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -25,9 +26,7 @@ func TestItStaysInItsMachinesGeneration(t *testing.T) {
 		if err == nil {
 			err = atomicfile.Write(record, fmt.Appendf(nil, `{"memberID":"%x","clusterID":"%x"}`, list.Header.MemberId, list.Header.ClusterId), 0o600)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	join(own)
 	c := startCmd(t, "--etcd-servers", other.Endpoints()[0]+","+own.Endpoints()[0], "--key", "demo", "--whoami", "m2", "--ttl", "30s",

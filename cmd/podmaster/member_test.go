@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -29,9 +30,7 @@ func TestANonMemberHoldsNothing(t *testing.T) {
 	record := filepath.Join(t.TempDir(), "etcd-intent.json")
 	become := func(id string) {
 		t.Helper()
-		if err := atomicfile.Write(record, []byte(fmt.Sprintf(`{"state":"used","memberID":%q}`, id)), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.Write(record, []byte(fmt.Sprintf(`{"state":"used","memberID":%q}`, id)), 0o600))
 	}
 	become("8e9e05c52164694d") // a former member
 	mark := filepath.Join(t.TempDir(), "runs")
@@ -49,9 +48,7 @@ func TestANonMemberHoldsNothing(t *testing.T) {
 	}
 
 	members, err := cl.MemberList(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	id := members.Members[0].ID
 	become(fmt.Sprintf("%x", id))
 	testwait.For(t, "the member to run the command", time.Minute, func() error {

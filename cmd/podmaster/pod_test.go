@@ -26,20 +26,14 @@ func TestAFrozenPodIsNoticed(t *testing.T) {
 	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGKILL) })
 
 	dir := filepath.Join(pod.Layout.Run(), "static-pods", pod.Name)
-	if err := errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "pid"), text, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(dir, 0o700), os.WriteFile(filepath.Join(dir, "pid"), text, 0o600)))
 	record := must.Get(os.Open(filepath.Join(dir, "pid")))(t)
 	defer record.Close()
-	if err := flock.Lock(record); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, flock.Lock(record))
 	if frozen(pod.Wrapper()) {
 		t.Fatal("a program that runs counts as frozen")
 	}
-	if err := syscall.Kill(pid, syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(pid, syscall.SIGSTOP))
 	testwait.For(t, "the program to count as frozen", time.Minute, func() error {
 		if !frozen(pod.Wrapper()) {
 			return errors.New("it does not")

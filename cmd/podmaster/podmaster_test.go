@@ -92,9 +92,7 @@ func (c *cmd) expect(t *testing.T, text string) {
 // start starts the command, which is killed at the end of the test.
 func (c *cmd) start(t *testing.T) {
 	t.Helper()
-	if err := c.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, c.Start())
 	t.Cleanup(func() {
 		if c.ProcessState == nil {
 			c.kill()
@@ -140,10 +138,7 @@ func waitFile(t *testing.T, what, file string, ok func(text string) bool) {
 
 func keys(t *testing.T, cl *clientv3.Client) []string {
 	t.Helper()
-	resp, err := cl.Get(t.Context(), "/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(cl.Get(t.Context(), "/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	var out []string
 	for _, kv := range resp.Kvs {
 		out = append(out, string(kv.Key))
@@ -153,10 +148,7 @@ func keys(t *testing.T, cl *clientv3.Client) []string {
 
 func leaseCount(t *testing.T, cl *clientv3.Client) int {
 	t.Helper()
-	resp, err := cl.Leases(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(cl.Leases(t.Context()))(t)
 	return len(resp.Leases)
 }
 
@@ -171,20 +163,13 @@ func TestBadInput(t *testing.T) {
 	dir := t.TempDir()
 	file := func(name, text string) string {
 		p := filepath.Join(dir, name)
-		if err := os.WriteFile(p, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(p, []byte(text), 0o600))
 		return p
 	}
-	busy, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	busy := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer busy.Close()
 	const apiServers = "/prod/k8s/namespaces/kube-system"
-	if _, err := cl.Put(t.Context(), apiServers, "k8s"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(cl.Put(t.Context(), apiServers, "k8s"))(t)
 	started, installed := filepath.Join(dir, "started"), filepath.Join(dir, "d")
 	command := []string{"--", "touch", started}
 	with := func(args ...string) []string { return append(append([]string{etcd, "--key=bad"}, args...), command...) }
@@ -305,10 +290,7 @@ func waitHolder(t *testing.T, cluster *etcdtest.Cluster, key, holder string) etc
 
 func waitHolderFor(t *testing.T, cluster *etcdtest.Cluster, key, holder string, limit time.Duration) etcdlock.Info {
 	t.Helper()
-	c, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints(), TLS: cluster.TLS()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints(), TLS: cluster.TLS()}))(t)
 	defer c.Close()
 	var info etcdlock.Info
 	testwait.For(t, fmt.Sprintf("%q to hold %s", holder, key), limit, func() error {
@@ -340,10 +322,7 @@ func waitCandidate(t *testing.T, cluster *etcdtest.Cluster, key, holder, name st
 func TestLife(t *testing.T) {
 	t.Parallel()
 	cluster, etcd := startEtcd(t)
-	metrics, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	metrics := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	addr := metrics.Addr().String()
 	_ = metrics.Close()
 	first := startCmd(t, etcd, "--key=life", "--whoami=m1", "--address=10.0.0.1", "--listen-metrics="+addr, "--", "sleep", "1000")
@@ -447,9 +426,7 @@ func TestClientCertificates(t *testing.T) {
 			if err == nil {
 				err = atomicfile.Write(dst, data, 0o600)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 		}
 	}
 	runs := func(want bool) {
@@ -702,9 +679,7 @@ func TestLostLeaseExitCode(t *testing.T) {
 	cluster, etcd := startEtcd(t)
 	dir := t.TempDir()
 	src := filepath.Join(dir, "src")
-	if err := os.WriteFile(src, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(src, []byte("x"), 0o600))
 	for name, work := range map[string][]string{
 		"command":                            {"--", "sleep", "1000"},
 		"manifest, its end is not confirmed": {"--source-file=" + src, "--dest-file=" + filepath.Join(dir, "dst")},
@@ -713,9 +688,7 @@ func TestLostLeaseExitCode(t *testing.T) {
 			key := fmt.Sprintf("lost%d", len(work))
 			c := startCmd(t, append([]string{etcd, "--key=" + key, "--whoami=m1", "--retry=false"}, work...)...)
 			waitHolder(t, cluster, key, "m1")
-			if _, err := cluster.Client().Delete(t.Context(), etcdlock.Root+key+"/term"); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(cluster.Client().Delete(t.Context(), etcdlock.Root+key+"/term"))(t)
 			if code := c.exit(t); code != 10 {
 				t.Errorf("code %d, want 10", code)
 			}
@@ -728,9 +701,7 @@ func TestConfigFile(t *testing.T) {
 	cluster := etcdtest.Start(t, 1, etcdtest.Options{})
 	file := filepath.Join(t.TempDir(), "c.yaml")
 	text := fmt.Sprintf("etcd-servers: [%s]\nkey: conf\nwhoami: from-file\noneshot: true\ncommand: [sh, -c, 'echo I am $PODMASTER_HOLDER']\n", cluster.Endpoints()[0])
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
 	for _, tc := range []struct {
 		args []string
 		env  string
@@ -754,9 +725,7 @@ func TestTheFirstPodmastersFlags(t *testing.T) {
 	cluster, etcd := startEtcd(t)
 	dir := t.TempDir()
 	src, dst := filepath.Join(dir, "src.manifest"), filepath.Join(dir, "dst.manifest")
-	if err := os.WriteFile(src, []byte("one"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(src, []byte("one"), 0o600))
 	c := startCmd(t, etcd, "--key=scheduler", "--source-file="+src, "--dest-file="+dst,
 		"--whoami=m1", "--ttl-secs=4", "--sleep=20ms", "--v=2", "--logtostderr", "--log_flush_frequency=5s")
 	installed := func(want string) {
@@ -767,9 +736,7 @@ func TestTheFirstPodmastersFlags(t *testing.T) {
 	if info := waitHolder(t, cluster, "scheduler", "m1"); info.TTL != 4*time.Second {
 		t.Errorf("ttl %v", info.TTL)
 	}
-	if err := os.WriteFile(src, []byte("two"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(src, []byte("two"), 0o600))
 	installed("two")
 	c.stop(t)
 	if _, err := os.Stat(dst); !errors.Is(err, os.ErrNotExist) {
@@ -800,9 +767,7 @@ func TestSignalsAreForwarded(t *testing.T) {
 		sig  syscall.Signal
 		name string
 	}{{syscall.SIGHUP, "HUP"}, {syscall.SIGUSR1, "USR1"}, {syscall.SIGUSR2, "USR2"}, {syscall.SIGQUIT, "QUIT"}, {syscall.SIGWINCH, "WINCH"}} {
-		if err := c.Process.Signal(s.sig); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, c.Process.Signal(s.sig))
 		expect(s.name)
 	}
 	if code := c.stop(t); code != 0 {

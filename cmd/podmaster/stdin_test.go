@@ -9,15 +9,14 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The command looks for podmaster's key in its own standard input, and in those of its supervisor and of podmaster.
 func TestTheCommandDoesNotGetAKeyOnStdin(t *testing.T) {
 	ok := func(errs ...error) {
 		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(errs...))
 	}
 	dir, err := os.MkdirTemp("", "keys") // the parent of t.TempDir is closed to other users
 	ok(err)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // terminal is a pseudo terminal with podmaster in the foreground, as when a person types its
@@ -19,21 +21,10 @@ type terminal struct {
 
 func startTerminal(t *testing.T, args ...string) *terminal {
 	t.Helper()
-	ptm, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := unix.IoctlSetPointerInt(int(ptm.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	n, err := unix.IoctlGetInt(int(ptm.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pts, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ptm := must.Get(os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0))(t)
+	must.Do(t, unix.IoctlSetPointerInt(int(ptm.Fd()), unix.TIOCSPTLCK, 0))
+	n := must.Get(unix.IoctlGetInt(int(ptm.Fd()), unix.TIOCGPTN))(t)
+	pts := must.Get(os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|syscall.O_NOCTTY, 0))(t)
 	defer pts.Close()
 	term := &terminal{cmd: podmasterCmd(args...), ptm: ptm}
 	term.Stdin, term.Stdout, term.Stderr = pts, pts, pts
@@ -46,9 +37,7 @@ func startTerminal(t *testing.T, args ...string) *terminal {
 
 func (t *terminal) types(tb testing.TB, text string) {
 	tb.Helper()
-	if _, err := t.ptm.WriteString(text); err != nil {
-		tb.Fatal(err)
-	}
+	must.Get(t.ptm.WriteString(text))(tb)
 }
 
 func TestTerminal(t *testing.T) {

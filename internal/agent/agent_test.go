@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // newAgent returns the agent of a single master, or of its spare, that has only the shared keys.
@@ -23,13 +24,8 @@ func newAgent(t *testing.T, isSpare bool) *Agent {
 	if isSpare {
 		c.Masters = append(c.Masters, config.Master{Name: "m2", Address: etcdtest.Address(t), Spare: true})
 	}
-	if _, err := master.EnsureSecrets(l, c); err != nil {
-		t.Fatal(err)
-	}
-	a, err := New(Config{Cluster: c, Name: c.Masters[len(c.Masters)-1].Name, Layout: l})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(l, c))(t)
+	a := must.Get(New(Config{Cluster: c, Name: c.Masters[len(c.Masters)-1].Name, Layout: l}))(t)
 	t.Cleanup(func() { _ = a.Etcd.Close() })
 	return a
 }
@@ -70,10 +66,7 @@ func TestWiring(t *testing.T) {
 
 func TestATakenPortEndsTheAgent(t *testing.T) {
 	a := newAgent(t, false)
-	other, err := net.Listen("tcp", a.Cluster.AgentAddress(a.Self))
-	if err != nil {
-		t.Fatal(err)
-	}
+	other := must.Get(net.Listen("tcp", a.Cluster.AgentAddress(a.Self)))(t)
 	defer other.Close()
 	if err := a.Run(t.Context()); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("Run = %v", err)

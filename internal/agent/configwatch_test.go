@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
@@ -21,20 +22,12 @@ func TestOnlyAGoodAndOtherConfigurationIsAChange(t *testing.T) {
 	write := func(text string) {
 		t.Helper()
 		text = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters:\n" + text
-		if err := atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755))
 	}
 	const m1, m2 = "  - {name: m1, address: 10.0.0.1}\n", "  - {name: m2, address: 10.0.0.2}\n"
 	write(m1)
-	c, err := config.Load(l)
-	if err != nil {
-		t.Fatal(err)
-	}
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Load(l))(t)
+	text := must.Get(config.Marshal(c))(t)
 	self, _ := c.MasterByName("m1")
 	for _, s := range []struct {
 		what, masters string
@@ -67,9 +60,7 @@ func TestAChangedConfigurationEndsTheAgent(t *testing.T) {
 	l, c := layout.Layout{Root: t.TempDir()}, config.Default()
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
 	text := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: other\nmasters: [{name: m1, address: 10.0.0.1}]\n"
-	if err := atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(l.ConfigFile(), []byte(text), 0o644, 0o755))
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

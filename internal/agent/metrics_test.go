@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAProgramsMetricsArePassedOn(t *testing.T) {
@@ -21,10 +22,7 @@ func TestAProgramsMetricsArePassedOn(t *testing.T) {
 		_, _ = io.WriteString(w, "up 1\n")
 	}))
 	defer program.Close()
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	silent := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	_ = silent.Close()
 	for _, k := range []struct {
 		what, address string

@@ -15,14 +15,12 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Only the master whose turn it is starts its part.
 func TestUpgradeStartsOnTheNextMaster(t *testing.T) {
-	begun, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	begun := must.Get(upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"}))(t)
 	paused := begun
 	paused.Paused = &upgrade.Pause{By: "somebody"}
 	for _, c := range []struct {
@@ -53,10 +51,7 @@ func TestUpgradeStartsOnTheNextMaster(t *testing.T) {
 // The cluster's status mentions an upgrade once.
 func TestUpgradeIsReported(t *testing.T) {
 	now := time.Now()
-	begun, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	begun := must.Get(upgrade.New("v1.35.4", "v1.36.1", []string{"m2", "m1"}))(t)
 	waits, failed, ended := begun, begun, begun
 	waits.Masters = slices.Clone(begun.Masters)
 	for i := range waits.Masters {
@@ -102,9 +97,7 @@ func TestUpgradeOfMastersUnderAFolder(t *testing.T) {
 	dir := t.TempDir()
 	called := filepath.Join(dir, "called")
 	for _, program := range []string{"systemctl", "systemd-run"} {
-		if err := os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\n: > "+called+"\nexit 1\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\n: > "+called+"\nexit 1\n"), 0o755))
 	}
 	t.Setenv("PATH", dir)
 	for underSystemd, l := range map[bool]layout.Layout{false: {}, true: {Root: dir}} {

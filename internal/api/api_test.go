@@ -36,10 +36,7 @@ func node(context.Context) (*status.Node, error) {
 // start runs a server until the test ends, and returns its address.
 func start(t *testing.T, cfg Config) string {
 	t.Helper()
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(cfg))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
@@ -57,10 +54,7 @@ func start(t *testing.T, cfg Config) string {
 
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	return ln
 }
 
@@ -121,10 +115,7 @@ func TestAMasterIsAnswered(t *testing.T) {
 	addr := startTLS(t, ca, Config{Registerer: reg})
 	for _, name := range []string{"m1", "127.0.0.1"} {
 		c := client(t, addr, ca.leaf(t, t.TempDir(), "admin", "x", Organization), name)
-		n, err := c.Node(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := must.Get(c.Node(t.Context()))(t)
 		if n.Name != "m1" || n.Processes[0].MainPID != 7 || n.Time.Before(before) {
 			t.Errorf("Node = %+v", n)
 		}
@@ -132,10 +123,7 @@ func TestAMasterIsAnswered(t *testing.T) {
 			t.Errorf("Time = %v, %v", now, err)
 		}
 	}
-	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	families := must.Get(reg.Gather())(t)
 	counted := map[string]float64{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -235,10 +223,7 @@ func TestOldTLSIsRefused(t *testing.T) {
 
 func TestPlainHTTPIsRefused(t *testing.T) {
 	addr := startTLS(t, newAuthority(t, "etcd-ca"), Config{})
-	conn, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must.Get(net.Dial("tcp", addr))(t)
 	defer conn.Close()
 	_, _ = io.WriteString(conn, "GET /v1/node HTTP/1.1\r\nHost: x\r\n\r\n")
 	got, _ := io.ReadAll(conn)
@@ -255,17 +240,12 @@ func TestCertificatesAreReadAgain(t *testing.T) {
 	files := ca.leaf(t, dir, "agent", Organization)
 	addr := start(t, Config{Listener: listen(t), TLS: serverConf(t, files), Node: node})
 	serial := func() string {
-		conn, err := tls.Dial("tcp", addr, clientConf(t, ca.leaf(t, t.TempDir(), "admin", Organization), "m1"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := must.Get(tls.Dial("tcp", addr, clientConf(t, ca.leaf(t, t.TempDir(), "admin", Organization), "m1")))(t)
 		defer conn.Close()
 		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
 	}
 	first := serial()
-	if err := os.WriteFile(files.Key, []byte("half a key"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(files.Key, []byte("half a key"), 0o600))
 	if got := serial(); got != first {
 		t.Errorf("with a broken key: serial %s, want the old one %s", got, first)
 	}
@@ -340,9 +320,7 @@ func TestNew(t *testing.T) {
 func taken(t *testing.T) prometheus.Registerer {
 	t.Helper()
 	reg := prometheus.NewRegistry()
-	if _, err := newMetrics(reg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(newMetrics(reg))(t)
 	return reg
 }
 
@@ -355,26 +333,13 @@ func TestLayout(t *testing.T) {
 	if _, err := ClientTLS(l, "m1"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("ClientTLS of an empty root: %v", err)
 	}
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
-	server, err := ServerTLS(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
+	server := must.Get(ServerTLS(l))(t)
 	addr := start(t, Config{Listener: listen(t), TLS: server, Node: node})
 	for _, name := range []string{"m1", "127.0.0.1"} {
-		conf, err := ClientTLS(l, name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		conf := must.Get(ClientTLS(l, name))(t)
 		c := connect(t, ClientConfig{Address: addr, TLS: conf})
 		if n, err := c.Node(t.Context()); err != nil || n.Name != "m1" {
 			t.Errorf("%s: %+v, %v", name, n, err)

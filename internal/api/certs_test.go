@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // authority is a CA for tests.
@@ -27,22 +28,13 @@ type authority struct {
 
 func newAuthority(t *testing.T, name string) *authority {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))(t)
+	cert := must.Get(x509.ParseCertificate(der))(t)
 	a := &authority{cert: cert, key: key, file: filepath.Join(t.TempDir(), name+".crt")}
 	writePEM(t, a.file, "CERTIFICATE", der)
 	return a
@@ -51,10 +43,7 @@ func newAuthority(t *testing.T, name string) *authority {
 // leaf signs a certificate for 127.0.0.1 and the name m1, and writes it to dir.
 func (a *authority) leaf(t *testing.T, dir, name string, organizations ...string) pki.Files {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	der, err := x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name, Organization: organizations},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
@@ -62,14 +51,9 @@ func (a *authority) leaf(t *testing.T, dir, name string, organizations ...string
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth, x509.ExtKeyUsageServerAuth},
 		DNSNames:    []string{"m1"}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 	}, a.cert, key.Public(), a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	f := pki.Files{Cert: filepath.Join(dir, name+".crt"), Key: filepath.Join(dir, name+".key"), CA: a.file}
-	raw, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := must.Get(x509.MarshalPKCS8PrivateKey(key))(t)
 	writePEM(t, f.Cert, "CERTIFICATE", der)
 	writePEM(t, f.Key, "PRIVATE KEY", raw)
 	return f
@@ -77,26 +61,18 @@ func (a *authority) leaf(t *testing.T, dir, name string, organizations ...string
 
 func writePEM(t *testing.T, path, kind string, der []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600))
 }
 
 func serverConf(t *testing.T, f pki.Files) *tls.Config {
 	t.Helper()
-	conf, err := serverTLS(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conf := must.Get(serverTLS(f))(t)
 	return conf
 }
 
 func clientConf(t *testing.T, f pki.Files, serverName string) *tls.Config {
 	t.Helper()
 	f.ServerName = serverName
-	conf, err := clientTLS(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conf := must.Get(clientTLS(f))(t)
 	return conf
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // If a source hangs, the client still gets an answer in time.
@@ -84,9 +85,7 @@ func FuzzRequest(f *testing.F) {
 			return
 		}
 		met, err := newMetrics(nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		s := &Server{cfg: Config{Node: node}, met: met, mux: http.NewServeMux()}
 		s.routes()
 		rec := httptest.NewRecorder()
@@ -140,31 +139,23 @@ func TestListenUnix(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "agent.sock")
 	ln, err := ListenUnix(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	info, err := os.Stat(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket has mode %v, want 0600", info.Mode().Perm())
 	}
 	if _, err := ListenUnix(path); !errors.Is(err, socketfile.ErrInUse) {
 		t.Errorf("a second listener: %v, want ErrInUse", err)
 	}
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, ln.Close())
 	if _, err := os.Lstat(path); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("after Close: %v, want no socket", err)
 	}
 
 	// A socket that a killed process left is replaced.
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	dead.SetUnlinkOnClose(false)
 	_ = dead.Close()
 	ln, err = ListenUnix(path)
@@ -173,9 +164,7 @@ func TestListenUnix(t *testing.T) {
 	}
 	_ = ln.Close()
 
-	if err := os.WriteFile(path, []byte("precious"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte("precious"), 0o600))
 	for _, bad := range []string{path, filepath.Join(dir, "none", "s"), filepath.Join(dir, strings.Repeat("x", 120))} {
 		if ln, err := ListenUnix(bad); err == nil {
 			_ = ln.Close()
@@ -191,10 +180,7 @@ func TestListenUnix(t *testing.T) {
 func TestRunEndsWithItsListener(t *testing.T) {
 	ca := newAuthority(t, "etcd-ca")
 	ln := listen(t)
-	s, err := New(Config{Listener: ln, TLS: serverConf(t, ca.leaf(t, t.TempDir(), "agent", Organization)), Node: node})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Listener: ln, TLS: serverConf(t, ca.leaf(t, t.TempDir(), "agent", Organization)), Node: node}))(t)
 	_ = ln.Close()
 	if err := s.Run(t.Context()); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("Run = %v, want net.ErrClosed", err)

@@ -24,9 +24,7 @@ func sealed(tb testing.TB, id *age.X25519Identity, name, text string) []byte {
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
 	check := func(err error) {
-		if err != nil {
-			tb.Fatal(err)
-		}
+		must.Do(tb, err)
 	}
 	check(w.WriteHeader(&tar.Header{Name: name, Size: int64(len(text))}))
 	_, err := io.WriteString(w, text)
@@ -40,9 +38,7 @@ func sealedBytes(tb testing.TB, id *age.X25519Identity, archive []byte) []byte {
 	w := must.Get(age.Encrypt(&out, id.Recipient()))(tb)
 	z := must.Get(zstd.NewWriter(w))(tb)
 	must.Get(z.Write(archive))(tb)
-	if err := errors.Join(z.Close(), w.Close()); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, errors.Join(z.Close(), w.Close()))
 	return out.Bytes()
 }
 
@@ -160,9 +156,7 @@ func archive(tb testing.TB, snapshot string) []byte {
 	var out bytes.Buffer
 	a := &archiver{tar: tar.NewWriter(&out)}
 	must.Get(a.write(content([]byte(snapshot))))(tb)
-	if err := a.tar.Close(); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, a.tar.Close())
 	return out.Bytes()
 }
 

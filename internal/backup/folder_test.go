@@ -13,9 +13,7 @@ func TestAFolderOnAShareThatIsAway(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "share")
 	target := must.Get(NewTarget("dir://"+path, Options{Memory: filepath.Join(t.TempDir(), "memory")}))(t)
 	f := target.Folder("changes")
-	if err := errors.Join(f.Put(t.Context(), "1", nil), os.Rename(path, path+".away"), os.Mkdir(path, 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(f.Put(t.Context(), "1", nil), os.Rename(path, path+".away"), os.Mkdir(path, 0o700)))
 	if err := f.Put(t.Context(), "2", nil); !errors.Is(err, ErrNotMounted) {
 		t.Errorf("it writes to the mount point: %v", err)
 	}

@@ -36,9 +36,7 @@ func conform(t *testing.T, p Target) {
 		t.Fatalf("a new place has %v, %v", all, err)
 	}
 	for _, n := range []int{1, 3, 2} {
-		if err := p.Put(ctx, nameAt(n), bytes.NewReader(data), int64(len(data))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, p.Put(ctx, nameAt(n), bytes.NewReader(data), int64(len(data))))
 	}
 	// An interrupted or cancelled write leaves nothing that looks like a backup.
 	if err := p.Put(ctx, nameAt(4), readerAt{iotest.ErrReader(io.ErrClosedPipe)}, int64(len(data))); err == nil {
@@ -118,18 +116,12 @@ func TestLeftoversGo(t *testing.T) {
 	directory := t.TempDir()
 	old, fresh, foreign := filepath.Join(directory, "."+nameAt(1)+".tmp-1"), filepath.Join(directory, "."+nameAt(1)+".tmp-2"), filepath.Join(directory, ".tmp-3")
 	for _, f := range []string{old, fresh, foreign} {
-		if err := os.WriteFile(f, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(f, nil, 0o600))
 	}
 	for _, f := range []string{old, foreign} {
-		if err := os.Chtimes(f, time.Time{}, time.Now().Add(-2*time.Hour)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chtimes(f, time.Time{}, time.Now().Add(-2*time.Hour)))
 	}
-	if err := place(t, directory, "").Put(t.Context(), nameAt(2), strings.NewReader("x"), 1); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, place(t, directory, "").Put(t.Context(), nameAt(2), strings.NewReader("x"), 1))
 	for f, want := range map[string]bool{old: false, fresh: true, foreign: true} {
 		if _, err := os.Stat(f); (err == nil) != want {
 			t.Errorf("%s is there: %v, want %v", filepath.Base(f), err == nil, want)
@@ -143,12 +135,8 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 	directory, memory := filepath.Join(root, "share"), filepath.Join(root, "state", "folders.json")
 	p := place(t, directory, memory)
 	put := func() error { return p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1) }
-	if err := put(); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(os.Rename(directory, directory+".away"), os.Mkdir(directory, 0o700)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, put())
+	must.Do(t, errors.Join(os.Rename(directory, directory+".away"), os.Mkdir(directory, 0o700)))
 	if err := put(); !errors.Is(err, ErrNotMounted) || exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("stored in what is below the mount point: %v", err)
 	}
@@ -159,9 +147,7 @@ func TestAFolderThatIsNotMounted(t *testing.T) {
 		t.Errorf("something was written: %v, %v", files, err)
 	}
 	// The solution that the hint suggests.
-	if err := os.WriteFile(filepath.Join(directory, marker), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(directory, marker), nil, 0o600))
 	if err := put(); err != nil {
 		t.Error(err)
 	}
@@ -180,9 +166,7 @@ func TestAFolderBelowItsMountPoint(t *testing.T) {
 		`{"` + directory + `":"` + directory + `"}`: false,
 		`{"` + directory:                            true,
 	} {
-		if err := errors.Join(os.MkdirAll(directory, 0o700), os.WriteFile(filepath.Join(directory, marker), nil, 0o600), os.WriteFile(memory, []byte(text), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(directory, 0o700), os.WriteFile(filepath.Join(directory, marker), nil, 0o600), os.WriteFile(memory, []byte(text), 0o600)))
 		if err := put(); (err == nil) != ok || !ok && (!errors.Is(err, ErrNotMounted) || !strings.Contains(exitcode.HintOf(err), "mount "+directory)) {
 			t.Errorf("remembered %s: %v", text, err)
 		}
@@ -263,9 +247,7 @@ func TestNames(t *testing.T) {
 func TestManyBackups(t *testing.T) {
 	directory := t.TempDir()
 	for i := range 10_000 {
-		if err := os.WriteFile(filepath.Join(directory, nameAt(i)), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(directory, nameAt(i)), nil, 0o600))
 	}
 	all, err := place(t, directory, "").List(t.Context())
 	if err != nil || len(all) != 10_000 || all[0].Name != nameAt(9_999) {

@@ -33,13 +33,9 @@ func TestBackupsStayClearOfEviction(t *testing.T) {
 		"with user settings": {map[string]string{kubeconfig: "", "/etc/hactl/kubelet.yaml": "evictionHard: {nodefs.available: 40%}"}, "/var/lib", 59, 54},
 	} {
 		err := errors.Join(unix.Mount("", "/etc", "tmpfs", 0, "size=100m"), unix.Mount("", "/var/lib", "tmpfs", 0, "size=100m"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for path, text := range c.files {
-			if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 		}
 		if room := must.Get(WorkRoom(c.dir))(t); (room+mebibyte/2)/mebibyte != c.work {
 			t.Errorf("%s: temporary files may have %d bytes, want %d MiB", name, room, c.work)

@@ -167,9 +167,7 @@ func TestAmazonIsNamed(t *testing.T) {
 func TestBucketGoesAwayMeanwhile(t *testing.T) {
 	o, p := serveObjects(t)
 	data := bytes.Repeat([]byte("0123456789abcdef"), 1<<16)
-	if err := p.Put(t.Context(), nameAt(1), bytes.NewReader(data), int64(len(data))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.Put(t.Context(), nameAt(1), bytes.NewReader(data), int64(len(data))))
 	o.fail = func(w http.ResponseWriter, r *http.Request) bool {
 		if r.Method != http.MethodGet || r.URL.Query().Has("list-type") {
 			return false
@@ -196,9 +194,7 @@ func TestBucketTakesParts(t *testing.T) {
 	o, p := serveObjects(t)
 	p.(*bucket).partSize = 10
 	for n, data := range []string{"one part..", "two parts, both full", "three parts, the last short"} {
-		if err := p.Put(t.Context(), nameAt(n), strings.NewReader(data), int64(len(data))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, p.Put(t.Context(), nameAt(n), strings.NewReader(data), int64(len(data))))
 		if got := o.all["bucket/größe x/prod/"+nameAt(n)]; string(got) != data {
 			t.Errorf("stored %q, want %q", got, data)
 		}
@@ -209,9 +205,7 @@ func TestBucketListsWhatItStored(t *testing.T) {
 	for _, prefix := range []string{"a//b", "/a/b//", "a/./b", "a/c/../b"} {
 		o, settings := startObjects(t)
 		p := openBucket(t, "s3://bucket/"+prefix, settings)
-		if err := p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, p.Put(t.Context(), nameAt(1), strings.NewReader("x"), 1))
 		if all, err := p.List(t.Context()); err != nil || len(all) != 1 || o.all["bucket/a/b/"+nameAt(1)] == nil {
 			t.Errorf("%s: listed %v, %v; stored %q", prefix, all, err, o.all)
 		}

@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestDiscoveredMastersReplaceOnlyDiscovery(t *testing.T) {
@@ -22,9 +24,7 @@ func TestDiscoveredMastersReplaceOnlyDiscovery(t *testing.T) {
 	} {
 		for _, name := range []string{"a.yaml", "z.yaml"} {
 			l := install(t, head+tc.main, map[string]string{name: tc.dropIn})
-			if err := RecordDiscovered(l, found); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, RecordDiscovered(l, found))
 			c, err := Load(l)
 			if (err != nil) != (tc.want == nil) || err == nil && (c.Discovery != nil || !reflect.DeepEqual(c.Masters, tc.want)) {
 				t.Errorf("%+v, %s: %+v, %v", tc, name, c, err)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestVersionChangesAndNothingElse(t *testing.T) {
@@ -26,9 +28,7 @@ func TestVersionChangesAndNothingElse(t *testing.T) {
 		l := install(t, "", nil)
 		dir := filepath.Dir(l.ConfigFile())
 		for name, text := range c.have {
-			if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o640); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o640))
 		}
 		if err := SetKubernetesVersion(l, "v1.37.0"); err != nil {
 			t.Errorf("%s: %v", c.name, err)
@@ -55,19 +55,14 @@ func TestVersionThatCannotBeWrittenChangesNothing(t *testing.T) {
 	} {
 		l := install(t, text, nil)
 		same := filepath.Join(l.Root, "same")
-		if err := os.Link(l.ConfigFile(), same); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Link(l.ConfigFile(), same))
 		if err := SetKubernetesVersion(l, "v1.37.0"); err == nil || !strings.Contains(err.Error(), l.ConfigFile()) {
 			t.Errorf("%q: %v", text, err)
 		}
 		if got, err := os.ReadFile(l.ConfigFile()); err != nil || string(got) != text {
 			t.Errorf("%q became %q, %v", text, got, err)
 		}
-		before, err := os.Stat(same)
-		if err != nil {
-			t.Fatal(err)
-		}
+		before := must.Get(os.Stat(same))(t)
 		if after, err := os.Stat(l.ConfigFile()); err != nil || !os.SameFile(before, after) {
 			t.Errorf("%q was something else for a moment: %v", text, err)
 		}

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -25,9 +26,7 @@ func onDisk(t *testing.T, texts ...string) (files []string) {
 	dir := t.TempDir()
 	for i, text := range texts {
 		files = append(files, filepath.Join(dir, string(rune('a'+i))+".yaml"))
-		if err := os.WriteFile(files[i], []byte(text), 0o640); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(files[i], []byte(text), 0o640))
 	}
 	return files
 }
@@ -58,10 +57,7 @@ func TestTheDefaultsOfEachFormat(t *testing.T) {
 		"IPv6":                        {[]string{strings.Replace(newFormat, "10.0.0.1", `"fd00::1"`, 1)}, MastersSchedulable, four},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c, err := merged(t, tc.files...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := must.Get(merged(t, tc.files...))(t)
 			if on := strings.Join(c.Addons.Enabled(), " "); c.MastersAsNodes != tc.masters || on != tc.addons || len(c.Warnings()) > 0 {
 				t.Errorf("masters %s, add-ons %q, warnings %v", c.MastersAsNodes, on, c.Warnings())
 			}
@@ -147,14 +143,8 @@ func TestMigrationKeepsTheMeaningAndTheText(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			names := onDisk(t, files...)
-			before, err := LoadFrom(os.ReadFile, names)
-			if err != nil {
-				t.Fatal(err)
-			}
-			m, err := Migrate(layout.Layout{}, names...)
-			if err != nil {
-				t.Fatal(err)
-			}
+			before := must.Get(LoadFrom(os.ReadFile, names))(t)
+			m := must.Get(Migrate(layout.Layout{}, names...))(t)
 			kept, err := m.Write()
 			if old, _ := os.ReadFile(kept); err != nil || string(old) != files[0] {
 				t.Fatalf("the copy: %v\n%s", err, old)

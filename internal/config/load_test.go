@@ -12,19 +12,16 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // install writes a cluster file and its drop-ins below a root.
 func install(t *testing.T, file string, dropIns map[string]string) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(l.ConfigDropIns(), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.ConfigDropIns(), 0o755))
 	put := func(path, text string) {
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	if file != "" {
 		put(l.ConfigFile(), file)
@@ -49,10 +46,7 @@ etcd: {heartbeat: 50ms, backup: {keep: 7, to: ["dir:///a", "dir:///b"]}}
 		"40-null.yaml":   "---\n",
 		"notes.txt":      "not: [yaml",
 	})
-	c, err := Load(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(Load(l))(t)
 	if c.Etcd.Heartbeat != 80*time.Millisecond || c.Etcd.Election != time.Second || c.Etcd.Backup.Keep != 7 {
 		t.Errorf("a mapping does not merge: %+v", c.Etcd)
 	}
@@ -127,9 +121,7 @@ func TestMissingAndUnreadableFiles(t *testing.T) {
 	if _, err := Load(above); !errors.As(err, &coded) || !strings.Contains(coded.Hint, "--root "+above.Root+"/") {
 		t.Errorf("the folder above a master's: %v, %+v", err, coded)
 	}
-	if err := os.MkdirAll(l.ConfigFile(), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.ConfigFile(), 0o755))
 	if _, err := Load(l); err == nil || !strings.Contains(err.Error(), "is a directory") {
 		t.Errorf("a folder: %v", err)
 	}
@@ -312,9 +304,7 @@ func FuzzParse(f *testing.F) {
 			t.Fatalf("Parse gave what Validate refuses: %v", err)
 		}
 		text, err := Marshal(c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		again, err := Parse("again", text)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, text)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // machineWith returns a machine with a cluster.yaml, whose binaries link to a version unless that is empty.
@@ -21,9 +22,7 @@ func machineWith(t *testing.T, header, version, linked string) layout.Layout {
 	if linked != "" {
 		err = errors.Join(err, os.Symlink(linked+"/kube-apiserver", filepath.Join(dir, "kube-apiserver")))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return l
 }
 
@@ -39,9 +38,7 @@ func TestAFileWithoutAVersionMeansTheMachines(t *testing.T) {
 		"the file names the format's": {newFormat, "  version: v1.37.3\n", "v1.36.3", "", "v1.37.3"},
 	} {
 		l := machineWith(t, c.header, c.version, c.linked)
-		if err := RecordKubernetesVersion(l, c.recorded); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, RecordKubernetesVersion(l, c.recorded))
 		if got, err := Load(l); err != nil || got.Kubernetes.Version != c.want {
 			t.Errorf("%s: %+v, %v; want %s", name, got, err, c.want)
 		}
@@ -60,9 +57,7 @@ func TestMigrationKeepsTheVersionThatRuns(t *testing.T) {
 // Masters compare their files, and older releases read them.
 func TestTheEmulationIsNotInTheFile(t *testing.T) {
 	l := machineWith(t, newFormat, "  version: v1.37.3\n", "")
-	if err := RecordEmulation(l, Emulation{APIServer: "v1.36.3"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, RecordEmulation(l, Emulation{APIServer: "v1.36.3"}))
 	c, err := Load(l)
 	if err != nil || c.Kubernetes.Effective() != "v1.36.3" || c.Kubernetes.Version != "v1.37.3" {
 		t.Fatalf("%+v, %v", c, err)

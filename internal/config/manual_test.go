@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // leaves returns the paths of all fields of ty that have no fields of their own, such as masters[].name.
@@ -30,10 +32,7 @@ func leaves(ty reflect.Type, path string) (paths []string) {
 }
 
 func TestTheDocsNameEveryField(t *testing.T) {
-	doc, err := os.ReadFile("../../docs/reference/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	doc := must.Get(os.ReadFile("../../docs/reference/config.md"))(t)
 	for _, path := range slices.Concat(leaves(reflect.TypeFor[Cluster](), ""), ownFields) {
 		common := addonField.ReplaceAllString(path, "addons.NAME.$1")
 		if _, login, ok := strings.Cut(common, "[].ssh."); ok { // described once
@@ -82,19 +81,13 @@ func TestTheManualsFieldsExist(t *testing.T) {
 		name = strings.TrimSuffix(name, ".") + "."
 		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
 	}
-	pages, err := filepath.Glob("../../docs/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	pages := must.Get(filepath.Glob("../../docs/*.md"))(t)
 	for _, name := range strings.Fields("addons adopt apply certificates config logging maintenance node-failover preflight troubleshooting undelete upgrade") {
 		pages = append(pages, "../../docs/reference/"+name+".md")
 	}
 	seen := 0
 	for _, path := range append(pages, "../../README.md", "../../CHANGELOG.md") {
-		page, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		page := must.Get(os.ReadFile(path))(t)
 		var named []string
 		for _, m := range namedField.FindAllSubmatch(page, -1) {
 			if !fileName.Match(m[1]) {

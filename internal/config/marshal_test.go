@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // full is a Cluster with a value in every optional field.
@@ -24,9 +26,7 @@ func full(t *testing.T) *Cluster {
 	c.Masters = append(c.Masters, Master{Name: "m4", Address: "10.245.1.14", Spare: true})
 	c.Etcd.Quota, c.Etcd.ReplaceAfter = 512<<20, 90*time.Minute
 	c.Etcd.Backup = Backup{Every: 36 * time.Hour, Keep: 1, To: []string{"s3://bucket/x?region=eu"}}
-	if err := c.Validate(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, c.Validate())
 	return c
 }
 

@@ -5,15 +5,15 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOwnAddonsKeepTheirOrderAndStayAtTheDesk(t *testing.T) {
 	c, err := merged(t,
 		newFormat+"addons:\n  shop: {files: [./shop], values: ''}\n  dns: {replicas: 3}\n  old: {files: [a]}\n  db: {chart: ./pg, values: a.yaml}\n  metric: {helm: m, values: [a, b]}\n",
 		"addons: {db: {values: b.yaml, namespace: db}, old: }")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	want := []OwnAddon{{Name: "shop", Files: []string{"./shop"}}, {Name: "db", Chart: "./pg", Values: []string{"b.yaml"}, Namespace: "db"}, {Name: "metric", Helm: "m", Values: []string{"a", "b"}}}
 	if !reflect.DeepEqual(c.Addons.Own, want) {
 		t.Errorf("got %+v", c.Addons.Own)

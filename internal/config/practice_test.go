@@ -4,15 +4,14 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAPracticeCopyWatchesAndFencesNoNode(t *testing.T) {
 	for _, fields := range []string{"", "nodeFailover: evict", "nodeFailover: fence, fenceHook: [/bin/power-off]"} {
 		original := parsed(t, `{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], `+fields+`}`)
-		text, err := BriefWithVersion(original.ForPractice())
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(BriefWithVersion(original.ForPractice()))(t)
 		if read, err := Parse("cluster.yaml", text); err != nil || read.Failover() != FailoverOff || len(read.FenceHook) > 0 {
 			t.Errorf("the copy of a cluster with %q (%v):\n%s", fields, err, text)
 		}
@@ -39,10 +38,7 @@ singletons: [{name: kube-scheduler, extraArgs: {master: "https://outside:6443"}}
 addons: {logging: {enabled: true, elasticsearch: {url: "https://outside"}}, monitoring: {enabled: true, alertmanagers: ["outside:9093"]}},
 etcd: {backup: {to: ["s3://outside/prod", "dir:///mnt/outside"], s3: {endpoint: "https://outside"}}}}`)
 		before, _ := Marshal(original)
-		text, err := BriefWithVersion(original.ForPractice())
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(BriefWithVersion(original.ForPractice()))(t)
 		read := parsed(t, string(text))
 		if s := string(text); strings.Contains(s, "outside") || strings.Contains(s, "10.9.9.") || !strings.Contains(s, "event-ttl") || read.MastersAreNodes() {
 			t.Errorf("the copy's file:\n%s", s)

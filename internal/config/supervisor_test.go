@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 const threeMasters = "kind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}, {name: m2, address: 10.0.0.2}, {name: m3, address: 10.0.0.3}]\n"
@@ -42,10 +43,7 @@ func TestWarmScheduler(t *testing.T) {
 		V1 + "\n" + threeMasters + "kubernetes: {schedulerStandby: cold}":       false,
 		V1Alpha1 + "\n" + threeMasters + "kubernetes: {schedulerStandby: warm}": true,
 	} {
-		m, err := Migrate(layout.Layout{}, onDisk(t, "apiVersion: "+text)...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := must.Get(Migrate(layout.Layout{}, onDisk(t, "apiVersion: "+text)...))(t)
 		for _, data := range []string{"apiVersion: " + text, string(m.Text)} {
 			c := parsed(t, data)
 			if out := written(t, Marshal, c); c.WarmScheduler() != want || strings.Contains(out, "schedulerStandby") != strings.Contains(data, "schedulerStandby") {

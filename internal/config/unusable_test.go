@@ -6,16 +6,15 @@ import (
 	"time"
 
 	"filippo.io/age"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const twoMasters = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.21}, {name: m2, address: 192.0.2.22}]\n"
 
 // These configurations still load, so that a master that has one starts.
 func TestUnusable(t *testing.T) {
-	key, err := age.GenerateX25519Identity()
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(age.GenerateX25519Identity())(t)
 	api := func(flags string) string { return "apiServer: {extraArgs: {" + flags + "}}" }
 	scheduler := func(more string) string { return "singletons: [{name: kube-scheduler, " + more + "}]" }
 	for text, want := range map[string]string{

@@ -9,30 +9,24 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func testDirectory(t *testing.T) *Directory {
 	t.Helper()
 	f := &Directory{Dir: t.TempDir(), Info: Info{Format: format, Masters: 3, Network: "127.0.1.0", FrontDoor: "127.0.0.1:6443"}}
-	if err := f.save(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, f.save())
 	return f
 }
 
 func writeFile(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func TestOpen(t *testing.T) {
 	f := testDirectory(t)
-	got, err := Open(f.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Get(Open(f.Dir))(t)
 	if got.Info != f.Info {
 		t.Errorf("got %+v, want %+v", got.Info, f.Info)
 	}
@@ -69,10 +63,7 @@ func TestOpenRefuses(t *testing.T) {
 
 func TestSecondLockNamesTheFirst(t *testing.T) {
 	dir := t.TempDir()
-	unlock, err := lock(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	unlock := must.Get(lock(dir))(t)
 	if _, err := lock(dir); !errors.Is(err, ErrLocked) {
 		t.Errorf("second lock: %v, want ErrLocked", err)
 	}
@@ -87,10 +78,7 @@ func TestSecondLockNamesTheFirst(t *testing.T) {
 // An interrupted up still stops what it started when the user types down.
 func TestDownWaitsForAnotherCommand(t *testing.T) {
 	f := testDirectory(t)
-	unlock, err := lock(f.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	unlock := must.Get(lock(f.Dir))(t)
 	said := make(chan string, 10)
 	ended := make(chan error, 1)
 	go func() { ended <- Down(t.Context(), f.Dir, false, lines(said)) }()
@@ -129,18 +117,13 @@ func TestAWrongNameGetsTheRightOnes(t *testing.T) {
 func TestALockFileLeftBehindIsNotALock(t *testing.T) {
 	dir := t.TempDir()
 	writeFile(t, filepath.Join(dir, "lock"), "999999")
-	unlock, err := lock(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	unlock := must.Get(lock(dir))(t)
 	unlock()
 }
 
 func TestValidate(t *testing.T) {
 	good := Info{Masters: 3, Network: "127.0.1.0", FrontDoor: "127.0.0.1:6443"}
-	if err := good.validate(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, good.validate())
 	cases := []struct {
 		name string
 		edit func(*Info)

@@ -66,14 +66,9 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 			wasMember(t, f, name)
 		}
 		for _, name := range tt.gone {
-			if err := os.RemoveAll(f.Layout(name).Root); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.RemoveAll(f.Layout(name).Root))
 		}
-		token, err := f.token()
-		if err != nil {
-			t.Fatal(err)
-		}
+		token := must.Get(f.token())(t)
 		who, err := f.prepare(t.Context(), f.Hosts(), cfg)
 		if now, terr := f.token(); terr != nil || len(tt.gone) < 3 && now != token {
 			t.Errorf("%v gone: the token has changed, %v", tt.gone, terr)
@@ -103,9 +98,7 @@ func TestWhichMastersRunBootstrap(t *testing.T) {
 		writeFile(t, journal.File(f.Layout(name)), text)
 	}
 	noIntent := func(t *testing.T, f *Directory, name string) {
-		if err := os.Remove(etcddata.IntentFile(f.Layout(name).State())); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Remove(etcddata.IntentFile(f.Layout(name).State())))
 	}
 	type change = func(*testing.T, *Directory, string)
 	for _, c := range []struct {
@@ -155,28 +148,21 @@ func TestWhoMustNotJoin(t *testing.T) {
 
 	makeMember(t, f, "m2", restored)
 	makeMember(t, f, "m2", old)
-	if err := restored.Save(f.Layout("m2").State()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, restored.Save(f.Layout("m2").State()))
 	refused(f.Hosts(), "m2 was rolled back, but m1 was not")
 }
 
 // Keys that were rotated after the backup give way to the restored ones.
 func TestKeysOfBeforeTheRestore(t *testing.T) {
 	f, cfg := prepared(t)
-	secrets, err := f.secrets(f.clusterConfig(""), joining{in: []string{"m1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	secrets := must.Get(f.secrets(f.clusterConfig(""), joining{in: []string{"m1"}}))(t)
 	const rotated = "etc/kubernetes/encryption.yaml"
 	file := f.Layout("m2").Under(rotated)
 	text := must.Get(os.ReadFile(file))(t)
 	writeFile(t, file, strings.Replace(string(text), "key1", "key2", 1))
 	var said strings.Builder
 	cfg.Progress = &said
-	if err := f.prepareMaster(t.Context(), f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, f.prepareMaster(t.Context(), f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg))
 	if now, err := os.ReadFile(file); err != nil || string(now) != string(text) {
 		t.Errorf("%v, %s", err, now)
 	}
@@ -194,9 +180,7 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 	for _, name := range []string{"m2", "m3"} {
 		makeMember(t, f, name, etcddata.Generation{Number: 2, ClusterID: "b", Cause: etcddata.Restoring})
 	}
-	if err := os.RemoveAll(f.Layout("m1").State()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.RemoveAll(f.Layout("m1").State()))
 	if who, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil || !slices.Equal(who.joins, []string{"m1"}) {
 		t.Errorf("%+v, %v; want m1 to join", who, err)
 	}
@@ -206,14 +190,9 @@ func TestEmptyMasterJoinsTheRestored(t *testing.T) {
 func wasMember(t *testing.T, f *Directory, name string) {
 	t.Helper()
 	l := f.Layout(name)
-	in, err := etcddata.ReadIntent(l.State())
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(l.State()))(t)
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "a"
-	if err := errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in)))
 }
 
 // makeMember records that a master is a member of g.
@@ -222,9 +201,7 @@ func makeMember(t *testing.T, f *Directory, name string, g etcddata.Generation) 
 	l := f.Layout(name)
 	in := etcddata.NewIntent(f.clusterConfig("").Name, name, []etcddata.Peer{{Name: name, URL: "https://127.0.0.1:2380"}})
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", g.ClusterID
-	if err := errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.RemoveAll(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in), g.Save(l.State())))
 }
 
 // Without this, the user would wait for a cluster that cannot work.

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -32,9 +33,7 @@ func TestTheLastAPIServerDoesNotWait(t *testing.T) {
 				{Name: master.APIServer, Exec: []string{"/bin/sh", "-c", "trap '' TERM; touch " + l.Root + "/trapped; while :; do sleep 0.1; done"}, StopTimeout: stopTimeout},
 			},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		go func() { ended <- s.Run(context.WithoutCancel(t.Context())) }()
 		testwait.For(t, m, 30*time.Second, func() error {
 			_, err := os.Stat(filepath.Join(l.Root, "trapped"))
@@ -64,10 +63,7 @@ func TestTheLastAPIServerDoesNotWait(t *testing.T) {
 func supervise(t *testing.T, f *Directory, master string, all ...units.Unit) {
 	t.Helper()
 	l := f.Layout(master)
-	s, err := child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler), Units: all})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(child.New(child.Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(), Logger: slog.New(slog.DiscardHandler), Units: all}))(t)
 	ended := make(chan error, 1)
 	go func() { ended <- s.Run(t.Context()) }()
 	t.Cleanup(func() {

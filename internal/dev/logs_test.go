@@ -7,14 +7,13 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master/logs"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLogs(t *testing.T) {
 	f := testDirectory(t)
 	l := f.Layout("m1")
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	for unit, text := range map[string]string{
 		"hactl-etcd":               "one\ntwo\nthree\nhalf a li",
 		"podmaster@kube-scheduler": "scheduled\n",

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // prepared returns a directory as the releases left it before the first start: each master may
@@ -23,13 +24,9 @@ func prepared(t *testing.T) (*Directory, Config) {
 	c := f.clusterConfig("")
 	for _, name := range f.MasterNames() {
 		l := f.Layout(name)
-		if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(c.Name, name, etcdconf.Peers(c)))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(c.Name, name, etcdconf.Peers(c)))))
 	}
-	if _, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(f.prepare(t.Context(), f.Hosts(), cfg))(t)
 	return f, cfg
 }
 
@@ -38,10 +35,7 @@ func shared(t *testing.T, f *Directory, name string) []byte {
 	t.Helper()
 	var first []byte
 	for i, m := range f.MasterNames() {
-		data, err := os.ReadFile(filepath.Join(f.Layout(m).PKI(), name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := must.Get(os.ReadFile(filepath.Join(f.Layout(m).PKI(), name)))(t)
 		if i == 0 {
 			first = data
 		} else if !bytes.Equal(first, data) {
@@ -54,9 +48,7 @@ func shared(t *testing.T, f *Directory, name string) []byte {
 func TestAllMastersShareTheSecrets(t *testing.T) {
 	f, cfg := prepared(t)
 	gossip, ca := shared(t, f, pki.GossipKeyFile), shared(t, f, "ca.key")
-	if _, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(f.prepare(t.Context(), f.Hosts(), cfg))(t)
 	if !bytes.Equal(gossip, shared(t, f, pki.GossipKeyFile)) || !bytes.Equal(ca, shared(t, f, "ca.key")) {
 		t.Error("a second up made other secrets")
 	}
@@ -72,13 +64,9 @@ func TestAFolderOfAnOlderReleaseIsRepaired(t *testing.T) {
 	remove := func(masters ...string) {
 		t.Helper()
 		for _, m := range masters {
-			if err := os.Remove(filepath.Join(f.Layout(m).PKI(), pki.GossipKeyFile)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.Remove(filepath.Join(f.Layout(m).PKI(), pki.GossipKeyFile)))
 		}
-		if _, err := f.prepare(t.Context(), f.Hosts(), cfg); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(f.prepare(t.Context(), f.Hosts(), cfg))(t)
 	}
 	remove(f.MasterNames()...)
 	made := shared(t, f, pki.GossipKeyFile)
@@ -96,17 +84,13 @@ func TestChangedDropInsAreKept(t *testing.T) {
 	file := func(host string) string { return filepath.Join(f.Layout(host).ConfigDropIns(), dropInFile) }
 	up := func() {
 		t.Helper()
-		if err := f.writeCommon(cfg); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, f.writeCommon(cfg))
 	}
 	cfg.DropIn = filepath.Join(t.TempDir(), "drop-in.yaml")
 	writeFile(t, cfg.DropIn, given)
 	up()
 	cfg.DropIn = ""
-	if err := errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(EndpointHost))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(EndpointHost))))
 	up()
 	for host, want := range map[string]string{"m1": given, "m2": changed, "m3": given, EndpointHost: ""} {
 		if text, err := os.ReadFile(file(host)); string(text) != want || err != nil && want != "" {
@@ -124,9 +108,7 @@ func TestARefusedDropInReplacesNothing(t *testing.T) {
 		return err
 	}
 	const good = "etcd: {disable: [standIn]}\n"
-	if err := up(good); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, up(good))
 	for _, bad := range []string{"etcd: {disable: [standin]}\n", "etcd: [\n", "apiServer: {extraArgs: {advertise-address: 127.0.91.1}}\n"} {
 		if err := up(bad); err == nil || !strings.Contains(err.Error(), "--drop-in") {
 			t.Errorf("%q: %v", bad, err)

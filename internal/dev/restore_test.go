@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A restore that was killed after it wrote the intent, but before the data was in their place,
@@ -25,18 +26,14 @@ func TestAnInterruptedRestore(t *testing.T) {
 	f := &Directory{Dir: t.TempDir(), Info: Info{Masters: 1, Restored: &Restored{Backup: "b1"}}}
 	l := f.Layout("m1")
 	in := etcddata.NewIntent("dev", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
-	if err := errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(l.MkdirAll(), etcddata.WriteIntent(l.State(), l.EtcdData(), in)))
 	if again, err := f.mustRestore(Config{}); again || err != nil {
 		t.Errorf("with its intent: %v", err)
 	}
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, "1", "2"
 	err := errors.Join(os.Remove(etcddata.IntentFile(l.State())), etcddata.WriteIntent(l.State(), l.EtcdData(), in),
 		os.MkdirAll(filepath.Join(l.EtcdData()+".restoring", "member"), 0o700))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if _, err := f.mustRestore(Config{}); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("cut off while the data were moved: %v, want a refusal", err)
 	}
@@ -45,10 +42,7 @@ func TestAnInterruptedRestore(t *testing.T) {
 // A restore that fails before it begins leaves no directory in the way of the next one, but never
 // deletes one that it found, or in which a master has been a member.
 func TestAFailedRestoreLeavesNothing(t *testing.T) {
-	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, config.Default())
-	if err != nil {
-		t.Fatal(err)
-	}
+	secrets := must.Get(master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, config.Default()))(t)
 	cut := errors.New("cut off")
 	cfg := Config{Masters: 1, Network: "127.0.92.0", FrontDoor: "127.0.92.100:6443", Programs: fakePrograms(t)}
 	up := func(dir, backup string, before func(etcdconf.Config) error) error {

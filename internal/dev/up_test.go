@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/master"
+	"github.com/hactl/hactl/test/must"
 )
 
 // fakePrograms are scripts that only print a version. This is enough, because the errors come
@@ -19,18 +20,14 @@ func fakePrograms(t *testing.T) master.Binaries {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{"hactl", "podmaster", "kube-apiserver", "kube-scheduler", "kube-controller-manager"} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes v1.36.3\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes v1.36.3\n"), 0o755))
 	}
 	return master.Binaries{Hactl: filepath.Join(dir, "hactl"), Podmaster: filepath.Join(dir, "podmaster"), KubeBin: dir}
 }
 
 func TestARefusedUpDoesNotBlockOtherCommands(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.91.100:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer ln.Close()
 	dir := filepath.Join(t.TempDir(), "d")
 	_, _, err = Up(context.Background(), Config{Dir: dir, Network: "127.0.91.0", FrontDoor: ln.Addr().String(), Programs: fakePrograms(t)})

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // recorded is a supervisor that records what was done to its units.
@@ -85,16 +86,12 @@ func TestHarmIsHealed(t *testing.T) {
 	} {
 		u := &recorded{}
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
-		if err := x.Do(t.Context(), o); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, x.Do(t.Context(), o))
 		if err := x.Do(t.Context(), o); !errors.Is(err, ErrBusy) {
 			t.Errorf("%s twice: %v", o.Action, err)
 		}
 		for range 2 { // healing again does nothing
-			if err := x.Heal(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, x.Heal(t.Context()))
 		}
 		if got := u.told(); got != want {
 			t.Errorf("%s: %s, want %s", o.Action, got, want)
@@ -124,16 +121,10 @@ func TestOnlyTheProgramIsKilled(t *testing.T) {
 	order.Unit = "podmaster@x"
 	parent := exec.CommandContext(t.Context(), "sh", "-c", "sh -c 'sleep 1000 & echo begun; wait; echo ended; read line'; :")
 	orders, err := parent.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	out, err := parent.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	must.Do(t, parent.Start())
 	lines := bufio.NewScanner(out)
 	for _, want := range []string{"begun", "ended"} {
 		if !lines.Scan() || lines.Text() != want {
@@ -157,21 +148,12 @@ func TestOnlyTheProgramIsKilled(t *testing.T) {
 // Podmaster is killed alone: what it runs must be ended by its guard, as after a real failure.
 func TestOnlyPodmasterIsKilled(t *testing.T) {
 	parent := exec.CommandContext(t.Context(), "sh", "-c", "sleep 1000 & echo $!; wait")
-	out, err := parent.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := parent.Start(); err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(parent.StdoutPipe())(t)
+	must.Do(t, parent.Start())
 	var child int
-	if _, err := fmt.Fscan(out, &child); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(fmt.Fscan(out, &child))(t)
 	defer func() { _ = syscall.Kill(child, syscall.SIGKILL) }()
-	if err := (Host{Units: podmaster{&recorded{}, parent.Process.Pid}}).Harm(t.Context(), Request{Action: KillPodmaster, Unit: "podmaster@x"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, (Host{Units: podmaster{&recorded{}, parent.Process.Pid}}).Harm(t.Context(), Request{Action: KillPodmaster, Unit: "podmaster@x"}))
 	if err := parent.Wait(); err == nil || syscall.Kill(child, 0) != nil {
 		t.Errorf("podmaster ended with %v; its child is gone: %v", err, syscall.Kill(child, 0))
 	}
@@ -182,9 +164,7 @@ func TestHarmIsHealedWhenItsTimeIsOver(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "drill.json")
 	u := &recorded{}
 	synctest.Test(t, func(t *testing.T) {
-		if err := target(file, u).Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, target(file, u).Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}))
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error, 1)
 		go func() { done <- target(file, u).Run(ctx) }()
@@ -223,9 +203,7 @@ func TestARepairThatFails(t *testing.T) {
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
 		var told []string
 		x.Record = func(e event.Event) { told = append(told, e.Action+" "+e.Result) }
-		if err := x.Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, x.Do(t.Context(), Request{Action: Freeze, Unit: "a", Seconds: 30}))
 		u.fail = fail
 		for range 5 {
 			_ = x.Heal(t.Context())
@@ -246,10 +224,7 @@ func TestOrdersThatAreRefused(t *testing.T) {
 	} {
 		u := &recorded{}
 		x := target(filepath.Join(t.TempDir(), "drill.json"), u)
-		body, err := json.Marshal(o)
-		if err != nil {
-			t.Fatal(err)
-		}
+		body := must.Get(json.Marshal(o))(t)
 		w := httptest.NewRecorder()
 		x.ServeHTTP(deadlines{w}, httptest.NewRequest(http.MethodPost, Path, bytes.NewReader(body)))
 		if w.Code != http.StatusConflict || u.told() != "" {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // pid1 records what it was asked to do.
@@ -31,9 +32,7 @@ func TestTheNetworkHealsByItself(t *testing.T) {
 		writeProgram(t, dir, name)
 	}
 	for _, a := range []Action{CutNetwork, SlowNetwork} {
-		if err := m.Harm(t.Context(), a, time.Minute); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, m.Harm(t.Context(), a, time.Minute))
 		before := strings.Join(p.got.Before, " ")
 		if p.got.AtMost != time.Minute || !strings.HasSuffix(strings.Join(p.got.After, " "), "nft delete table "+table) {
 			t.Errorf("%s: %+v", a, p.got)
@@ -100,7 +99,5 @@ func TestAFullDiskKeepsSomeRoom(t *testing.T) {
 
 func writeProgram(t *testing.T, dir, name string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"), 0o755))
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheReportSaysWhyRequestsFailed(t *testing.T) {
@@ -18,9 +19,7 @@ func TestTheReportSaysWhyRequestsFailed(t *testing.T) {
 	}
 	r.Judge()
 	var out strings.Builder
-	if err := r.Write(&out); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Write(&out))
 	for _, want := range []string{"no gap", "writer: the first request that failed: reset", "16.00 s after the failure, 1.00 s after its repair"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, &out)
@@ -43,9 +42,7 @@ func TestReport(t *testing.T) {
 		t.Error("1.5 s are more than 2")
 	}
 	var page bytes.Buffer
-	if err := HTML(&page, &r); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, HTML(&page, &r))
 	for _, want := range []string{"0.50 s", "ended kube-apiserver", "passed: no client", `x="500"`} {
 		if !strings.Contains(page.String(), want) {
 			t.Errorf("the page lacks %q:\n%s", want, &page)
@@ -69,9 +66,7 @@ func TestReport(t *testing.T) {
 	}
 	ledger := filepath.Join(t.TempDir(), "drills.json")
 	for range kept + 2 {
-		if err := AppendToLedger(ledger, r); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, AppendToLedger(ledger, r))
 	}
 	if all, err := ReadLedger(ledger); err != nil || len(all) != kept || all[0].Drill != r.Drill {
 		t.Errorf("%d are kept, %v", len(all), err)

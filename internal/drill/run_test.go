@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The failure is ended whenever the user interrupts the command; before it has begun, there is none to end.
@@ -103,9 +104,7 @@ func TestTheSameSeedDrawsTheSame(t *testing.T) {
 		d := NewDraw(seed)
 		for range len(Faults()) {
 			f, on, lasts, err := d.Next(healthy(), "m1")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			all = append(all, f.Name+" "+on+" "+lasts.String())
 		}
 		return all
@@ -123,9 +122,7 @@ func TestTheSameSeedDrawsTheSame(t *testing.T) {
 	d := NewDraw(7)
 	for range 10 * len(Faults()) {
 		f, _, _, err := d.Next(healthy(), "")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if f.Name == "kill-program" {
 			programs[f.What] = true
 		}

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A call before the comparison waits for it and is then answered, because an error would reach
@@ -55,9 +56,7 @@ func TestAPanicCountsOnlyWhileTheMemberLives(t *testing.T) {
 	m := membertest.NewMasters(t, 1)[0]
 	m.WriteIntent([]*membertest.Master{m})
 	member, err := New(m.Cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOneDamagedMemberStopsOnlyItself(t *testing.T) {
@@ -97,18 +98,13 @@ func TestAnOvertakenCompactionIsMadeUpFor(t *testing.T) {
 			ops = append(ops, clientv3.OpPut(fmt.Sprint(i), "v"))
 		}
 		for range n {
-			r, err := cl.Txn(membertest.Within(t)).Then(ops...).Commit()
-			if err != nil {
-				t.Fatal(err)
-			}
+			r := must.Get(cl.Txn(membertest.Within(t)).Then(ops...).Commit())(t)
 			revision = r.Header.Revision
 		}
 		return revision
 	}
 	compact := func(revision int64, opts ...clientv3.CompactOption) {
-		if _, err := cl.Compact(membertest.Within(t), revision, opts...); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(cl.Compact(membertest.Within(t), revision, opts...))(t)
 	}
 	stored := func(revision int64) bool {
 		return slices.ContainsFunc(kv.HashStorage().Hashes(), func(h mvcc.KeyValueHash) bool { return h.Revision == revision })

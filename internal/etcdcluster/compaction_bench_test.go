@@ -11,6 +11,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/backend"
 	"go.etcd.io/etcd/server/v3/storage/mvcc"
 	"go.uber.org/zap"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // BenchmarkCompaction compacts 200 MB of history in etcd's store, with our steps and with etcd's,
@@ -43,10 +45,7 @@ func BenchmarkCompaction(b *testing.B) {
 }
 
 func longestWriteDuringCompaction(b *testing.B, store mvcc.KV) (longest time.Duration) {
-	done, err := store.Compact(traceutil.TODO(), store.Rev())
-	if err != nil {
-		b.Fatal(err)
-	}
+	done := must.Get(store.Compact(traceutil.TODO(), store.Rev()))(b)
 	for tick := time.Tick(10 * time.Millisecond); ; {
 		select {
 		case <-done:

@@ -9,6 +9,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Clients wait while etcd compacts a part of its history, so the parts are small.
@@ -21,19 +22,12 @@ func TestHistoryIsCompactedInSteps(t *testing.T) {
 	cl := m.Client()
 	const writes = 3*compactionBatch - 50
 	for i := range writes {
-		if _, err := cl.Put(t.Context(), fmt.Sprint(i), "v"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(cl.Put(t.Context(), fmt.Sprint(i), "v"))(t)
 	}
-	now, err := cl.Get(t.Context(), "0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	now := must.Get(cl.Get(t.Context(), "0"))(t)
 	const steps = "etcd_debugging_mvcc_db_compaction_pause_duration_milliseconds"
 	before := membertest.Observed(t, prometheus.DefaultGatherer, steps)
-	if _, err := cl.Compact(t.Context(), now.Header.Revision, clientv3.WithCompactPhysical()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(cl.Compact(t.Context(), now.Header.Revision, clientv3.WithCompactPhysical()))(t)
 	if n := membertest.Observed(t, prometheus.DefaultGatherer, steps) - before; n < 3 {
 		t.Errorf("%d writes were compacted in %d steps, want 3", writes, n)
 	}

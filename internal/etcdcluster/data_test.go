@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestReadData(t *testing.T) {
@@ -26,10 +27,7 @@ func TestReadData(t *testing.T) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
 	membertest.StopEach(m)
-	in, err := etcddata.ReadIntent(m.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(m.Cfg.StateDir))(t)
 	d, err := etcddata.ReadIdentity(m.Cfg.DataDir)
 	if err != nil || !d.WAL || !d.DB || wire.ID(d.MemberID) != in.MemberID || wire.ID(d.ClusterID) != in.ClusterID ||
 		d.Name != "m1" || !slices.Equal(d.PeerURLs, []string{m.Cfg.PeerURL}) || d.Removed {
@@ -60,15 +58,11 @@ func TestReadData(t *testing.T) {
 		"a database of zeros":       {db, make([]byte, 1<<15), "read the member"},
 		"half a database":           {db, good[db][:4096], "read the member"},
 	} {
-		if err := os.WriteFile(tt.file, tt.content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(tt.file, tt.content, 0o600))
 		if d, err := etcddata.ReadIdentity(m.Cfg.DataDir); err == nil || !strings.Contains(err.Error(), tt.want) {
 			t.Errorf("%s: %+v, %v; want an error with %q", name, d, err, tt.want)
 		}
-		if err := os.WriteFile(tt.file, good[tt.file], 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(tt.file, good[tt.file], 0o600))
 	}
 	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); err != nil {
 		t.Errorf("with everything back: %v", err)
@@ -86,9 +80,7 @@ func TestTheCopyOfAnInterruptedDefragmentationIsRemoved(t *testing.T) {
 	m := soleMember(t)
 	membertest.StopEach(m)
 	left := filepath.Join(m.Cfg.DataDir, "member", "snap", "db.tmp.1234567")
-	if err := os.WriteFile(left, []byte("half of the database"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(left, []byte("half of the database"), 0o600))
 	membertest.StartEach(m)
 	_, err := os.Stat(left)
 	membertest.WantErr(t, err, os.ErrNotExist)

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // If not all others answered at a member's start, it stops when one of them says later that
@@ -62,10 +63,7 @@ func TestTwoOfThreeBesideANewGeneration(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
-	in, err := etcddata.ReadIntent(ms[0].Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(ms[0].Cfg.StateDir))(t)
 	var began atomic.Pointer[time.Time] // nil: the master in the new generation does not answer
 	others := ms[1:]
 	for _, m := range others {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // etcd's HTTP listener answers everybody who can connect. So its socket is in a directory that
@@ -13,10 +15,7 @@ import (
 func TestHTTPIsOutOfReach(t *testing.T) {
 	t.Parallel()
 	m := soleMember(t)
-	table, err := os.ReadFile("/proc/self/net/unix")
-	if err != nil {
-		t.Fatal(err)
-	}
+	table := must.Get(os.ReadFile("/proc/self/net/unix"))(t)
 	socket := filepath.Join(m.Cfg.StateDir, ".http", "s")
 	if !strings.Contains(string(table), socket) {
 		t.Errorf("no socket at %s: where does etcd's HTTP listen?", socket)

@@ -6,6 +6,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestANewMemberWaitsForOthersThatAreDown(t *testing.T) {
@@ -13,15 +14,10 @@ func TestANewMemberWaitsForOthersThatAreDown(t *testing.T) {
 	ms := membertest.NewMasters(t, 2)
 	old, young := ms[0], ms[1]
 	membertest.StartAll(ms[:1])
-	added, err := old.Client().MemberAddAsLearner(t.Context(), []string{young.Cfg.PeerURL})
-	if err != nil {
-		t.Fatal(err)
-	}
+	added := must.Get(old.Client().MemberAddAsLearner(t.Context(), []string{young.Cfg.PeerURL}))(t)
 	in := etcddata.NewIntent(young.Cfg.Cluster, young.Cfg.Name, []etcddata.Peer{old.Cfg.Peer(), young.Cfg.Peer()})
 	in.Action, in.MemberID, in.ClusterID = etcddata.Join, wire.ID(added.Member.ID), wire.ID(added.Header.ClusterId)
-	if err := etcddata.WriteIntent(young.Cfg.StateDir, young.Cfg.DataDir, in); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.WriteIntent(young.Cfg.StateDir, young.Cfg.DataDir, in))
 	membertest.StopEach(old)
 
 	young.Start()

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -77,10 +78,7 @@ func TestThreeMembers(t *testing.T) {
 	}
 
 	// It starts again as the same member.
-	before, err := etcddata.ReadIntent(leader.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := must.Get(etcddata.ReadIntent(leader.Cfg.StateDir))(t)
 	membertest.StartEach(leader)
 	if after, err := etcddata.ReadIntent(leader.Cfg.StateDir); err != nil || after.MemberID != before.MemberID || !after.Changed.Equal(before.Changed) {
 		t.Errorf("after a restart the intent is %+v, %v; want it as before: %+v", after, err, before)
@@ -107,10 +105,7 @@ func TestWaitsForAQuorumWithoutEnding(t *testing.T) {
 	}
 	// /livez is about the process, /readyz about the service.
 	wantOK(t, ms[0].Cfg.MetricsURL+"/livez")
-	resp, err := http.Get(ms[0].Cfg.MetricsURL + "/readyz")
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(http.Get(ms[0].Cfg.MetricsURL + "/readyz"))(t)
 	defer http.DefaultClient.CloseIdleConnections()
 	defer resp.Body.Close()
 	if resp.StatusCode == http.StatusOK {
@@ -267,10 +262,7 @@ func TestDamagedLog(t *testing.T) {
 	membertest.StopEach(bad)
 	file, last := inLog(t, bad.Cfg.DataDir, "said at last")
 	_, before := inLog(t, bad.Cfg.DataDir, "said before")
-	whole, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	whole := must.Get(os.ReadFile(file))(t)
 	for _, c := range []struct {
 		what, says string
 		log        []byte
@@ -278,9 +270,7 @@ func TestDamagedLog(t *testing.T) {
 		{"cut off", "corrupted, truncated, or lost", whole[:last+3]},
 		{"a flipped bit", "crc mismatch", flip(whole, before)},
 	} {
-		if err := os.WriteFile(file, c.log, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, c.log, 0o600))
 		p := membertest.RunProcess(t, bad) // etcd exits
 		if code := p.Wait(); code == 0 || !strings.Contains(p.Log(), c.says) || strings.Contains(p.Log(), "READY=1") {
 			t.Errorf("%s: exit code %d; its log:\n%s", c.what, code, p.Log())
@@ -292,15 +282,9 @@ func TestDamagedLog(t *testing.T) {
 // inLog returns the file of a member's log that contains the words, and where.
 func inLog(t *testing.T, dataDir, words string) (file string, at int) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(datadir.ToWALDir(dataDir), "*.wal"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(filepath.Glob(filepath.Join(datadir.ToWALDir(dataDir), "*.wal")))(t)
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(os.ReadFile(file))(t)
 		if i := bytes.Index(text, []byte(words)); i >= 0 {
 			return file, i
 		}
@@ -313,9 +297,7 @@ func inLog(t *testing.T, dataDir, words string) (file string, at int) {
 func damage(t *testing.T, dataDir, from, to string) {
 	t.Helper()
 	db, err := bolt.Open(datadir.ToBackendFileName(dataDir), 0o600, &bolt.Options{Timeout: membertest.Patience})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer db.Close()
 	n := 0
 	err = db.Update(func(tx *bolt.Tx) error {
@@ -357,14 +339,9 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 	membertest.StartAll(ms)
 	leader := membertest.LeaderOf(t, ms)
 	gone := ms[slices.IndexFunc(ms, func(m *membertest.Master) bool { return m != leader })]
-	in, err := etcddata.ReadIntent(gone.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(gone.Cfg.StateDir))(t)
 	id, _, err := in.IDs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	// etcd accepts no change until its members have been connected for some time.
 	cl := leader.Client()
 	testwait.For(t, "the removal", membertest.Patience, func() error {
@@ -418,9 +395,7 @@ func TestLogSaysWhyTheProcessEnded(t *testing.T) {
 	m.WaitServing()
 	// Simulate a full disk: no file may grow any more.
 	limit := syscall.Rlimit{Cur: 1 << 10, Max: 1 << 10}
-	if err := membertest.LimitFileSize(p.PID(), limit); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, membertest.LimitFileSize(p.PID(), limit))
 	cl := m.Client()
 	ctx, cancel := context.WithTimeout(context.Background(), membertest.Patience)
 	defer cancel()

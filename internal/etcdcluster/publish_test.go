@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // etcd is ready right after it has applied its own name. If it is not, it is stuck.
@@ -50,18 +51,11 @@ func TestANewMemberOfARestoredClusterDoesNotHang(t *testing.T) {
 	first, next := ms[0], ms[1]
 	membertest.StartAll(ms[:1])
 	membertest.StopEach(first)
-	db, err := os.Open(datadir.ToBackendFileName(first.Cfg.DataDir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := must.Get(os.Open(datadir.ToBackendFileName(first.Cfg.DataDir)))(t)
 	defer db.Close()
-	if _, err := etcdrestore.Restore(first.Cfg, etcdrestore.Source{Database: db, Cause: etcddata.Restoring}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcdrestore.Restore(first.Cfg, etcdrestore.Source{Database: db, Cause: etcddata.Restoring}))(t)
 	membertest.StartEach(first)
-	if _, err := adminOf(ms[:1]).Replace(membertest.Within(t), next.Cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(adminOf(ms[:1]).Replace(membertest.Within(t), next.Cfg))(t)
 	var log membertest.LockedBuffer
 	next.Cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	next.Cfg.Election = 50 * time.Second // etcd's timeout is twice this, which a slow machine does not reach

@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -59,17 +60,13 @@ func refuseAndRestart(t *testing.T, killed bool) {
 		return err
 	}
 	var added, refused atomic.Int32
-	if err := add(&added); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, add(&added))
 	if err := add(&refused); !errors.Is(err, rpctypes.ErrTooManyLearners) {
 		t.Fatalf("a second learner: %v", err)
 	}
 	membertest.StopEach(m)
 	if killed {
-		if err := errors.Join(<-copied, os.RemoveAll(m.Cfg.DataDir), os.Rename(disk, m.Cfg.DataDir)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(<-copied, os.RemoveAll(m.Cfg.DataDir), os.Rename(disk, m.Cfg.DataDir)))
 	}
 	membertest.StartEach(m)
 	if killed {

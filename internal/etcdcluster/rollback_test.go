@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/mesh/clusterid"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // logAt is the history of a member whose log ends, all committed, at index.
@@ -153,10 +154,7 @@ func twoOldImages(t *testing.T) []*membertest.Master {
 
 func hasLate(t *testing.T, m *membertest.Master) bool {
 	t.Helper()
-	got, err := m.Client().Get(membertest.Within(t), "late")
-	if err != nil {
-		t.Fatal(err)
-	}
+	got := must.Get(m.Client().Get(membertest.Within(t), "late"))(t)
 	return len(got.Kvs) == 1
 }
 
@@ -206,17 +204,13 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	if err == nil {
 		err = etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Request(ms[2].Cfg.StateDir)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for _, file := range []string{layout.EtcdDiscardName, layout.EtcdRejoinName} { // either makes the agent stop the member again
 		if how := etcddata.CancelDiscard(ms[2].Cfg.StateDir); !strings.Contains(how, ms[2].Cfg.StateDir+"/"+file) {
 			t.Errorf("%q leaves %s", how, file)
 		}
 	}
-	if _, err := adminOf(ms[:2]).Replace(membertest.Within(t), ms[2].Cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(adminOf(ms[:2]).Replace(membertest.Within(t), ms[2].Cfg))(t)
 	if e, _ := etcddata.LastExchange(ms[2].Cfg.StateDir); !e.OtherHistory || !e.At.Saw(os.Getpid()) || etcddata.Diverged(ms[2].Cfg.StateDir) != "" {
 		t.Errorf("after the replacement: %+v", e)
 	}
@@ -258,10 +252,7 @@ func TestOneOldImageIsNoticed(t *testing.T) {
 	// The same image again is from before that.
 	membertest.StopEach(old)
 	back()
-	in, err := etcddata.ReadIntent(old.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(old.Cfg.StateDir))(t)
 	members, err := admin.Members(membertest.Within(t))
 	if _, ok := etcdadmin.Successor(members, in, old.Cfg); err != nil || !ok {
 		t.Errorf("no successor of %s in %+v: %v", in.MemberID, members, err)
@@ -273,9 +264,7 @@ func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 	m := soleMember(t)
 	put := func(pin clusterid.Pin) error {
 		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{m.Cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer cl.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestDecideStart(t *testing.T) {
@@ -26,9 +27,7 @@ func TestDecideStart(t *testing.T) {
 	peers := []etcddata.Peer{{Name: "m1", URL: cfg.PeerURL}, {Name: "m2", URL: "https://10.0.0.2:2380"}, {Name: "m3", URL: "https://10.0.0.3:2380"}}
 	found := etcddata.NewIntent("prod", "m1", peers)
 	id, clusterID, err := found.IDs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	with := func(f func(*etcddata.Intent)) *etcddata.Intent {
 		in := found
 		f(&in)
@@ -187,12 +186,8 @@ func TestAReturningMemberIsPatient(t *testing.T) {
 			return err
 		})
 	}
-	if err := clients.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, clients.Wait())
+	must.Do(t, p.Cmd.Process.Kill())
 	<-p.Done
 	p = membertest.RunProcess(t, m)
 	m.WaitServing()
@@ -202,10 +197,7 @@ func TestAReturningMemberIsPatient(t *testing.T) {
 			continue
 		}
 		text, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
-		at, err := time.Parse(time.RFC3339Nano, text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		at := must.Get(time.Parse(time.RFC3339Nano, text))(t)
 		if pause := at.Sub(last); pause < etcdlog.UnannouncedEvery/2 {
 			t.Fatalf("it logged the same refusal again after %v", pause)
 		}

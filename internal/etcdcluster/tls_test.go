@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMutualTLS(t *testing.T) {
@@ -29,14 +30,8 @@ func TestMutualTLS(t *testing.T) {
 	ms, ls, c := membertest.TLSMasters(t, 3)
 	membertest.StartAll(membertest.MakeCalm(ms))
 	good := etcdconf.ClientFiles(ls[0])
-	client, err := pki.ClientTLS(pki.Files{Cert: good.Cert, Key: good.Key, CA: good.CA})
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, err := etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := must.Get(pki.ClientTLS(pki.Files{Cert: good.Cert, Key: good.Key, CA: good.CA}))(t)
+	all := must.Get(etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: client}).Members(t.Context()))(t)
 	for _, m := range all {
 		if !m.Reachable || m.LeaderID == "" {
 			t.Errorf("with the right certificate: %+v", m)
@@ -89,10 +84,7 @@ func TestMutualTLS(t *testing.T) {
 // refusal arrives only after the client's handshake.
 func handshake(t *testing.T, to string, conf *tls.Config, wait time.Duration) error {
 	t.Helper()
-	u, err := url.Parse(to)
-	if err != nil {
-		t.Fatal(err)
-	}
+	u := must.Get(url.Parse(to))(t)
 	conf = conf.Clone()
 	conf.NextProtos = []string{"h2"}
 	conn, err := tls.DialWithDialer(&net.Dialer{Timeout: membertest.Patience}, "tcp", u.Host, conf)
@@ -117,9 +109,7 @@ func TestConfigIsChecked(t *testing.T) {
 		Name: "m1", Cluster: "prod", DataDir: "/d", StateDir: "/s",
 		ClientURL: "https://10.0.0.1:2379", PeerURL: "https://10.0.0.1:2380", ServerTLS: files, PeerTLS: files,
 	}
-	if _, err := New(good); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(New(good))(t)
 	for want, f := range map[string]func(*etcdconf.Config){
 		"Name is missing":                       func(c *etcdconf.Config) { c.Name = "" },
 		"Cluster is missing":                    func(c *etcdconf.Config) { c.Cluster = "" },
@@ -151,10 +141,7 @@ func TestFromConfig(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}, {Name: "m2", Address: "fd00::2"}}
 	l := layout.Layout{Root: "/r"}
-	cfg, err := etcdconf.FromConfig(c, l, "m2")
-	if err != nil {
-		t.Fatal(err)
-	}
+	cfg := must.Get(etcdconf.FromConfig(c, l, "m2"))(t)
 	if cfg.ClientURL != "https://[fd00::2]:2379" || cfg.PeerURL != "https://[fd00::2]:2380" || cfg.MetricsURL != "http://127.0.0.1:2381" ||
 		cfg.DataDir != "/r/var/lib/hactl/etcd" || cfg.PeerTLS.Cert != "/r/etc/kubernetes/pki/etcd/peer.crt" || cfg.Heartbeat != 100*time.Millisecond {
 		t.Errorf("got %+v", cfg)
@@ -184,10 +171,7 @@ func TestPeersOverIPv6(t *testing.T) {
 			Name: "m1", Cluster: "prod", DataDir: t.TempDir(), StateDir: t.TempDir(),
 			ClientURL: strings.Replace(address, "2380", "2379", 1), PeerURL: address, ServerTLS: files, PeerTLS: files,
 		}.WithDefaults()
-		e, err := embedConfig(t.Context(), cfg, startPlan{}, zap.NewNop())
-		if err != nil {
-			t.Fatal(err)
-		}
+		e := must.Get(embedConfig(t.Context(), cfg, startPlan{}, zap.NewNop()))(t)
 		if e.PeerTLSInfo.SkipClientSANVerify != ipv6 || !slices.Equal(e.PeerTLSInfo.AllowedHostnames, []string{etcdconf.PeerCertName}) {
 			t.Errorf("%s: peers are checked by %+v", address, e.PeerTLSInfo)
 		}

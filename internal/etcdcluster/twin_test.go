@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -15,9 +16,7 @@ import (
 func copyOf(t *testing.T, m *membertest.Master) *membertest.Master {
 	t.Helper()
 	clone := membertest.NewMaster(t, m.Cfg.Name)
-	if err := os.CopyFS(clone.Cfg.StateDir, os.DirFS(m.Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.CopyFS(clone.Cfg.StateDir, os.DirFS(m.Cfg.StateDir)))
 	return clone
 }
 
@@ -28,10 +27,7 @@ func TestTheOriginalStaysOutOnceItsCopyIsTheMember(t *testing.T) {
 	ms := membertest.NewMasters(t, 3)
 	membertest.StartAll(ms)
 	old := ms[2]
-	in, err := etcddata.ReadIntent(old.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(etcddata.ReadIntent(old.Cfg.StateDir))(t)
 	membertest.StopEach(old)
 	moved := copyOf(t, old)
 	admin := adminOf(ms[:2])
@@ -44,14 +40,8 @@ func TestTheOriginalStaysOutOnceItsCopyIsTheMember(t *testing.T) {
 	membertest.WantErr(t, old.Wait(), etcddata.ErrOtherMember)
 
 	// If nobody answered at its start, it stops later.
-	member, err := New(old.Cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := etcddata.ReadIdentity(old.Cfg.DataDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	member := must.Get(New(old.Cfg))(t)
+	d := must.Get(etcddata.ReadIdentity(old.Cfg.DataDir))(t)
 	membertest.WantErr(t, member.watchForTwin(t.Context(), d.ClusterID, d.MemberID, func() (bool, addresses) {
 		return false, addresses{d.PeerURLs, d.Others}
 	}), etcddata.ErrOtherMember)

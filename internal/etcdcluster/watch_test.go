@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Agents make an event of each term that a leader's status names.
@@ -21,9 +22,7 @@ func TestALeaderNamesOnlyItsOwnTerm(t *testing.T) {
 		old := membertest.LeaderOf(t, ms)
 		next := ms[(slices.Index(ms, old)+1)%len(ms)]
 		server := next.Server()
-		if _, err := old.Client().MoveLeader(t.Context(), uint64(server.MemberID())); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(old.Client().MoveLeader(t.Context(), uint64(server.MemberID())))(t)
 		membertest.MustPut(t, next, "k", "v")
 		next.WaitSaid(fmt.Sprintf("STATUS=leader, 3 members, term %d", server.Term()))
 	}

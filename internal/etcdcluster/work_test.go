@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,10 +35,7 @@ func TestDefragmentationIsTold(t *testing.T) {
 			close(ready)
 		}
 	}
-	member, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	member := must.Get(New(cfg))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()

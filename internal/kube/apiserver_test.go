@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestUnknownMaster(t *testing.T) {
@@ -50,10 +51,7 @@ func TestSingleton(t *testing.T) {
 			t.Errorf("%s: %v, %v", s.name, argv, err)
 		}
 	}
-	argv, err := Singleton(layout.Layout{}, c, "m1", "report")
-	if err != nil {
-		t.Fatal(err)
-	}
+	argv := must.Get(Singleton(layout.Layout{}, c, "m1", "report"))(t)
 	argv[0] = "changed"
 	if c.Singletons[2].Command[0] != "/usr/local/bin/report" {
 		t.Error("the configuration's own slice was handed out")

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // policy is the part of audit.k8s.io's Policy that hactl uses.
@@ -57,9 +59,7 @@ func (p policy) level(q request) string {
 func readPolicy(t *testing.T) policy {
 	t.Helper()
 	var p policy
-	if err := yaml.UnmarshalStrict(auditPolicy, &p); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.UnmarshalStrict(auditPolicy, &p))
 	if p.APIVersion != "audit.k8s.io/v1" || p.Kind != "Policy" {
 		t.Errorf("%s %s", p.APIVersion, p.Kind)
 	}

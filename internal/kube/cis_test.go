@@ -91,10 +91,7 @@ func TestCISBenchmark(t *testing.T) {
 // Everything that kube-bench searches for exists: the names are in the command lines, and all
 // paths are this master's.
 func TestBench(t *testing.T) {
-	text, err := Bench(layout.Layout{}, three())
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(Bench(layout.Layout{}, three()))(t)
 	golden(t, "kube-bench.yaml", string(text))
 	moved, err := Bench(layout.Layout{Root: "/srv/m1"}, three())
 	if err != nil || strings.Contains(strings.ReplaceAll(string(moved), "/srv/m1/", ""), " /") {

@@ -8,6 +8,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // keysOf lists the names of a file's keys in their order.
@@ -39,9 +41,7 @@ func TestChangeEncryption(t *testing.T) {
 	} {
 		for n := range 3 {
 			known, used, alone, err := ChangeEncryption([]byte(now), "")
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			if got := [3]string{keysOf(t, known), keysOf(t, used), keysOf(t, alone)}; got != want {
 				t.Errorf("%q, want %q", got, want)
 			}
@@ -59,9 +59,7 @@ func TestChangeEncryption(t *testing.T) {
 // From hactl's key to a plugin's, and back.
 func TestChangeToKMS(t *testing.T) {
 	_, used, alone, err := ChangeEncryption(EncryptionOf("key1", make([]byte, 32), false), "unix:///run/kms.sock")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if as, err := EncryptedAs(used); err != nil || as != "k8s:enc:kms:v2:key2:" || !strings.Contains(string(alone), "endpoint: unix:///run/kms.sock") || strings.Contains(string(alone), "secretbox") {
 		t.Errorf("%q, %v\n%s", as, err, alone)
 	}

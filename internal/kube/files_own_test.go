@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A file that the configuration names stays as it is, also at a path where hactl has one of its own.
@@ -33,9 +34,7 @@ func TestAUsersFileAtOurPathStays(t *testing.T) {
 		path := write(t, filepath.Join(l.Kubernetes(), c.name), theirs, 0o644)
 		c.names(&cluster.APIServer, path)
 		for range 2 {
-			if _, err := WriteFiles(l, cluster); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(WriteFiles(l, cluster))(t)
 		}
 		if read(t, path) != theirs || slices.Contains(OwnFiles(l), path) {
 			t.Errorf("%s is now %q; ours are %q", c.name, read(t, path), OwnFiles(l))
@@ -53,9 +52,7 @@ func TestAForeignFileIsCopiedBeforeItIsReplaced(t *testing.T) {
 	versions := []string{"# kubeadm's\n", string(auditPolicy) + "- level: None\n"}
 	for _, text := range append(versions, versions...) {
 		write(t, filepath.Join(l.Kubernetes(), auditPolicyName), text, 0o644)
-		if _, err := WriteFiles(l, c); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(WriteFiles(l, c))(t)
 		c.APIServer.OIDC = &config.OIDC{IssuerURL: "https://login.example.com", ClientID: text}
 	}
 	var kept []string

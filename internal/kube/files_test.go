@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // newMaster returns a layout that contains the shared key.
@@ -28,18 +29,12 @@ func newMaster(t *testing.T) layout.Layout {
 
 func TestWriteFilesIsIdempotent(t *testing.T) {
 	l, c := newMaster(t), three()
-	changed, err := WriteFiles(l, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	changed := must.Get(WriteFiles(l, c))(t)
 	want := []string{filepath.Join(l.Kubernetes(), "authentication.yaml"), filepath.Join(l.Kubernetes(), "audit-policy.yaml")}
 	if !reflect.DeepEqual(changed, want) {
 		t.Errorf("wrote %q, want %q", changed, want)
 	}
-	before, err := os.Stat(want[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := must.Get(os.Stat(want[0]))(t)
 	if before.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v", before.Mode())
 	}
@@ -56,9 +51,7 @@ func TestWriteFilesIsIdempotent(t *testing.T) {
 	if changed, err := WriteFiles(l, c); err != nil || !reflect.DeepEqual(changed, want[1:]) {
 		t.Errorf("after garbage: %q, %v", changed, err)
 	}
-	if err := os.Chmod(want[0], 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chmod(want[0], 0o644))
 	if changed, err := WriteFiles(l, c); err != nil || !reflect.DeepEqual(changed, want[:1]) {
 		t.Errorf("after chmod: %q, %v", changed, err)
 	}
@@ -76,9 +69,7 @@ func TestWriteFilesMakesWhatTheFlagsName(t *testing.T) {
 	l, c := newMaster(t), three()
 	c.APIServer.AuthorizationModes = []string{"Node", "RBAC", "ABAC"}
 	c.APIServer.ABACPolicyFile = write(t, filepath.Join(t.TempDir(), "abac"), "{}\n", 0o600)
-	if _, err := WriteFiles(l, c); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(WriteFiles(l, c))(t)
 	for name, value := range args(t, APIServer, l, c) {
 		if !strings.HasPrefix(value, "/") || strings.HasPrefix(value, l.PKI()) || name == "audit-log-path" {
 			continue
@@ -116,9 +107,7 @@ func TestTokenFileMustBePrivate(t *testing.T) {
 	if _, err := WriteFiles(l, c); err == nil || !strings.Contains(err.Error(), "chmod 600 "+c.APIServer.TokenAuthFile) {
 		t.Errorf("got %v", err)
 	}
-	if err := os.Chmod(c.APIServer.TokenAuthFile, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chmod(c.APIServer.TokenAuthFile, 0o600))
 	if _, err := WriteFiles(l, c); err != nil {
 		t.Error(err)
 	}
@@ -128,9 +117,7 @@ func TestTokenFileMustBePrivate(t *testing.T) {
 func parse(t *testing.T, path string) map[string]any {
 	t.Helper()
 	var out map[string]any
-	if err := yaml.UnmarshalStrict([]byte(read(t, path)), &out); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.UnmarshalStrict([]byte(read(t, path)), &out))
 	return out
 }
 
@@ -168,9 +155,7 @@ func TestAuthentication(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			l, cl := newMaster(t), three()
 			cl.Kubernetes.Version, cl.APIServer.OIDC = c.version, c.oidc
-			if _, err := WriteFiles(l, cl); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(WriteFiles(l, cl))(t)
 			want := map[string]any{"apiVersion": c.api, "kind": "AuthenticationConfiguration", "anonymous": anonymous}
 			if c.jwt != nil {
 				want["jwt"] = c.jwt
@@ -199,9 +184,7 @@ func TestABACPolicy(t *testing.T) {
 			l, cl := newMaster(t), three()
 			cl.APIServer.AuthorizationModes = c.modes
 			cl.APIServer.ABACPolicyFile = write(t, filepath.Join(t.TempDir(), "abac.jsonl"), c.content, 0o600)
-			if _, err := WriteFiles(l, cl); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(WriteFiles(l, cl))(t)
 			file := filepath.Join(l.Kubernetes(), "abac-policy.jsonl")
 			if c.lines == 0 {
 				if _, err := os.Stat(file); !os.IsNotExist(err) {

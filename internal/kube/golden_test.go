@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -55,10 +56,7 @@ func TestCommandLines(t *testing.T) {
 		{"controller-manager-extra", ControllerManager, layout.Layout{}, extra, "m1"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			argv, err := c.make(c.layout, c.cluster, c.master)
-			if err != nil {
-				t.Fatal(err)
-			}
+			argv := must.Get(c.make(c.layout, c.cluster, c.master))(t)
 			again, err := c.make(c.layout, c.cluster, c.master)
 			if err != nil || !slices.Equal(argv, again) {
 				t.Errorf("a second call differs: %v, %v", again, err)
@@ -109,10 +107,7 @@ func TestEveryPathIsUnderRoot(t *testing.T) {
 	l := layout.Layout{Root: root}
 	c := loopback(3)
 	for _, make := range components {
-		argv, err := make(l, c, "m2")
-		if err != nil {
-			t.Fatal(err)
-		}
+		argv := must.Get(make(l, c, "m2"))(t)
 		for _, a := range argv[1:] {
 			_, value, _ := strings.Cut(a, "=")
 			if strings.HasPrefix(value, "/") && !strings.HasPrefix(value, root+"/") {

@@ -17,6 +17,8 @@ import (
 	"testing"
 	"time"
 	"unicode"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAdminRequests(t *testing.T) {
@@ -126,9 +128,7 @@ func TestAdminSocketIsReplaced(t *testing.T) {
 	ca, s := three(t)
 	path := filepath.Join(t.TempDir(), "lb.sock")
 	dead, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	dead.SetUnlinkOnClose(false)
 	dead.Close()
 	first := newRig(t, ca, Config{Source: sourceOf(s[0]), AdminSocket: path, Name: "first"})
@@ -175,13 +175,9 @@ func TestStartWhileTheOldOneFinishes(t *testing.T) {
 	})
 	old.untilReady("mute")
 	c, err := net.Dial("tcp", old.addr) // busy: it has sent a request and got no answer
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer c.Close()
-	if _, err := io.WriteString(c, "question"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.WriteString(c, "question"))(t)
 	eventually(t, "the connection", func() bool { return old.backend("mute").BytesUp > 0 })
 	if st := status(); st.Stopping || st.Name != "old" {
 		t.Errorf("before it stops: %+v", st)
@@ -196,9 +192,7 @@ func TestStartWhileTheOldOneFinishes(t *testing.T) {
 	r := newRig(t, ca, cfg)
 	r.untilReady("a")
 	r.answeredBy("a", 3)
-	if err := old.SetBackends([]Backend{{Name: "b", Address: s[1].addr}}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, old.SetBackends([]Backend{{Name: "b", Address: s[1].addr}}))
 	if kept, err := loadList(state, "new"); err != nil || kept.Backends[0].Name != "a" {
 		t.Errorf("the kept list is %+v, %v", kept, err)
 	}
@@ -224,10 +218,7 @@ func TestOnlyOneOfTwoAtOnceRuns(t *testing.T) {
 	ca, s := three(t)
 	path := filepath.Join(t.TempDir(), "lb.sock")
 	cfg := Config{Source: sourceOf(s[0]), Check: quick(ca), AdminSocket: path, Listeners: files(listener(t, "127.0.0.1:0"))}
-	late, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	late := must.Get(New(cfg))(t)
 	cfg.Listeners, cfg.Name = nil, "first"
 	first := newRig(t, ca, cfg)
 	first.untilReady("a")
@@ -246,9 +237,7 @@ func TestSilentOwnerOfTheAdminSocketIsRespected(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "lb.sock")
 	ln, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer ln.Close()
 	_, err = New(Config{
 		Listeners: files(listener(t, "127.0.0.1:0")), Source: Static([]Backend{{Address: "127.0.0.1:1"}}), Check: Check{Kind: CheckNone}, AdminSocket: path,

@@ -199,17 +199,13 @@ func TestDrainAndUndrain(t *testing.T) {
 	if fi, err := os.Stat(r.cfg.AdminSocket); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("admin socket: %v %v", fi, err)
 	}
-	if err := admin.Drain(ctx, "a"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, admin.Drain(ctx, "a"))
 	r.answeredBy("b", 10)
 	st, err := admin.Status(ctx)
 	if err != nil || !st.Backends[0].Drained || st.Backends[0].Usable || !st.Ready {
 		t.Errorf("status: %+v %v", st, err)
 	}
-	if err := admin.Undrain(ctx, s[0].addr); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, admin.Undrain(ctx, s[0].addr))
 	eventually(t, "a to be used", func() bool { return r.names(5)["a"] > 0 })
 	if err := admin.Drain(ctx, "nobody"); !errors.Is(err, ErrNoBackend) {
 		t.Errorf("drain of an unknown backend: %v", err)
@@ -302,9 +298,7 @@ func TestLogSaysWhenNothingIsReady(t *testing.T) {
 	if got := log.with("no backend is ready"); len(got) != 0 {
 		t.Errorf("while b is ready: %q", got)
 	}
-	if err := r.Drain("b"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Drain("b"))
 	asks := s[0].asks.Load()
 	eventually(t, "five more probes", func() bool { return s[0].asks.Load() > asks+5 })
 	if got := log.with("level=WARN", "no backend is ready"); len(got) != 1 {
@@ -398,10 +392,7 @@ func TestReadyIsToldWithoutAnyBackend(t *testing.T) {
 
 	// Even if a probe may take very long.
 	var late told
-	b, err := New(Config{Listeners: files(listener(t, "127.0.0.1:0")), Source: sourceOf(s[0]), Check: never, Notify: late.notify})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must.Get(New(Config{Listeners: files(listener(t, "127.0.0.1:0")), Source: sourceOf(s[0]), Check: never, Notify: late.notify}))(t)
 	defer b.engine.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -442,18 +433,13 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("metrics: %v", got)
 	}
 	// Each metric is in the manual.
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "reference", "metrics.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must.Get(os.ReadFile(filepath.Join("..", "..", "docs", "reference", "metrics.md")))(t)
 	for name := range got {
 		if !strings.Contains(string(page), "`"+strings.TrimPrefix(name, "hactl_lb_")) {
 			t.Errorf("docs/reference/metrics.md does not name %s", name)
 		}
 	}
-	if err := r.Drain("a"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Drain("a"))
 	if gathered(t, reg)["hactl_lb_backend_drained"] != 1 {
 		t.Error("a drained backend is not told")
 	}

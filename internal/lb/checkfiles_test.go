@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A changed file is used. If it is bad or missing, its last good contents remain in use.
@@ -27,10 +29,7 @@ func TestFilesAreFollowed(t *testing.T) {
 		t.Error("nothing to begin with: no error")
 	}
 	writeFile(t, path, "one")
-	get, err := follow(c, []string{path}, 0, read)
-	if err != nil {
-		t.Fatal(err)
-	}
+	get := must.Get(follow(c, []string{path}, 0, read))(t)
 	for _, step := range []struct {
 		write, want  string
 		fault        string
@@ -60,9 +59,7 @@ func TestFilesAreFollowed(t *testing.T) {
 		default:
 			writeFile(t, path, step.write)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if got := get(); got != step.want {
 			t.Errorf("after %q: %q, want %q", step.write, got, step.want)
 		}
@@ -84,9 +81,7 @@ func TestBadFileOfTheChecksIsTold(t *testing.T) {
 	writeFile(t, path, "secret")
 	log := &lines{}
 	c := NewCheckFiles(slog.New(slog.NewTextHandler(log, nil)))
-	if _, err := follow(c, []string{path}, 0, func() ([]byte, error) { return os.ReadFile(path) }); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(follow(c, []string{path}, 0, func() ([]byte, error) { return os.ReadFile(path) }))(t)
 	check, reg := quick(ca), prometheus.NewRegistry()
 	check.Files = c
 	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Check: check, Registerer: reg})
@@ -100,9 +95,7 @@ func TestBadFileOfTheChecksIsTold(t *testing.T) {
 	if got := gauge(); got != 0 || r.Status().FilesErr != "" {
 		t.Errorf("metric %v, status %q", got, r.Status().FilesErr)
 	}
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(path))
 	eventually(t, "the log to tell it", func() bool { return len(log.with("level=ERROR", path)) == 1 }) // before it is needed
 	if got := gauge(); got != 1 || !strings.Contains(r.Status().FilesErr, path) {
 		t.Errorf("metric %v, status %q", got, r.Status().FilesErr)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // drainedOnDisk returns the drained backends in the state file; nil if there is none.
@@ -24,9 +26,7 @@ func drainedOnDisk(t *testing.T, path string) (names []string) {
 		return nil
 	}
 	var s struct{ Drained []string }
-	if err := errors.Join(err, json.Unmarshal(data, &s)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, json.Unmarshal(data, &s)))
 	return s.Drained
 }
 
@@ -40,9 +40,7 @@ func TestDrainSurvivesARestart(t *testing.T) {
 		if _, err := os.Stat(path); fixed && err == nil {
 			t.Error("a file with nothing to keep")
 		}
-		if err := errors.Join(r.Drain("a"), r.Drain(s[1].addr)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(r.Drain("a"), r.Drain(s[1].addr)))
 		r.stop()
 		r = newRig(t, ca, cfg)
 		r.untilReady("c")
@@ -50,9 +48,7 @@ func TestDrainSurvivesARestart(t *testing.T) {
 			t.Errorf("fixed=%v: drained after a restart: %v %v %v, want a and b", fixed, a.Drained, b.Drained, c.Drained)
 		}
 		r.answeredBy("c", 4)
-		if err := r.Undrain("a"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.Undrain("a"))
 		r.stop()
 		cfg.Source = sourceOf(s[0], s[2]) // b is no longer in the list
 		r = newRig(t, ca, cfg)
@@ -81,9 +77,7 @@ func TestDrainOfAnUnresolvedNameSurvives(t *testing.T) {
 		ResolveEvery: time.Hour, StateFile: filepath.Join(t.TempDir(), "kept.json"),
 	}
 	r := newRig(t, ca, cfg)
-	if err := r.Drain("api"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Drain("api"))
 	r.stop()
 	r = newRig(t, ca, cfg)
 	dns.says("127.0.0.1", "127.0.0.2")
@@ -92,9 +86,7 @@ func TestDrainOfAnUnresolvedNameSurvives(t *testing.T) {
 	if !r.backend("api@127.0.0.1").Drained || !r.backend("api@127.0.0.2").Drained || r.backend("api2").Drained {
 		t.Errorf("%+v", r.Status().Backends)
 	}
-	if err := r.Undrain("api"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Undrain("api"))
 	if got := drainedOnDisk(t, cfg.StateFile); len(got) != 0 || r.backend("api@127.0.0.1").Drained {
 		t.Errorf("after undrain: %q", got)
 	}
@@ -106,9 +98,7 @@ func TestDrainsAreHandedOver(t *testing.T) {
 	ca, s := three(t)
 	cfg := Config{Source: sourceOf(s[:]...), StateFile: filepath.Join(t.TempDir(), "kept.json")}
 	r := newRig(t, ca, cfg)
-	if err := r.Drain("a"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Drain("a"))
 	cmd := exec.Command("true")
 	r.HandOverDrains(cmd)
 	if err := r.Drain("b"); !errors.Is(err, ErrHandingOver) {
@@ -196,22 +186,15 @@ func TestGoodListIsTold(t *testing.T) {
 // If an admin socket's queue is full, its balancer has it open, and may be frozen and continue.
 func TestFullQueueIsNoDeadBalancer(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "lb.sock")
-	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
 	defer unix.Close(fd)
-	if err := errors.Join(unix.Bind(fd, &unix.SockaddrUnix{Name: path}), unix.Listen(fd, 0)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(unix.Bind(fd, &unix.SockaddrUnix{Name: path}), unix.Listen(fd, 0)))
 	for {
 		c, err := net.Dial("unix", path)
 		if errors.Is(err, unix.EAGAIN) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer c.Close()
 	}
 	b := &Balancer{cfg: Config{AdminSocket: path}}

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/socketfile"
 	"github.com/hactl/hactl/internal/lb/handover"
 	"github.com/hactl/hactl/internal/lb/listen"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -32,17 +33,11 @@ const successorEnv = "LB_TEST_SUCCESSOR"
 func TestHandOver(t *testing.T) {
 	backend := echoServer(t)
 	f := listener(t, "127.0.0.1:0")
-	keep, err := detach(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	keep := must.Get(detach(f))(t)
 	own := os.NewFile(uintptr(keep), "own")
 	spare := listenerCopy(t, own)
 	r := newRig(t, nil, Config{Listeners: []*os.File{own}, Source: Static([]Backend{{Address: backend}}), Check: Check{Kind: CheckTCP}, DrainTimeout: time.Hour})
-	old, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	old := must.Get(net.Dial("tcp", r.addr))(t)
 	defer old.Close()
 	say(t, old, "old")
 
@@ -65,9 +60,7 @@ func TestHandOver(t *testing.T) {
 	cmd.Env = append(os.Environ(), successorEnv+"="+backend, "WATCHDOG_USEC=10000000", "WATCHDOG_PID="+strconv.Itoa(os.Getpid()))
 	stdin, in, err1 := os.Pipe()
 	out, stdout, err2 := os.Pipe()
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2))
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = stdin, stdout, stdout
 	pid, err := handover.StartSuccessor(ctx, cmd, []*os.File{spare}, patience)
 	_, _ = stdin.Close(), stdout.Close()
@@ -108,9 +101,7 @@ func TestSuccessorOfAnOlderVersionAnswersTheWatchdog(t *testing.T) {
 	stdin, in, err1 := os.Pipe()
 	out, stdout, err2 := os.Pipe()
 	ready, says, err3 := os.Pipe()
-	if err := errors.Join(err1, err2, err3); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2, err3))
 	defer out.Close()
 	defer ready.Close()
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestSuccessor$")
@@ -147,10 +138,7 @@ func TestHandedOverConnectionsAreNotReset(t *testing.T) {
 	})
 	var conns []net.Conn
 	for range 40 {
-		c, err := net.Dial("tcp", r.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(net.Dial("tcp", r.addr))(t)
 		defer c.Close()
 		for range 3 { // fewer could be part of the handshake
 			say(t, c, "hello")
@@ -203,16 +191,11 @@ func TestEndNow(t *testing.T) {
 
 func parentOf(t *testing.T, pid int) int {
 	t.Helper()
-	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid)))(t)
 	_, rest, _ := strings.Cut(string(data), ") ")
 	var state string
 	var ppid int
-	if _, err := fmt.Sscan(rest, &state, &ppid); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(fmt.Sscan(rest, &state, &ppid))(t)
 	return ppid
 }
 
@@ -234,9 +217,7 @@ func TestSuccessor(t *testing.T) {
 			ready()
 		}
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- b.Run(ctx) }()
@@ -250,9 +231,7 @@ func TestSuccessor(t *testing.T) {
 // --listen and --admin replace a socket, but not any other file.
 func TestOtherFilesStay(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "precious")
-	if err := os.WriteFile(path, []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte("mine"), 0o600))
 	_, _, err := listen.Open(t.Context(), []string{"unix:" + path}, nil)
 	if !errors.Is(err, socketfile.ErrNotSocket) {
 		t.Errorf("listen: %v, want ErrNotSocket", err)
@@ -268,10 +247,7 @@ func TestOtherFilesStay(t *testing.T) {
 
 func listenerCopy(t *testing.T, f *os.File) *os.File {
 	t.Helper()
-	fd, err := listen.Dup(f)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(listen.Dup(f))(t)
 	return os.NewFile(uintptr(fd), addressOf(t, f))
 }
 
@@ -311,19 +287,13 @@ func TestNewcomersAreServedUntilTheOldHaveFinished(t *testing.T) {
 		},
 	})
 	testwait.For(t, "the backend", patience, r.Ready)
-	old, err := net.Dial("tcp", r.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	old := must.Get(net.Dial("tcp", r.addr))(t)
 	defer old.Close()
 	say(t, old, "old")
 	stopped := r.beginStop()
 	<-stopping
 	for range 3 {
-		c, err := net.Dial("tcp", r.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(net.Dial("tcp", r.addr))(t)
 		say(t, c, "new")
 		_ = c.Close()
 	}

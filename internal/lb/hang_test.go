@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A backend that answers neither of two probes hangs only if nothing else speaks against it.
@@ -89,9 +90,7 @@ func TestEarlyJudgementCuts(t *testing.T) {
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
 	r.untilReady("a", "b")
 	for range 2 {
-		if _, err := r.client().name(); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(r.client().name())(t)
 	}
 	a, b := r.member("a"), r.member("b")
 	eventually(t, "a's last bytes to be old", func() bool { return time.Since(a.target.Heard()) > r.cfg.Check.Timeout })

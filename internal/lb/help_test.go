@@ -64,18 +64,12 @@ func newCA(tb testing.TB) *testCA {
 
 func (ca *testCA) leaf(tb testing.TB, names ...string) tls.Certificate {
 	tb.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(tb)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(2), DNSNames: names, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 	}
-	der, err := x509.CreateCertificate(rand.Reader, tmpl, ca.cert, &key.PublicKey, ca.key)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, ca.cert, &key.PublicKey, ca.key))(tb)
 	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}
 }
 
@@ -181,10 +175,7 @@ func (s *apiServer) start() {
 	s.tb.Helper()
 	lc := net.ListenConfig{}
 	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(context.Background(), "tcp", s.addr)
-	if err != nil {
-		s.tb.Fatal(err)
-	}
+	ln := must.Get(lc.Listen(context.Background(), "tcp", s.addr))(s.tb)
 	s.addr = ln.Addr().String()
 	mux := http.NewServeMux()
 	hang := func(r *http.Request) bool {
@@ -259,18 +250,13 @@ func patient(ca *testCA) Check {
 func listener(tb testing.TB, addr string) *os.File {
 	tb.Helper()
 	files, _, err := listen.Open(tb.Context(), []string{addr}, nil)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	return files[0]
 }
 
 func addressOf(tb testing.TB, f *os.File) string {
 	tb.Helper()
-	at, err := listen.AddressesOf([]*os.File{f})
-	if err != nil {
-		tb.Fatal(err)
-	}
+	at := must.Get(listen.AddressesOf([]*os.File{f}))(tb)
 	return at.String()
 }
 
@@ -289,10 +275,7 @@ func newRig(tb testing.TB, ca *testCA, cfg Config) *rig {
 	if cfg.Data.ReplayAfter == 0 {
 		cfg.Data.ReplayAfter = 10 * time.Second // a handshake on a busy machine stays where it is
 	}
-	b, err := New(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	b := must.Get(New(cfg))(tb)
 	r := &rig{Balancer: b, tb: tb, addr: b.own.Strings()[0], ca: ca}
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -455,7 +438,5 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 func writeFile(tb testing.TB, path, content string) {
 	tb.Helper()
 	tmp := filepath.Join(filepath.Dir(path), ".new")
-	if err := errors.Join(os.WriteFile(tmp, []byte(content), 0o600), os.Rename(tmp, path)); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, errors.Join(os.WriteFile(tmp, []byte(content), 0o600), os.Rename(tmp, path)))
 }

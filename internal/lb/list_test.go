@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestParseBackend(t *testing.T) {
@@ -138,9 +140,7 @@ func FuzzDecodeList(f *testing.F) {
 func TestSavedList(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sub", "backends.json")
 	list := []Backend{{Name: "a", Address: "10.0.0.1:1", Weight: 1}}
-	if err := saveList(path, savedList{Saved: time.Unix(0, 0), Source: "one", Backends: list}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, saveList(path, savedList{Saved: time.Unix(0, 0), Source: "one", Backends: list}))
 	if s, err := loadList(path, "one"); err != nil || !slices.Equal(s.Backends, list) {
 		t.Errorf("got %+v %v", s, err)
 	}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestStatusWaitsForNews(t *testing.T) {
@@ -14,10 +16,7 @@ func TestStatusWaitsForNews(t *testing.T) {
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), AdminSocket: socket, Check: Check{Kind: CheckNone}})
 	r.untilReady("a", "b")
 	client := NewClient(socket)
-	known, err := client.StatusAfter(t.Context(), time.Time{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	known := must.Get(client.StatusAfter(t.Context(), time.Time{}))(t)
 
 	ctx, cancel := context.WithTimeout(t.Context(), tickEvery*3/2) // probes and the control loop are no news
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/must"
 )
 
 // An overloaded backend does not answer new connections, but still sends something on old ones,
@@ -35,10 +36,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	// An old connection to the slow backend still works.
 	var old net.Conn
 	eventually(t, "a connection to the slow one", func() bool {
-		c, err := net.Dial("tcp", r.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(net.Dial("tcp", r.addr))(t)
 		t.Cleanup(func() { _ = c.Close() })
 		old = c
 		return exchange(c, "hello") == nil && r.backend("slow").Connections == 1
@@ -47,10 +45,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	silent := func() { // makes a new connection, which the slow backend does not answer, and which goes to the other one
 		before := r.backend("slow").Replayed
 		eventually(t, "one to be moved on", func() bool {
-			c, err := net.Dial("tcp", r.addr)
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := must.Get(net.Dial("tcp", r.addr))(t)
 			defer c.Close()
 			fmt.Fprintln(old, "still talking")
 			return exchange(c, "new") == nil && r.backend("slow").Replayed > before
@@ -71,10 +66,7 @@ func TestSilenceIsNoLieWhileOthersAreAnswered(t *testing.T) {
 	// When the old connection is silent, too, the next failures count.
 	eventually(t, "its silence to be old enough", func() bool { return m.fails(time.Now(), r.cfg.Check.Timeout/2) })
 	silentOnce := func() {
-		c, err := net.Dial("tcp", r.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(net.Dial("tcp", r.addr))(t)
 		defer c.Close()
 		_ = exchange(c, "new")
 	}

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -28,10 +29,7 @@ type dnsServer struct {
 
 func newDNS(t *testing.T) (*dnsServer, *net.Resolver) {
 	t.Helper()
-	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must.Get(net.ListenPacket("udp", "127.0.0.1:0"))(t)
 	d := &dnsServer{conn: conn, asks: map[string]int{}}
 	done := make(chan struct{})
 	go func() { defer close(done); d.serve() }()
@@ -196,17 +194,13 @@ func TestNamesAreResolvedAgain(t *testing.T) {
 	// If an operator drains the host name, that includes addresses that it gets later.
 	dns.says("127.0.0.1")
 	until("api=127.0.0.1:" + port)
-	if err := r.Drain("api"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Drain("api"))
 	dns.says("127.0.0.1", "127.0.0.2")
 	r.Reload()
 	eventually(t, "both addresses to be drained", func() bool {
 		return r.countBackends(func(b BackendStatus) bool { return !b.Removed && b.Drained && !b.Usable }) == 2
 	})
-	if err := r.Undrain("api"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Undrain("api"))
 	until("api@127.0.0.1=127.0.0.1:" + port + " api@127.0.0.2=127.0.0.2:" + port)
 
 	dns.says("127.0.0.2")
@@ -438,9 +432,7 @@ func TestOnlyTheFailedNameIsAskedForAgain(t *testing.T) {
 
 	// A failing name in a new list is also soon looked up again.
 	dns.fails("new.example.test.")
-	if err := r.SetBackends([]Backend{{Name: "good", Address: "good.example.test:1"}, {Name: "new", Address: "new.example.test:1"}}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.SetBackends([]Backend{{Name: "good", Address: "good.example.test:1"}, {Name: "new", Address: "new.example.test:1"}}))
 	dns.fails("")
 	r.untilReady("new")
 }
@@ -452,10 +444,7 @@ func TestUnknownAndForgottenNames(t *testing.T) {
 	dns, resolver := newDNS(t)
 	dns.says("127.0.0.1")
 	named := []Backend{{Name: "api", Address: "api.example.test:" + port}}
-	b, err := New(Config{Listeners: files(listener(t, "127.0.0.1:0")), Source: Static(named), Resolver: resolver, Check: quick(ca)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must.Get(New(Config{Listeners: files(listener(t, "127.0.0.1:0")), Source: Static(named), Resolver: resolver, Check: quick(ca)}))(t)
 	defer b.engine.Close()
 	if len(b.names) != 1 {
 		t.Errorf("known names %v", b.names)

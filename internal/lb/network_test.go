@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A master's call moves a worker's clients from its API server, whose checks still succeed.
@@ -59,13 +61,8 @@ func TestUnchangedListIsNotWrittenAgain(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "backends.json")
 	save := func(drained ...string) os.FileInfo {
 		list := []Backend{{Name: "a", Address: "127.0.0.1:1", Weight: 1}}
-		if err := saveList(path, savedList{Saved: time.Now(), Source: "masters", Backends: list, Drained: drained}); err != nil {
-			t.Fatal(err)
-		}
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, saveList(path, savedList{Saved: time.Now(), Source: "masters", Backends: list, Drained: drained}))
+		info := must.Get(os.Stat(path))(t)
 		return info
 	}
 	first := save()

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -105,10 +106,7 @@ func TestRebalancingMakesUpForWhatItSpared(t *testing.T) {
 	s[1].kill()
 	r.until("b", "ejected")
 	for range 4 { // a connection without its first request would not be closed
-		c, err := tls.Dial("tcp", r.addr, &tls.Config{RootCAs: ca.pool(), ServerName: "kubernetes"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(tls.Dial("tcp", r.addr, &tls.Config{RootCAs: ca.pool(), ServerName: "kubernetes"}))(t)
 		defer c.Close()
 	}
 	if owed := r.rebalance(time.Now(), 2*time.Second); owed != 0 {

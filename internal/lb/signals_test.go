@@ -125,10 +125,7 @@ func TestEveryKindOfTroubleBringsAProbe(t *testing.T) {
 			r.untilReady("bad", "good")
 			first := r.backend("bad").Probe.At
 			eventually(t, "a second probe", func() bool {
-				c, err := net.Dial("tcp", r.addr)
-				if err != nil {
-					t.Fatal(err)
-				}
+				c := must.Get(net.Dial("tcp", r.addr))(t)
 				defer c.Close()
 				say(t, c, "hello") // the other backend answers
 				return r.backend("bad").Probe.At.After(first)
@@ -171,9 +168,7 @@ func TestSuspectOnlyBringsAProbe(t *testing.T) {
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: seldom(ca)})
 	r.untilReady("a")
 	asks := s[0].asks.Load()
-	if err := r.Suspect("a"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.Suspect("a"))
 	if b := r.backend("a"); b.State != pool.Ready || !b.Usable {
 		t.Errorf("the rumour alone changed it: %+v", b)
 	}
@@ -316,10 +311,7 @@ func TestFamiliesAndHalfClose(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "b.sock")
 	var list []Backend
 	for _, at := range []struct{ network, address string }{{"unix", path}, {"tcp", "[::1]:0"}} {
-		ln, err := net.Listen(at.network, at.address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := must.Get(net.Listen(at.network, at.address))(t)
 		name, address := at.network, ln.Addr().String()
 		if at.network == "unix" {
 			address = "unix:" + path
@@ -339,17 +331,11 @@ func TestFamiliesAndHalfClose(t *testing.T) {
 		}
 		heard := map[string]int{}
 		for range 4 {
-			c, err := net.Dial(network, address)
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := must.Get(net.Dial(network, address))(t)
 			_ = c.SetDeadline(time.Now().Add(patience))
 			_, _ = c.Write(make([]byte, 300_000))
 			_ = c.(interface{ CloseWrite() error }).CloseWrite()
-			said, err := io.ReadAll(bufio.NewReader(c))
-			if err != nil {
-				t.Fatal(err)
-			}
+			said := must.Get(io.ReadAll(bufio.NewReader(c)))(t)
 			heard[string(said)]++
 			_ = c.Close()
 		}

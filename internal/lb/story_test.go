@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The results of probes, by their letters in a story.
@@ -101,16 +102,12 @@ func (r *rig) unplug(s *apiServer, m *member) {
 		return
 	}
 	raw, err := s.ln.Listener.(*net.TCPListener).SyscallConn()
-	if err != nil {
-		r.tb.Fatal(err)
-	}
+	must.Do(r.tb, err)
 	drop := unix.SockFprog{Len: 1, Filter: &unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K}}
 	cerr := raw.Control(func(fd uintptr) {
 		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &drop)
 	})
-	if err := errors.Join(cerr, err); err != nil {
-		r.tb.Fatal(err)
-	}
+	must.Do(r.tb, errors.Join(cerr, err))
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	go r.probing(m).Alive(ctx, true)

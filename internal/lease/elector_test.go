@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // bubbleClock is a Clock that reads the bubble's time.
@@ -92,10 +93,7 @@ func (b *arena) elector(name string, edit func(*lease.Config)) *lease.Elector {
 	if edit != nil {
 		edit(&cfg)
 	}
-	e, err := lease.New(cfg)
-	if err != nil {
-		b.t.Fatal(err)
-	}
+	e := must.Get(lease.New(cfg))(b.t)
 	return e
 }
 

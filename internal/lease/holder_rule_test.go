@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const quick = 1300 * time.Millisecond
@@ -269,10 +270,7 @@ func TestOthersWaitForTheAnnouncedValidity(t *testing.T) {
 				taken := b.runTimed("m2", b.elector("m2", edit))
 				time.Sleep(10 * time.Millisecond)
 				lock.deaf.Store(true)
-				rec, err := b.mem.Read(b.ctx)
-				if err != nil {
-					t.Fatal(err)
-				}
+				rec := must.Get(b.mem.Read(b.ctx))(t)
 				silent := b.clock.Now()
 				took := <-taken - silent
 				// The last renewal was sent up to 450 ms before the holder fell silent.

@@ -3,6 +3,8 @@ package lease
 import (
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A lease may become a short one 10 s after it began and after the last slow answer, but not
@@ -86,10 +88,7 @@ func TestTheDeadlineNeverMovesBack(t *testing.T) {
 // continue.
 func TestALostTermIsNotExtended(t *testing.T) {
 	for _, lost := range []bool{false, true} {
-		e, err := New(Config{Holder: "m1", Lock: struct{ Lock }{}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		e := must.Get(New(Config{Holder: "m1", Lock: struct{ Lock }{}}))(t)
 		now := e.cfg.Clock.Now()
 		h := &holder{e: e, term: newTerm(1, e.cfg.Clock, now), lost: lost}
 		h.answered(answer{sent: now, validFrom: now})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A new master needs each file named by the configuration.
@@ -29,9 +30,7 @@ func TestBackupContainsFilesOfTheConfiguration(t *testing.T) {
 		case v.Kind() == reflect.String && strings.HasSuffix(path, "File"):
 			file := filepath.Join(dir, path)
 			for _, place := range []string{file, l.Under(file)} { // the token's is below the root
-				if err := errors.Join(os.MkdirAll(filepath.Dir(place), 0o700), os.WriteFile(place, []byte(path), 0o600)); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(place), 0o700), os.WriteFile(place, []byte(path), 0o600)))
 			}
 			v.SetString(file)
 			named = append(named, file)
@@ -41,10 +40,7 @@ func TestBackupContainsFilesOfTheConfiguration(t *testing.T) {
 	if len(named) < 7 {
 		t.Errorf("the configuration names only %v", named)
 	}
-	files, err := BackupFiles(l, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(BackupFiles(l, c))(t)
 	for _, file := range named {
 		if string(files[relative(file)]) != filepath.Base(file) {
 			t.Errorf("a backup lacks %s", file)

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/test/must"
 )
 
 // kubeBenchFinds searches like kube-bench: first with ps for the first word of the name, of which
@@ -28,14 +29,8 @@ func TestKubeBenchFindsTheProcesses(t *testing.T) {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}}
-	h, err := New(c, "m1", layout.Layout{}, Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := must.Get(New(c, "m1", layout.Layout{}, Binaries{Hactl: "/opt/hactl/bin/hactl", Podmaster: "/opt/hactl/bin/podmaster", KubeBin: "/opt/hactl/kube"}))(t)
+	units := must.Get(h.Units())(t)
 	commands := map[string][][]string{}
 	for _, u := range units {
 		commands[u.Name] = [][]string{u.Exec}
@@ -43,14 +38,9 @@ func TestKubeBenchFindsTheProcesses(t *testing.T) {
 			commands[u.Name] = append(commands[u.Name], u.Exec[i+1:])
 		}
 	}
-	text, err := kube.Bench(layout.Layout{}, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(kube.Bench(layout.Layout{}, c))(t)
 	var file struct{ Master map[string]any }
-	if err := yaml.Unmarshal(text, &file); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal(text, &file))
 	for _, component := range []string{"apiserver", "scheduler", "controllermanager", "etcd"} {
 		part, _ := file.Master[component].(map[string]any)
 		conf, _ := part["defaultconf"].(string)

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Certificates lose the organization system:masters only after an API server has confirmed that
@@ -16,23 +17,13 @@ import (
 // it, so that it need not change under a running API server.
 func TestCertificatesWaitForTheBindings(t *testing.T) {
 	h := testHost(t)
-	if _, err := EnsureSecrets(h.layout, h.config); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(EnsureSecrets(h.layout, h.config))(t)
 	const admin, both = "admin.conf", "admin.conf apiserver-kubelet-client.crt"
 	masters := func() string {
 		t.Helper()
-		if _, err := h.EnsureCertificates(false); err != nil {
-			t.Fatal(err)
-		}
-		store, err := pki.New(pki.Config{Dir: h.layout.PKI()})
-		if err != nil {
-			t.Fatal(err)
-		}
-		certs, err := store.Certs(h.layout.Kubeconfig("admin"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Get(h.EnsureCertificates(false))(t)
+		store := must.Get(pki.New(pki.Config{Dir: h.layout.PKI()}))(t)
+		certs := must.Get(store.Certs(h.layout.Kubeconfig("admin")))(t)
 		var in []string
 		for _, c := range certs {
 			if f := filepath.Base(c.File); (f == "admin.conf" || f == "apiserver-kubelet-client.crt") && strings.Contains(c.Subject, "system:masters") {
@@ -50,9 +41,7 @@ func TestCertificatesWaitForTheBindings(t *testing.T) {
 	if _, err := h.Bind(none); err == nil || h.Bound() || masters() != admin {
 		t.Errorf("nobody has said that the bindings count: %v", err)
 	}
-	if err := recordBound(h.layout); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, recordBound(h.layout))
 	if masters() != "" {
 		t.Error("the bindings count, and the certificates are in system:masters")
 	}
@@ -62,9 +51,7 @@ func TestCertificatesWaitForTheBindings(t *testing.T) {
 	}
 	// As after an upgrade from a release without the bindings: what works must go on working.
 	h.config.APIServer.AuthorizationModes = []string{"Node", "RBAC"}
-	if err := os.Remove(h.layout.BoundFile()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(h.layout.BoundFile()))
 	if got := masters(); got != both {
 		t.Errorf("before the bindings count, only %q are still in system:masters", got)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func testHost(t *testing.T) *Host {
@@ -23,22 +24,14 @@ func testHost(t *testing.T) *Host {
 	c.Name = "test"
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.1.1"}, {Name: "m2", Address: "127.0.1.2"}, {Name: "m3", Address: "127.0.1.3"}}
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	h, err := New(c, "m2", l, Binaries{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
+	h := must.Get(New(c, "m2", l, Binaries{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"}))(t)
 	return h
 }
 
 func TestUnits(t *testing.T) {
 	h := testHost(t)
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(h.Units())(t)
 	var names []string
 	for _, u := range units {
 		names = append(names, u.Name)
@@ -65,10 +58,7 @@ func TestOnlyTheAPIServerGetsTheProxyAndOnlyIfAsked(t *testing.T) {
 	for _, asked := range []bool{true, false} {
 		h := testHost(t)
 		h.config.Proxy = config.Proxy{URL: "http://proxy:3128", APIServer: asked}
-		all, err := h.Units()
-		if err != nil {
-			t.Fatal(err)
-		}
+		all := must.Get(h.Units())(t)
 		for _, u := range all {
 			env := strings.Join(u.Env, " ")
 			if has := strings.Contains(env, "HTTPS_PROXY=http://proxy:3128"); has != (asked && u.Name == APIServer) || has && !strings.Contains(env, "127.0.1.3") {
@@ -81,10 +71,7 @@ func TestOnlyTheAPIServerGetsTheProxyAndOnlyIfAsked(t *testing.T) {
 // A frozen podmaster must be dead before another one can take over its term.
 func TestWatchdogFiresWithinTheTTL(t *testing.T) {
 	h := testHost(t)
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(h.Units())(t)
 	for _, s := range h.config.Singletons {
 		u := unit(t, units, Podmaster+s.Name)
 		if u.WatchdogSec <= 0 || u.WatchdogSec >= s.TTL {
@@ -99,10 +86,7 @@ func TestOnlyKubernetesComponentsHaveQuickTerms(t *testing.T) {
 	h := testHost(t)
 	h.config.Singletons[1].TTL = 5 * time.Second
 	h.config.Singletons = append(h.config.Singletons, config.Singleton{Name: "own", TTL: config.DefaultTTL, Command: []string{"/bin/own"}})
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(h.Units())(t)
 	for i, s := range h.config.Singletons {
 		env := unit(t, units, Podmaster+s.Name).Env
 		for _, want := range []string{"PODMASTER_QUICK_TTL=1.3s", "PODMASTER_SUSPEND=true"} {
@@ -118,10 +102,7 @@ func TestTheOnlyMasterHasALongLease(t *testing.T) {
 	h.config.Masters = h.config.Masters[1:2]
 	h.config.Singletons[1].TTL = 5 * time.Second
 	h.config.Singletons = append(h.config.Singletons, config.Singleton{Name: "own", TTL: config.DefaultTTL, Command: []string{"/bin/own"}})
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(h.Units())(t)
 	for i, want := range []time.Duration{15 * time.Second, 5 * time.Second, config.DefaultTTL} {
 		u := unit(t, units, Podmaster+h.config.Singletons[i].Name)
 		if ttl := u.Exec[slices.Index(u.Exec, "--ttl")+1]; ttl != want.String() || u.WatchdogSec != want-want/6 || slices.Contains(u.Env, "PODMASTER_SUSPEND=true") {
@@ -131,10 +112,7 @@ func TestTheOnlyMasterHasALongLease(t *testing.T) {
 }
 
 func TestPodmasterAsksItsOwnMemberFirst(t *testing.T) {
-	units, err := testHost(t).Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(testHost(t).Units())(t)
 	u := unit(t, units, "podmaster@kube-scheduler")
 	i := slices.Index(u.Exec, "--etcd-servers")
 	want := "https://127.0.1.2:2379,https://127.0.1.1:2379,https://127.0.1.3:2379"
@@ -149,10 +127,7 @@ func TestPodmasterAsksItsOwnMemberFirst(t *testing.T) {
 func TestNoRootNoFlag(t *testing.T) {
 	h := testHost(t)
 	h.layout = layout.Layout{}
-	units, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	units := must.Get(h.Units())(t)
 	if u := unit(t, units, Etcd); strings.Join(u.Exec, " ") != "/opt/hactl/hactl etcd run --name m2" {
 		t.Errorf("on a real machine: %v", u.Exec)
 	}
@@ -160,23 +135,12 @@ func TestNoRootNoFlag(t *testing.T) {
 
 func TestWriteFilesTwiceChangesNothing(t *testing.T) {
 	h := testHost(t)
-	store, err := pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: "test"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := kube.EnsureEncryption(h.layout); err != nil {
-		t.Fatal(err)
-	}
-	if err := h.WriteFiles(); err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: h.layout.PKI(), Cluster: "test"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(kube.EnsureEncryption(h.layout))(t)
+	must.Do(t, h.WriteFiles())
 	before := snapshot(t, h.layout.Root)
-	if err := h.WriteFiles(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.WriteFiles())
 	if after := snapshot(t, h.layout.Root); after != before {
 		t.Errorf("the second run changed files:\n%s\nbefore:\n%s", after, before)
 	}
@@ -223,19 +187,14 @@ func snapshot(t *testing.T, dir string) string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return b.String()
 }
 
 // An older podmaster must run the same unit, and nothing else may restart, least of all the controller manager.
 func TestAWarmSchedulerIsOneVariable(t *testing.T) {
 	h := testHost(t)
-	want, err := h.Units()
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must.Get(h.Units())(t)
 	for i, u := range want {
 		if u.Name == Podmaster+config.KubeScheduler {
 			want[i].Env = append(u.Env, "PODMASTER_WARM_SCHEDULER=true")

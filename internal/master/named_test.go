@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A backup has the files that flags and commands name, and those that these files name in turn.
@@ -35,9 +36,7 @@ func TestBackupFollowsEveryReference(t *testing.T) {
 	others := map[string]string{"audit.log": "a line", "binary": "\x7fELF", "data": strings.Repeat("x", largestOptional+1)}
 	for _, files := range []map[string]string{saved, others} {
 		for name, text := range files {
-			if err := atomicfile.MkdirWrite(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(filepath.Join(dir, name), []byte(strings.ReplaceAll(text, "DIR", dir)), 0o600, 0o700))
 		}
 	}
 	c.APIServer.AuthorizationFile = dir + "/authz.yaml"
@@ -51,10 +50,7 @@ func TestBackupFollowsEveryReference(t *testing.T) {
 		{Name: "a", Command: []string{dir + "/report.sh", "--settings=" + dir + "/report settings", dir, dir + "/data", "https://example.com/x"}},
 		{Name: "b", Command: []string{dir + "/binary", "-c", "run -f '" + dir + "/in-a-command.ini' >/dev/null"}},
 	}
-	files, err := BackupFiles(l, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(BackupFiles(l, c))(t)
 	var want []string
 	for name := range saved {
 		want = append(want, filepath.Join(dir, name))
@@ -77,18 +73,13 @@ func TestOptionalFilesNeverOverfillABackup(t *testing.T) {
 	c, dir := prod(), t.TempDir()
 	write := func(name string, size int) string {
 		path := filepath.Join(dir, name)
-		if err := atomicfile.MkdirWrite(path, []byte(strings.Repeat("#", size)), 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(path, []byte(strings.Repeat("#", size)), 0o600, 0o700))
 		return path
 	}
 	c.APIServer.TokenAuthFile = write("tokens", roomInBytes-largestOptional)
 	large, small := write("large", largestOptional), write("small", 10)
 	c.Singletons = []config.Singleton{{Name: "a", Command: []string{"run", large, small}}}
-	files, err := BackupFiles(l, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(BackupFiles(l, c))(t)
 	for path, want := range map[string]bool{c.APIServer.TokenAuthFile: true, small: true, large: false} {
 		if _, got := files[relative(path)]; got != want {
 			t.Errorf("%s is in the backup: %v", path, got)

@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Older backups and etcd snapshots lack the files that flags name, and users keep these among the keys.
@@ -16,14 +17,10 @@ func TestANamedFileOutlivesTheKeysBesideIt(t *testing.T) {
 	l, _ := newSecrets(t)
 	c := prod()
 	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": own}
-	if err := atomicfile.MkdirWrite(l.Under(own), []byte("the key"), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(l.Under(own), []byte("the key"), 0o600, 0o700))
 	plan, err := PlanFiles(l, c, Archived{}, true)
 	_, err2 := MoveSecretsAside(l)
-	if err := errors.Join(err, err2, plan.Write()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, err2, plan.Write()))
 	if got, _ := Disk(l).Read(own); string(got) != "the key" {
 		t.Errorf("after the restore it has %q", got)
 	}
@@ -33,9 +30,7 @@ func TestAFileThatIsNotRestoredNamesNothing(t *testing.T) {
 	const admission = "/etc/admission.yaml"
 	l, c := layout.Layout{Root: t.TempDir()}, prod()
 	c.APIServer.ExtraArgs = map[string]string{"admission-control-config-file": admission}
-	if err := atomicfile.MkdirWrite(l.Under(admission), []byte("plugins: []"), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(l.Under(admission), []byte("plugins: []"), 0o600, 0o700))
 	plan, err := PlanFiles(l, c, Archived{relative(admission): []byte("plugins: [{path: /etc/cron.d/extra}]"), "etc/cron.d/extra": []byte("a job")}, false)
 	if err != nil || len(plan.Missing) > 0 || !slices.Equal(plan.Unnamed, []string{"/etc/cron.d/extra"}) {
 		t.Errorf("written: %q, ignored: %q, %v", plan.Missing, plan.Unnamed, err)
@@ -65,9 +60,7 @@ func TestABackupsConfigurationHasTheVersionThatRan(t *testing.T) {
 			"etc/hactl/cluster.yaml":          []byte("{apiVersion: hactl/" + c.format + ", kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]}"),
 			"etc/hactl/cluster.yaml.d/a.yaml": []byte(c.dropIn),
 		}, c.writtenBy)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if got.Kubernetes.Version != c.want {
 			t.Errorf("%+v: got %s", c, got.Kubernetes.Version)
 		}

@@ -11,14 +11,13 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/pki/rotation"
+	"github.com/hactl/hactl/test/must"
 )
 
 func change(t *testing.T, now []byte) rotation.Spec {
 	t.Helper()
 	known, used, alone, err := kube.ChangeEncryption(now, "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return rotation.Begin(EncryptionFiles(now), EncryptionFiles(known), EncryptionFiles(used), EncryptionFiles(alone))
 }
 
@@ -26,10 +25,7 @@ func TestInstall(t *testing.T) {
 	l, s := newSecrets(t)
 	file := kube.EncryptionFile(l)
 	o := change(t, s["etc/kubernetes/encryption.yaml"])
-	before, err := os.Stat(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := must.Get(os.Stat(file))(t)
 	for range 3 {
 		if wrote, err := Install(l, o); err != nil || len(wrote) != 1 {
 			t.Fatalf("%s: %q, %v", o.Stage, wrote, err)
@@ -47,9 +43,7 @@ func TestInstall(t *testing.T) {
 	if now, err := os.Stat(file); err != nil || !os.SameFile(before, now) || now.Mode().Perm() != 0o600 {
 		t.Errorf("%v, %v", now, err)
 	}
-	if err := os.WriteFile(file, []byte("mine"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte("mine"), 0o600))
 	if _, err := Install(l, o); !errors.Is(err, rotation.ErrEdited) || !strings.Contains(err.Error(), "copy it") {
 		t.Errorf("a file of the user's own: %v", err)
 	}
@@ -64,15 +58,9 @@ func TestAnIncompleteSecretIsReplaced(t *testing.T) {
 	l, s := newSecrets(t)
 	name := "etc/kubernetes/encryption.yaml"
 	o := change(t, s[name])
-	if err := os.WriteFile(newCopy(l, name), o.Files[name], 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(l.Under(name), append(o.Files[name][:100:100], s[name][100:]...), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := completeReplacements(l); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(newCopy(l, name), o.Files[name], 0o600))
+	must.Do(t, os.WriteFile(l.Under(name), append(o.Files[name][:100:100], s[name][100:]...), 0o600))
+	must.Do(t, completeReplacements(l))
 	if have, err := os.ReadFile(l.Under(name)); err != nil || string(have) != string(o.Files[name]) {
 		t.Errorf("%s, %v", have, err)
 	}
@@ -86,10 +74,7 @@ func TestAnIncompleteSecretIsReplaced(t *testing.T) {
 func TestRenewedCAs(t *testing.T) {
 	l, backup := newSecrets(t)
 	decade := time.Now().AddDate(10, 0, 1)
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Now: func() time.Time { return decade }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Now: func() time.Time { return decade }}))(t)
 	if files, err := RenewExpiredCAs(l, backup, time.Now()); err != nil || len(files) > 0 || CheckSecrets(l, backup) != nil {
 		t.Errorf("valid CAs: %v, %v", files, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
+	"github.com/hactl/hactl/test/must"
 )
 
 func prod() *config.Cluster {
@@ -26,10 +27,7 @@ func prod() *config.Cluster {
 func newSecrets(t *testing.T) (layout.Layout, rendezvous.Secrets) {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	s, err := EnsureSecrets(l, prod())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(EnsureSecrets(l, prod()))(t)
 	return l, s
 }
 
@@ -46,9 +44,7 @@ func TestAllMastersGetTheFirstOnesSecrets(t *testing.T) {
 		t.Errorf("made again they differ: %v", err)
 	}
 	for range 2 {
-		if err := WriteSecrets(empty, prod(), s); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteSecrets(empty, prod(), s))
 	}
 	if got, err := ReadSecrets(empty, prod()); err != nil || !reflect.DeepEqual(got, s) {
 		t.Errorf("what was copied differs: %v", err)
@@ -71,12 +67,8 @@ func TestSecretsAreCompleted(t *testing.T) {
 	_, s := newSecrets(t)
 	for name := range s {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := WriteSecrets(l, prod(), s); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Remove(l.Under(name)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteSecrets(l, prod(), s))
+		must.Do(t, os.Remove(l.Under(name)))
 		if got, err := ReadSecrets(l, prod()); got != nil || !errors.Is(err, ErrIncompleteSecrets) || !strings.Contains(err.Error(), name) {
 			t.Errorf("without %s: %d, %v", name, len(got), err)
 		}
@@ -92,9 +84,7 @@ func TestSecretsAreCompleted(t *testing.T) {
 		if _, ok := s[name]; !ok {
 			t.Fatalf("no %s", name)
 		}
-		if err := os.Remove(l.Under(name)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Remove(l.Under(name)))
 	}
 	if _, err := EnsureSecrets(l, prod()); err != nil {
 		t.Errorf("a making that was cut short: %v", err)
@@ -124,19 +114,13 @@ func TestSecretsAreNeverReplaced(t *testing.T) {
 func TestLostSecretsAreNotRecreated(t *testing.T) {
 	l, _ := newSecrets(t)
 	encryption := l.Under("etc/kubernetes/encryption.yaml")
-	if err := os.Remove(encryption); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(l.PKI(), "apiserver.crt"), []byte("x"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(encryption))
+	must.Do(t, os.WriteFile(filepath.Join(l.PKI(), "apiserver.crt"), []byte("x"), 0o644))
 	if _, err := EnsureSecrets(l, prod()); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), encryption) {
 		t.Errorf("the key of the Secrets was lost: %v", err)
 	}
 	l, _ = newSecrets(t)
-	if err := os.Remove(filepath.Join(l.PKI(), "etcd/ca.key")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(l.PKI(), "etcd/ca.key")))
 	if _, err := EnsureSecrets(l, prod()); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("a CA's key was lost: %v", err)
 	}

@@ -10,14 +10,13 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyANewClusterIsStrictByDefault(t *testing.T) {
 	with := func(s rendezvous.Secrets, err error) layout.Layout {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := errors.Join(err, WriteSecrets(l, prod(), s)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, WriteSecrets(l, prod(), s)))
 		return l
 	}
 	first, secrets := newSecrets(t)
@@ -25,17 +24,11 @@ func TestOnlyANewClusterIsStrictByDefault(t *testing.T) {
 	restored := with(SecretsIn(backup), err)
 
 	kubeadm := with(secrets, nil) // its CAs, without a gossip key
-	if err := os.Remove(filepath.Join(kubeadm.PKI(), pki.GossipKeyFile)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(kubeadm.PKI(), pki.GossipKeyFile)))
 	old := with(SecretsFromDir(kubeadm.PKI(), "")) // the key's file is as earlier releases and an adoption write it
-	if _, err := EnsureSecrets(old, prod()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(EnsureSecrets(old, prod()))(t)
 	damaged := with(SecretsFromDir(kubeadm.PKI(), ""))
-	if err := os.WriteFile(filepath.Join(damaged.PKI(), pki.GossipKeyFile), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(damaged.PKI(), pki.GossipKeyFile), nil, 0o600))
 	for name, tc := range map[string]struct {
 		l    layout.Layout
 		want string

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/memberlist"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 )
 
 // caller is a connection with a chosen remote address.
@@ -80,14 +81,8 @@ func node(t *testing.T, name, bind string, peers ...string) *memberlist.Memberli
 func nodeWith(t *testing.T, c Config) *memberlist.Memberlist {
 	t.Helper()
 	c.Cluster, c.Key, c.PushPullEvery, c.Logger = "prod", make([]byte, 32), time.Minute, logging.Discard()
-	lib, err := c.MemberlistConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
-	m, err := memberlist.Create(lib)
-	if err != nil {
-		t.Fatal(err)
-	}
+	lib := must.Get(c.MemberlistConfig())(t)
+	m := must.Get(memberlist.Create(lib))(t)
 	t.Cleanup(func() { _ = m.Shutdown() })
 	return m
 }
@@ -109,10 +104,7 @@ func TestClientsWithoutTheKeyDoNotFillTheMemory(t *testing.T) {
 	before := used()
 	var wg sync.WaitGroup
 	for range callers {
-		conn, err := net.Dial("tcp", bind)
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := must.Get(net.Dial("tcp", bind))(t)
 		defer conn.Close()
 		wg.Go(func() {
 			_, _ = conn.Write(head) // the other side may have closed it

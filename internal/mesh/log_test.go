@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLibraryLog(t *testing.T) {
@@ -56,10 +58,7 @@ func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
 		says string
 		want int32
 	}{{"", 0}, {"\xf4\x04test", 1}} { // the second is another cluster's label
-		conn, err := net.Dial("tcp", bind)
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := must.Get(net.Dial("tcp", bind))(t)
 		_, _ = io.WriteString(conn, c.says)
 		_ = conn.(*net.TCPConn).CloseWrite()
 		_, _ = io.Copy(io.Discard, conn) // memberlist logs before it closes
@@ -73,14 +72,9 @@ func TestAConnectionThatSaysNothingIsNoTrouble(t *testing.T) {
 func TestNothingIsLoggedAfterShutdown(t *testing.T) {
 	var out strings.Builder
 	c := Config{Bind: "127.0.0.1:0", Logger: slog.New(slog.NewTextHandler(&out, nil)), OnWarning: func() {}}
-	lib, err := c.MemberlistConfig()
-	if err != nil {
-		t.Fatal(err)
-	}
+	lib := must.Get(c.MemberlistConfig())(t)
 	lib.Logger.Print("[ERR] memberlist: before")
-	if err := lib.Transport.Shutdown(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, lib.Transport.Shutdown())
 	lib.Logger.Print("[ERR] memberlist: too late")
 	if got := out.String(); !strings.Contains(got, "before") || strings.Contains(got, "too late") {
 		t.Errorf("logged:\n%s", got)

@@ -4,6 +4,8 @@ import (
 	"crypto/x509/pkix"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Clients whose permissions come from RBAC are in system:masters until the bindings are known to
@@ -20,10 +22,7 @@ func TestRightsComeFromTheBindings(t *testing.T) {
 	} {
 		s.bound = c.bound
 		mustEnsure(t, s, conf)
-		certs, err := s.Certs(conf+"/admin.conf", conf+"/super-admin.conf")
-		if err != nil {
-			t.Fatal(err)
-		}
+		certs := must.Get(s.Certs(conf+"/admin.conf", conf+"/super-admin.conf"))(t)
 		subjects := map[string]string{}
 		for _, ct := range certs {
 			subjects[ct.File] = ct.Subject
@@ -49,9 +48,7 @@ func TestAnAdoptedAPIServerKeepsItsRightsAtTheKubelets(t *testing.T) {
 		s, _, conf := master(t)
 		s.rbac = true
 		own := leaf{name: "apiserver-kubelet-client", ca: caKubernetes, usages: clientOnly, subject: pkix.Name{CommonName: KubeletClient, Organization: c.kubeadms}}
-		if _, err := s.ensureLeaf(own, true); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.ensureLeaf(own, true))(t)
 		mustEnsure(t, s, conf)
 		if certs, err := readCerts(s.file(own.name + ".crt")); err != nil {
 			t.Fatal(err)

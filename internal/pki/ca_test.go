@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
@@ -81,10 +82,7 @@ func TestClockBehindTheCA(t *testing.T) {
 func companyCA(t *testing.T, s *Store) (root *x509.Certificate) {
 	t.Helper()
 	sign := func(name string, parent *x509.Certificate, by crypto.Signer) (*x509.Certificate, crypto.Signer) {
-		key, err := rsa.GenerateKey(rand.Reader, 2048)
-		if err != nil {
-			t.Fatal(err)
-		}
+		key := must.Get(rsa.GenerateKey(rand.Reader, 2048))(t)
 		tmpl := &x509.Certificate{
 			SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, NotBefore: start.Add(-time.Hour), NotAfter: start.Add(caLifetime),
 			KeyUsage: x509.KeyUsageCertSign, BasicConstraintsValid: true, IsCA: true,
@@ -92,22 +90,13 @@ func companyCA(t *testing.T, s *Store) (root *x509.Certificate) {
 		if parent == nil {
 			parent, by = tmpl, key
 		}
-		der, err := x509.CreateCertificate(rand.Reader, tmpl, parent, key.Public(), by)
-		if err != nil {
-			t.Fatal(err)
-		}
-		cert, err := x509.ParseCertificate(der)
-		if err != nil {
-			t.Fatal(err)
-		}
+		der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, parent, key.Public(), by))(t)
+		cert := must.Get(x509.ParseCertificate(der))(t)
 		return cert, key
 	}
 	root, rootKey := sign("Company Root", nil, nil)
 	cert, key := sign("Company Kubernetes", root, rootKey)
-	text, err := encodeKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(encodeKey(key))(t)
 	put(t, s.file("ca.crt"), string(encodeCert(cert.Raw)))
 	put(t, s.file("ca.key"), string(text))
 	return root

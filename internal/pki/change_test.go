@@ -3,6 +3,8 @@ package pki
 import (
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // install writes the files of a stage.
@@ -15,14 +17,8 @@ func install(t *testing.T, s *Store, stage map[string][]byte) {
 
 func TestChangeServiceAccounts(t *testing.T) {
 	s := realStore(t)
-	old, err := s.TokenKey()
-	if err != nil {
-		t.Fatal(err)
-	}
-	stages, err := s.ChangeServiceAccounts()
-	if err != nil {
-		t.Fatal(err)
-	}
+	old := must.Get(s.TokenKey())(t)
+	stages := must.Get(s.ChangeServiceAccounts())(t)
 	for i, stage := range []map[string][]byte{stages.Now, stages.Trust, stages.Issue, stages.Alone} {
 		install(t, s, stage)
 		if _, err := s.EnsureCAs(); err != nil {
@@ -50,10 +46,7 @@ func TestChangeCA(t *testing.T) {
 		{"ca", []int{0, 2, 6, 3}},
 	} {
 		s, _, conf := master(t)
-		stages, err := s.ChangeCA(ca.file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		stages := must.Get(s.ChangeCA(ca.file))(t)
 		for i, stage := range []map[string][]byte{stages.Now, stages.Trust, stages.Issue, stages.Alone} {
 			install(t, s, stage)
 			if changes := mustEnsure(t, s, conf); len(changes) != ca.want[i] {
@@ -69,18 +62,13 @@ func TestChangeCA(t *testing.T) {
 // While clients learn the new Kubernetes CA, they still see a certificate from the old one.
 func TestTheAPIServerWaitsForItsClients(t *testing.T) {
 	s, _ := fullStore(t)
-	stages, err := s.ChangeCA(caKubernetes)
-	if err != nil {
-		t.Fatal(err)
-	}
+	stages := must.Get(s.ChangeCA(caKubernetes))(t)
 	install(t, s, stages.Issue)
 	old := read(t, s.file("apiserver.crt"))
 	for _, learned := range []bool{false, true, false} {
 		leaves := leavesOf("m1")
 		leaves.Learned = learned
-		if _, err := s.EnsureLeaves(leaves); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.EnsureLeaves(leaves))(t)
 		now := read(t, s.file("apiserver.crt"))
 		if (now != old) != learned {
 			t.Errorf("clients have learned the new CA: %v; issued again: %v", learned, now != old)

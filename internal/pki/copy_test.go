@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // copyCAs gives dst the CA set of src.
@@ -43,9 +44,7 @@ func TestWriteCAs(t *testing.T) {
 	if made, err := dst.EnsureCAs(); err != nil || len(made) > 0 {
 		t.Errorf("the copy is not whole: %v, %v", made, err)
 	}
-	if _, err := dst.EnsureLeaves(leavesOf("m2")); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(dst.EnsureLeaves(leavesOf("m2")))(t)
 	if err := leafCert(t, dst, "etcd/peer").CheckSignatureFrom(leafCert(t, src, "etcd/ca")); err != nil {
 		t.Errorf("the masters do not trust each other: %v", err)
 	}
@@ -55,10 +54,7 @@ func TestWriteCAs(t *testing.T) {
 // Copying again completes it.
 func TestInterruptedCopy(t *testing.T) {
 	src, _ := fullStore(t)
-	set, err := src.ReadCAs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := must.Get(src.ReadCAs())(t)
 	for n := range caFiles() {
 		dst, _ := newStore(t, t.TempDir())
 		writes := 0
@@ -88,10 +84,7 @@ func TestInterruptedCopy(t *testing.T) {
 
 func TestWriteCAsRefuses(t *testing.T) {
 	src, _ := fullStore(t)
-	whole, err := src.ReadCAs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	whole := must.Get(src.ReadCAs())(t)
 	cases := []struct {
 		name string
 		harm func(CASet)

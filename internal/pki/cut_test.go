@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // errCut simulates a power cut.
@@ -31,9 +33,7 @@ func TestInterruptedAtEachWrite(t *testing.T) {
 			for n := 0; ; n++ {
 				conf := t.TempDir()
 				if sc.from != "" {
-					if err := os.CopyFS(conf, os.DirFS(sc.from)); err != nil {
-						t.Fatal(err)
-					}
+					must.Do(t, os.CopyFS(conf, os.DirFS(sc.from)))
 				}
 				s, clk := newStore(t, filepath.Join(conf, "pki"))
 				clk.t = sc.at
@@ -66,9 +66,7 @@ func cutAt(t *testing.T, s *Store, conf string, n int) (done bool) {
 	}
 	_, err := ensureAll(s, conf)
 	if writes <= n {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		return true
 	}
 	if !errors.Is(err, errCut) {

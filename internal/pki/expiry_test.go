@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestCerts(t *testing.T) {
@@ -15,10 +16,7 @@ func TestCerts(t *testing.T) {
 	confs := []string{filepath.Join(conf, "admin.conf"), filepath.Join(conf, "none.conf")}
 	list := func() map[string]Cert {
 		t.Helper()
-		certs, err := s.Certs(confs...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		certs := must.Get(s.Certs(confs...))(t)
 		byFile := map[string]Cert{}
 		for _, c := range certs {
 			rel, _ := filepath.Rel(conf, c.File)
@@ -91,10 +89,7 @@ func TestRenew(t *testing.T) {
 		return sorted(files)
 	}
 
-	dry, err := New(Config{Dir: s.dir, Now: clk.now, DryRun: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	dry := must.Get(New(Config{Dir: s.dir, Now: clk.now, DryRun: true}))(t)
 	changes, err := dry.Renew(Renewal{Kubeconfigs: confs, NewKeys: true})
 	if err != nil || len(changes) != 2*len(leafNames)+1 || len(changed()) > 0 {
 		t.Fatalf("dry run: %d %v, changed %v", len(changes), err, changed())
@@ -146,13 +141,8 @@ func TestRenewFollowsTheConfiguration(t *testing.T) {
 	remove(t, s.file("etcd/peer.crt"))
 	put(t, s.file("etcd/server.key"), "x")
 	status := func() map[string]Cert {
-		certs, err := s.Certs()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := s.MarkOutdated(certs, l); err != nil {
-			t.Fatal(err)
-		}
+		certs := must.Get(s.Certs())(t)
+		must.Do(t, s.MarkOutdated(certs, l))
 		byFile := map[string]Cert{}
 		for _, c := range certs {
 			byFile[c.File] = c
@@ -166,15 +156,11 @@ func TestRenewFollowsTheConfiguration(t *testing.T) {
 	if want := "has other names: it lacks new.example.com; it still has k8s.example.com, 192.0.2.7"; c.Status != StatusOutdated || c.Problem != want {
 		t.Errorf("%s: %s, want %s", c.Status, c.Problem, want)
 	}
-	if _, err := s.Renew(Renewal{Names: []string{"apiserver"}, Leaves: &l}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Renew(Renewal{Names: []string{"apiserver"}, Leaves: &l}))(t)
 	if c := status()[s.file("apiserver.crt")]; c.Status != StatusOK || !slices.Contains(c.Names, "new.example.com") {
 		t.Errorf("after the renewal: %+v", c)
 	}
-	if _, err := s.Renew(Renewal{Leaves: &l}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Renew(Renewal{Leaves: &l}))(t)
 	if left, err := s.EnsureLeaves(l); err != nil || len(left) > 0 {
 		t.Errorf("not as they should be: %v, %v", left, err)
 	}

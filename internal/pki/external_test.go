@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // owner signs the requests in the directory of s, like somebody who keeps the CA's key elsewhere.
@@ -28,14 +29,8 @@ type owner struct {
 func keepElsewhere(t *testing.T, s *Store) owner {
 	t.Helper()
 	companyCA(t, s)
-	certs, err := readCerts(s.file("ca.crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	key, err := readKey(s.file("ca.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	certs := must.Get(readCerts(s.file("ca.crt")))(t)
+	key := must.Get(readKey(s.file("ca.key")))(t)
 	remove(t, s.file("ca.key"))
 	return owner{t, s, certs[0], key, s.now}
 }

@@ -7,13 +7,12 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestGossipKey(t *testing.T) {
-	s, err := New(Config{Dir: t.TempDir(), Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Dir: t.TempDir(), Cluster: "prod"}))(t)
 	if _, err := s.ReadGossipKey(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("before it is made: %v", err)
 	}

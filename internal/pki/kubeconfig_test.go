@@ -8,6 +8,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKubeconfigsWork(t *testing.T) {
@@ -21,17 +23,11 @@ func TestKubeconfigsWork(t *testing.T) {
 		"controller-manager": "CN=system:kube-controller-manager",
 	} {
 		k, err := ReadKubeconfig(filepath.Join(conf, file+".conf"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		certs, err := parseCerts(k.Cert)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		key, err := parseKey(k.Key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		pool := x509.NewCertPool()
 		pool.AppendCertsFromPEM(k.CA)
 		_, err = certs[0].Verify(x509.VerifyOptions{Roots: pool, KeyUsages: clientOnly})
@@ -93,10 +89,7 @@ func TestProgramsKubeconfigsNameFiles(t *testing.T) {
 	s, _, conf := master(t)
 	for _, u := range users {
 		path := filepath.Join(conf, u.file+".conf")
-		whole, err := ReadKubeconfig(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		whole := must.Get(ReadKubeconfig(path))(t)
 		if _, err := ParseKubeconfig([]byte(read(t, path))); (err != nil) != u.program {
 			t.Errorf("%s: holds all that it needs: %v", path, err == nil)
 		}
@@ -104,10 +97,7 @@ func TestProgramsKubeconfigsNameFiles(t *testing.T) {
 			continue
 		}
 		named := read(t, path)
-		embedded, err := whole.Marshal()
-		if err != nil {
-			t.Fatal(err)
-		}
+		embedded := must.Get(whole.Marshal())(t)
 		put(t, path, string(embedded))
 		changes, err := s.EnsureKubeconfigs(conf, server)
 		if err != nil || len(changes) != 1 || !strings.Contains(changes[0].Why, "only read when they start") || read(t, path) != named {
@@ -124,10 +114,7 @@ func TestReadKubeconfig(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "x.conf")
 	k := Kubeconfig{Cluster: "prod", User: "u", Server: server, CAFile: "ca.crt", CertFile: filepath.Join(dir, "u.crt"), Key: []byte("key")}
-	data, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(k.Marshal())(t)
 	put(t, path, string(data))
 	put(t, filepath.Join(dir, "ca.crt"), "ca")
 	if _, err := ReadKubeconfig(path); err == nil || !strings.Contains(err.Error(), "u.crt") {
@@ -151,10 +138,7 @@ func TestKubeconfigServerMustBeAURL(t *testing.T) {
 
 func TestKubeconfigRoundTrip(t *testing.T) {
 	want := Kubeconfig{Cluster: "prod", User: "kubernetes-admin", Server: server, CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}
-	data, err := want.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(want.Marshal())(t)
 	if !bytes.Contains(data, []byte("current-context: kubernetes-admin@prod\n")) {
 		t.Errorf("%s", data)
 	}
@@ -179,9 +163,7 @@ func FuzzParseKubeconfig(f *testing.F) {
 			return
 		}
 		text, err := k.Marshal()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if again, err := ParseKubeconfig(text); err != nil || !reflect.DeepEqual(again, k) {
 			t.Errorf("%+v was written as %+v, %v", k, again, err)
 		}

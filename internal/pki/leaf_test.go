@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Every problem with a certificate causes it to be reissued, and no other file to change.
@@ -43,10 +44,7 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s, clk := fullStore(t)
 			c.harm(t, s, clk)
-			changes, err := s.EnsureLeaves(leavesOf("m1"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			changes := must.Get(s.EnsureLeaves(leavesOf("m1")))(t)
 			if c.why == "" {
 				if len(changes) > 0 {
 					t.Errorf("changed %v", changes)

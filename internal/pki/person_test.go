@@ -9,19 +9,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestIssuePerson(t *testing.T) {
 	s, clock, dir := master(t)
 	before := tree(t, dir)
-	p, err := s.IssuePerson(Person{Name: "Ada Ö.", Groups: []string{"dev", "ops"}, TTL: 8 * time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
-	pair, err := tls.X509KeyPair(p.Cert, p.Key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(s.IssuePerson(Person{Name: "Ada Ö.", Groups: []string{"dev", "ops"}, TTL: 8 * time.Hour}))(t)
+	pair := must.Get(tls.X509KeyPair(p.Cert, p.Key))(t)
 	roots, c := x509.NewCertPool(), pair.Leaf
 	roots.AppendCertsFromPEM([]byte(read(t, s.file("ca.crt"))))
 	if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: clock.t, KeyUsages: clientOnly}); err != nil {

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var start = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
@@ -23,10 +25,7 @@ func (c *clock) now() time.Time { return c.t }
 func newStore(t *testing.T, dir string) (*Store, *clock) {
 	t.Helper()
 	c := &clock{start}
-	s, err := New(Config{Dir: dir, Cluster: "prod", Now: c.now})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Dir: dir, Cluster: "prod", Now: c.now}))(t)
 	s.write = fastWrite
 	return s, c
 }
@@ -69,10 +68,7 @@ func ensureAll(s *Store, conf string) ([]Change, error) {
 
 func mustEnsure(t *testing.T, s *Store, conf string) []Change {
 	t.Helper()
-	changes, err := ensureAll(s, conf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	changes := must.Get(ensureAll(s, conf))(t)
 	return changes
 }
 
@@ -105,28 +101,20 @@ func tree(t *testing.T, dir string) map[string]string {
 		files[rel] = string(data)
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return files
 }
 
 func leafCert(t *testing.T, s *Store, name string) *x509.Certificate {
 	t.Helper()
-	certs, err := readCerts(s.file(name + ".crt"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	certs := must.Get(readCerts(s.file(name + ".crt")))(t)
 	return certs[0]
 }
 
 func TestEnsureMakesTheWholeSetOnce(t *testing.T) {
 	conf := t.TempDir()
 	dir := filepath.Join(conf, "pki")
-	s, err := New(Config{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Dir: dir}))(t)
 	changes := mustEnsure(t, s, conf)
 	first := tree(t, conf)
 	want := []string{"admin.conf", "super-admin.conf", "scheduler.conf", "controller-manager.conf"}
@@ -172,19 +160,13 @@ func TestModes(t *testing.T) {
 			}
 			return err
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	check()
 	for _, p := range []string{"pki/ca.key", "pki/sa.key", "pki/etcd/peer.key", "admin.conf"} {
-		if err := os.Chmod(filepath.Join(conf, p), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chmod(filepath.Join(conf, p), 0o644))
 	}
-	if err := os.Chmod(s.file("etcd"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chmod(s.file("etcd"), 0o755))
 	if changes := mustEnsure(t, s, conf); len(changes) > 0 {
 		t.Errorf("open files were made again, not closed: %v", changes)
 	}
@@ -256,10 +238,7 @@ func TestConcurrentEnsureMakesOneSet(t *testing.T) {
 	const n = 4
 	errs := make(chan error, n)
 	for range n {
-		s, err := New(Config{Dir: dir})
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := must.Get(New(Config{Dir: dir}))(t)
 		go func() {
 			_, err := ensureAll(s, conf)
 			errs <- err
@@ -270,10 +249,7 @@ func TestConcurrentEnsureMakesOneSet(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	s, err := New(Config{Dir: dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Dir: dir}))(t)
 	if changes := mustEnsure(t, s, conf); len(changes) > 0 {
 		t.Errorf("not whole: %v", changes)
 	}
@@ -293,25 +269,18 @@ func TestNewRefuses(t *testing.T) {
 func remove(t *testing.T, paths ...string) {
 	t.Helper()
 	for _, p := range paths {
-		if err := os.Remove(p); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Remove(p))
 	}
 }
 
 func put(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 func read(t *testing.T, path string) string {
 	t.Helper()
-	data, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(path))(t)
 	return string(bytes.Clone(data))
 }
 

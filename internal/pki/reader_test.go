@@ -5,16 +5,15 @@ import (
 	"errors"
 	"reflect"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
 	s, clock := fullStore(t)
 	renewed := func(have Pair) (Pair, bool) {
 		t.Helper()
-		got, err := s.RenewServer("collector.example", have)
-		if err != nil {
-			t.Fatal(err)
-		}
+		got := must.Get(s.RenewServer("collector.example", have))(t)
 		return got, !reflect.DeepEqual(got, have)
 	}
 	first, _ := renewed(Pair{})
@@ -25,9 +24,7 @@ func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
 	other, _ := fullStore(t)
 	foreign, err := other.RenewServer("collector.example", Pair{})
 	reader, readerErr := s.RenewReader("collector.example", Pair{})
-	if err := errors.Join(err, readerErr); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, readerErr))
 	for what, have := range map[string]Pair{
 		"another CA's": foreign, "a client's": reader, "with another key": {first.Cert, reader.Key}, "cut off": {first.Cert[:100], first.Key},
 	} {

@@ -60,9 +60,7 @@ func TestMastersRenewCAsAlike(t *testing.T) {
 	mustEnsure(t, second, t.TempDir())
 
 	stages := must.Get(first.ChangeCA("ca"))(t)
-	if err := os.WriteFile(first.file("ca.crt"), stages.Alone["ca.crt"], 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(first.file("ca.crt"), stages.Alone["ca.crt"], 0o644))
 	if former, _ := RenewedFrom(first.file("ca.crt")); former != nil {
 		t.Error("a CA that was rotated since counts as renewed")
 	}
@@ -79,9 +77,7 @@ func TestRenewAnIntermediateCA(t *testing.T) {
 		}
 		der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, &x509.Certificate{Subject: pkix.Name{CommonName: "root"}}, public, rootKey))(t)
 		file := filepath.Join(t.TempDir(), "ca.crt")
-		if err := os.WriteFile(file, encodeCert(der), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, encodeCert(der), 0o600))
 		return file
 	}
 	if err := os.Rename(issue("ours", key.Public(), 2, true), s.file("ca.crt")); err != nil || s.write(s.file("ca.key"), must.Get(encodeKey(key))(t), 0o600) != nil {

@@ -8,14 +8,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/lenienttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTokensAsPeopleSaveThem(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "token")
 	readBack := func(data []byte) (string, error) {
-		if err := os.WriteFile(file, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, data, 0o600))
 		return ReadToken(file)
 	}
 	token, expiring := NewToken(time.Time{}), NewToken(time.Now())

@@ -11,14 +11,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Secrets lists exactly the files that contain keys.
 func TestSecretsAreAllThatHoldKeys(t *testing.T) {
 	s, _, conf := master(t)
-	if _, err := s.EnsureGossipKey(); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.EnsureGossipKey())(t)
 	secrets := Secrets(s.dir, conf)
 	used := map[string]bool{}
 	for name, text := range tree(t, conf) {
@@ -49,16 +48,11 @@ func moved(t *testing.T, write func(string, []byte, fs.FileMode) error) []string
 	s, clk, conf := master(t)
 	before, text := map[string]os.FileInfo{}, tree(t, conf)
 	for name := range text {
-		fi, err := os.Stat(filepath.Join(conf, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		fi := must.Get(os.Stat(filepath.Join(conf, name)))(t)
 		before[name] = fi
 	}
 	s.write = write
-	if _, err := s.Renew(Renewal{NewKeys: true}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Renew(Renewal{NewKeys: true}))(t)
 	clk.t = start.Add(leafLifetime + time.Hour) // kubeconfigs for people expire
 	mustEnsure(t, s, conf)
 	var others []string
@@ -115,9 +109,7 @@ func TestWriteSecret(t *testing.T) {
 		if err := WriteSecret(path, []byte(text)); err != nil || read(t, path) != text {
 			t.Errorf("%q: %q, %v", text, read(t, path), err)
 		}
-		if err := os.Chmod(path, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chmod(path, 0o644))
 	}
 	if err := WriteSecret(path, nil); err != nil || read(t, path) != "" {
 		t.Errorf("emptied: %v", err)

@@ -18,10 +18,7 @@ import (
 // realStore is a set with the current time, for handshakes.
 func realStore(t *testing.T) *Store {
 	t.Helper()
-	s, err := New(Config{Dir: t.TempDir()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Dir: t.TempDir()}))(t)
 	s.write = fastWrite
 	mustEnsure(t, s, t.TempDir())
 	return s
@@ -35,10 +32,7 @@ func (s *Store) files(leaf, ca string) Files {
 // errors, and the server's certificate as the client saw it.
 func shake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionState, serverErr, clientErr error) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer ln.Close()
 	done := make(chan error, 1)
 	go func() {
@@ -56,10 +50,7 @@ func shake(t *testing.T, server, client *tls.Config) (seen tls.ConnectionState, 
 		_, err = conn.Write([]byte{1})
 		done <- err
 	}()
-	raw, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	raw := must.Get(net.Dial("tcp", ln.Addr().String()))(t)
 	defer raw.Close()
 	conn := tls.Client(raw, client)
 	// With TLS 1.3, a client only learns that it was refused when it reads.
@@ -169,9 +160,7 @@ func TestRenewedCertificatesAreUsedWithoutRestart(t *testing.T) {
 	}
 	check("at first")
 	for _, newKeys := range []bool{false, true} {
-		if _, err := s.Renew(Renewal{Names: []string{"hactl/agent"}, NewKeys: newKeys}); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.Renew(Renewal{Names: []string{"hactl/agent"}, NewKeys: newKeys}))(t)
 		check("renewed")
 	}
 	// If the files are half renewed or lost, the old pair remains in use.
@@ -199,9 +188,7 @@ func TestServerTakesANewCA(t *testing.T) {
 	if _, serverErr, _ := shake(t, server, client); serverErr == nil {
 		t.Fatal("accepted before its CA was added")
 	}
-	if err := fastWrite(f.CA, []byte(read(t, f.CA)+read(t, other.file("etcd/ca.crt"))), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, fastWrite(f.CA, []byte(read(t, f.CA)+read(t, other.file("etcd/ca.crt"))), 0o644))
 	if _, serverErr, clientErr := shake(t, server, client); serverErr != nil || clientErr != nil {
 		t.Errorf("with both CAs: %v, %v", serverErr, clientErr)
 	}
@@ -218,10 +205,7 @@ func TestHTTP2(t *testing.T) {
 	defer srv.Close()
 	tr := &http.Transport{TLSClientConfig: must.Get(ClientTLS(f))(t), ForceAttemptHTTP2: true}
 	defer tr.CloseIdleConnections()
-	resp, err := (&http.Client{Transport: tr}).Get(srv.URL)
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get((&http.Client{Transport: tr}).Get(srv.URL))(t)
 	defer resp.Body.Close()
 	if body, _ := io.ReadAll(resp.Body); string(body) != "HTTP/2.0" {
 		t.Errorf("spoke %s", body)
@@ -232,9 +216,7 @@ func TestTLSRefuses(t *testing.T) {
 	s := realStore(t)
 	good := s.files("hactl/agent", "etcd/ca")
 	empty := filepath.Join(t.TempDir(), "empty")
-	if err := os.WriteFile(empty, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(empty, nil, 0o600))
 	cases := []struct {
 		name           string
 		files          Files

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func format(secret []byte) string { return token{secret: secret}.format() }
@@ -113,9 +114,7 @@ func TestReadToken(t *testing.T) {
 	write := func(text string, mode os.FileMode) {
 		t.Helper()
 		put(t, file, text)
-		if err := os.Chmod(file, mode); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chmod(file, mode))
 	}
 	for _, mode := range []os.FileMode{0o600, 0o400} {
 		write(token+"\n", mode)
@@ -144,9 +143,7 @@ func TestReadToken(t *testing.T) {
 	refused("a folder", dir, "not a file", "", exitcode.Usage)
 	write(token, 0o600)
 	for range 2 {
-		if err := WriteToken(file, ""); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteToken(file, ""))
 		refused("taken away", file, "there is no token in "+file, "hactl token create", exitcode.Usage)
 	}
 	if _, err := ReadToken(file); !errors.Is(err, fs.ErrNotExist) {
@@ -187,17 +184,11 @@ func TestTokensExpire(t *testing.T) {
 
 // If somebody writes a later expiry date into a token, its keys no longer match.
 func TestExpiryIsPartOfTheKey(t *testing.T) {
-	tok, err := parseToken(NewToken(time.Unix(1800000000, 0)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	tok := must.Get(parseToken(NewToken(time.Unix(1800000000, 0))))(t)
 	keys := map[string]bool{}
 	for _, until := range []int64{1800000000, 1800000001, 0} {
 		tok.until = until
-		key, err := DeriveKey(tok.format(), "gossip", 32)
-		if err != nil {
-			t.Fatal(err)
-		}
+		key := must.Get(DeriveKey(tok.format(), "gossip", 32))(t)
 		keys[string(key)] = true
 	}
 	if len(keys) != 3 {

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // rules: a change to a healthy cluster, the resulting verdict, and exactly the reasons that it
@@ -495,17 +497,11 @@ func TestWhoAnswered(t *testing.T) {
 
 // One of the rules above produces each code, and the documentation explains it.
 func TestEveryCodeIsTestedAndDocumented(t *testing.T) {
-	file, err := parser.ParseFile(token.NewFileSet(), "codes.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	file := must.Get(parser.ParseFile(token.NewFileSet(), "codes.go", nil, 0))(t)
 	codes := map[string]bool{}
 	ast.Inspect(file, func(n ast.Node) bool {
 		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
-			code, err := strconv.Unquote(lit.Value)
-			if err != nil {
-				t.Fatal(err)
-			}
+			code := must.Get(strconv.Unquote(lit.Value))(t)
 			codes[code] = true
 		}
 		return true
@@ -513,10 +509,7 @@ func TestEveryCodeIsTestedAndDocumented(t *testing.T) {
 	if len(codes) < 30 {
 		t.Fatalf("only %d codes found in codes.go", len(codes))
 	}
-	doc, err := os.ReadFile("../../docs/reference/status.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	doc := must.Get(os.ReadFile("../../docs/reference/status.md"))(t)
 	for code := range codes {
 		if !strings.Contains(string(doc), "`"+code+"`") {
 			t.Errorf("docs/reference/status.md does not mention `%s`", code)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -125,9 +127,7 @@ func TestGolden(t *testing.T) {
 func rendered(t *testing.T, r *Report, format string) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := Render(&b, r, format); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Render(&b, r, format))
 	return b.Bytes()
 }
 
@@ -135,14 +135,9 @@ func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, got, 0o644))
 	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must.Get(os.ReadFile(path))(t)
 	if !bytes.Equal(got, want) {
 		t.Errorf("%s differs (-update rewrites it after a look):\n%s", path, got)
 	}
@@ -153,12 +148,8 @@ func TestJSONAndYAMLReadBack(t *testing.T) {
 	for _, s := range states {
 		r := judged(s.masters, s.change)
 		var fromJSON, fromYAML Report
-		if err := json.Unmarshal(rendered(t, r, FormatJSON), &fromJSON); err != nil {
-			t.Fatal(err)
-		}
-		if err := yaml.UnmarshalStrict(rendered(t, r, FormatYAML), &fromYAML); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, json.Unmarshal(rendered(t, r, FormatJSON), &fromJSON))
+		must.Do(t, yaml.UnmarshalStrict(rendered(t, r, FormatYAML), &fromYAML))
 		if !reflect.DeepEqual(&fromJSON, r) {
 			t.Errorf("%s: JSON reads back differently", s.name)
 		}

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // watch runs a Watch with the given reports, and stops it after the last one.
@@ -29,9 +31,7 @@ func watch(t *testing.T, output string, reports ...*Report) string {
 		Judge(reports[n-1])
 		return reports[n-1]
 	}
-	if err := (Watch{Format: output}).Run(ctx, &out, next); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, (Watch{Format: output}).Run(ctx, &out, next))
 	return out.String()
 }
 
@@ -74,9 +74,7 @@ func TestWatchPrintsChanges(t *testing.T) {
 
 func TestWatchEndsWhenItCannotWrite(t *testing.T) {
 	closed, err := os.Create(filepath.Join(t.TempDir(), "x"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	_ = closed.Close()
 	err = Watch{Format: FormatYAML}.Run(t.Context(), closed, func(context.Context) *Report { return &Report{} })
 	if !errors.Is(err, os.ErrClosed) {

@@ -7,6 +7,8 @@ import (
 	"runtime/debug"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOver(t *testing.T) {
@@ -42,10 +44,7 @@ func TestUsageOf(t *testing.T) {
 		hold[i] = 1
 	}
 	for range 20 {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 		defer ln.Close()
 	}
 	after := usageOf(os.Getpid())

@@ -18,6 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A scenario is a text with what happens, and every decision that must follow, in order and
@@ -344,9 +345,7 @@ func (s scenario) play(t *testing.T, change mutate) (got []string) {
 				record(stop())
 				dog, stop = s.dog(t, w, state, change)
 			default:
-				if err := w.apply(dog, e); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, w.apply(dog, e))
 			}
 		}
 		close(w.end)
@@ -399,10 +398,7 @@ func scenarios(t *testing.T) map[string]scenario {
 	}
 	all := map[string]scenario{}
 	for _, f := range files {
-		s, err := parseScenario(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := must.Get(parseScenario(f))(t)
 		all[strings.TrimSuffix(filepath.Base(f), ".txt")] = s
 	}
 	return all

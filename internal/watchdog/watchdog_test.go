@@ -234,9 +234,7 @@ func TestADecisionNamesItsOwnCause(t *testing.T) {
 			Supervisor: supervisor, Decided: func(d Decision) { last = d }, Policy: Policy{Sample: time.Second, LeakHold: 2 * time.Second},
 			Targets: []Target{{Unit: "a", Probe: w.check("a"), Limits: Limits{Goroutines: 1}, Goroutines: func(context.Context) (int, error) { return 2, nil }}},
 		})
-		if err := dog.Pause("a", time.Hour, "ada"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, dog.Pause("a", time.Hour, "ada"))
 		for _, w.says["a"] = range []string{"error", "ok", "ok", "ok", "ok"} {
 			dog.round(t.Context(), false)
 			<-time.After(time.Second)
@@ -281,10 +279,7 @@ func TestStatusTellsAll(t *testing.T) {
 		want := map[string]float64{
 			"hactl_watchdog_probes_total": 2, "hactl_watchdog_decisions_total": 1, "hactl_watchdog_dependency_sick": 1,
 		}
-		families, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		families := must.Get(reg.Gather())(t)
 		for _, f := range families {
 			sum := 0.0
 			for _, m := range f.GetMetric() {
@@ -367,9 +362,7 @@ func TestStateFile(t *testing.T) {
 		t.Errorf("after save and load: %+v", s)
 	}
 	for _, bad := range []string{"", "{", `{"restarts":{"a":["yesterday"]}}`, "\x00"} {
-		if err := os.WriteFile(path, []byte(bad), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(bad), 0o600))
 		if s, _ := loaded().Status(); s.Paused || len(s.Units[0].Restarts) != 0 {
 			t.Errorf("from %q: %+v, want a fresh start", bad, s)
 		}
@@ -380,9 +373,7 @@ func FuzzReadKept(f *testing.F) {
 	f.Add([]byte(`{"paused":true,"restarts":{"a":["2026-11-22T12:00:00Z"]}}`))
 	path := filepath.Join(f.TempDir(), "s.json")
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if err := os.WriteFile(path, b, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, b, 0o600))
 		k, err := readSavedState(path)
 		if err == nil {
 			h := History{Restarts: k.Restarts["a"]}
@@ -395,9 +386,7 @@ func FuzzReadKept(f *testing.F) {
 
 func TestStoppedProcess(t *testing.T) {
 	cmd := exec.Command("/bin/sleep", "600")
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	defer func() { _ = cmd.Process.Kill(); _ = cmd.Wait() }()
 	if stoppedProcess(cmd.Process.Pid) != "" {
 		t.Error("a sleeping process counts as stopped")
@@ -406,9 +395,7 @@ func TestStoppedProcess(t *testing.T) {
 		sig  syscall.Signal
 		want Reason
 	}{{syscall.SIGSTOP, Stopped}, {syscall.SIGCONT, ""}} {
-		if err := cmd.Process.Signal(c.sig); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Process.Signal(c.sig))
 		testwait.For(t, "the state after "+c.sig.String(), 10*time.Second, func() error {
 			if got := stoppedProcess(cmd.Process.Pid); got != c.want {
 				return fmt.Errorf("stopped is %q", got)

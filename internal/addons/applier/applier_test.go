@@ -91,7 +91,7 @@ func drift(w *world) {
 	w.pass("x")
 	tamper := func() {
 		w.patch(configMap("a", ""), `{"data":{"k":"edited"}}`)
-		check(w.T, w.kube.Delete(w.Context(), w.live(configMap("b", ""))))
+		must.Do(w.T, w.kube.Delete(w.Context(), w.live(configMap("b", ""))))
 	}
 	tamper()
 	w.pass("x")
@@ -170,7 +170,7 @@ func noNodes(w *world) {
 		"observedGeneration": web.GetGeneration(), "replicas": int64(2), "updatedReplicas": int64(2), "readyReplicas": int64(1), "availableReplicas": int64(1),
 		"conditions": []any{map[string]any{"type": "Available", "status": "True"}},
 	}
-	check(w.T, w.kube.Status().Update(w.Context(), web))
+	must.Do(w.T, w.kube.Status().Update(w.Context(), web))
 	w.equal("an outage with one pod", w.pass("x").Outage, false)
 	if w.live(api) == nil {
 		w.Error("no APIService, although one of two pods is available")
@@ -192,7 +192,7 @@ func expiringJob(w *world) {
 		w.setStatus(job, status)
 		for range 3 {
 			if live := w.live(job); live != nil && hasTTL(live) {
-				check(w.T, remove(w.Context(), w.kube, live, "Background"))
+				must.Do(w.T, remove(w.Context(), w.kube, live, "Background"))
 			}
 			w.elect()
 			w.pass("x")
@@ -202,7 +202,7 @@ func expiringJob(w *world) {
 	w.pass("x")
 	end(jobFailed)
 	w.equal("ready after a failure", w.pass("x").Ready, 0)
-	check(w.T, remove(w.Context(), w.kube, w.live(job), "Background"))
+	must.Do(w.T, remove(w.Context(), w.kube, w.live(job), "Background"))
 	w.pass("x")
 	end(jobSucceeded)
 	w.equal("after a second try", []any{w.live(job), w.pass("x").Ready}, "[<nil> 1]")
@@ -246,7 +246,7 @@ func placeholders(w *world) {
 	w.patch(role, `{"rules":[{"apiGroups":[""],"resources":["pods"],"verbs":["get"]}]}`)
 	live := w.live(webhook)
 	set(live.Object["webhooks"].([]any)[0].(map[string]any), "Y2E=", "clientConfig", "caBundle")
-	check(w.T, w.kube.Update(w.Context(), live))
+	must.Do(w.T, w.kube.Update(w.Context(), live))
 	sent := w.writes()
 	w.expect("x", addons.Ready)
 	w.equal("after controllers have filled them in", *sent, "[]")
@@ -332,7 +332,7 @@ func lead(w *world) {
 	w.wantAs("b", removed)
 	w.wantAs("c", func(s *addons.Spec) { s.Enabled = false })
 	reaches("c:disabled")
-	check(w.T, <-ended)
+	must.Do(w.T, <-ended)
 }
 
 func keptVolume(w *world) {

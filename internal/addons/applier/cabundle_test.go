@@ -36,7 +36,7 @@ func caFromSecret(w *world) {
 	w.pass("x")
 	rollOut(2)
 	has("in the earlier release", "true <nil>")
-	defer func() { check(w.T, w.kube.Delete(w.Context(), w.live(verified))) }() // it is not available, which spoils discovery
+	defer func() { must.Do(w.T, w.kube.Delete(w.Context(), w.live(verified))) }() // it is not available, which spoils discovery
 
 	w.wantAs("x", builtIn, secret, deployment(2, "a"), verified)
 	has("while the Secret is empty", "true <nil>")

@@ -34,7 +34,7 @@ func (w *world) record() addons.Record { return must.Get(w.store.Get(w.Context()
 func (w *world) replace(manifest string) {
 	w.Helper()
 	w.patch(manifest, `{"metadata":{"finalizers":null}}`)
-	check(w.T, w.kube.Delete(w.Context(), w.live(manifest)))
+	must.Do(w.T, w.kube.Delete(w.Context(), w.live(manifest)))
 	w.create(strings.Replace(manifest, "metadata: {", "metadata: {labels: {hactl.dev/addon: x}, ", 1))
 }
 

@@ -10,13 +10,14 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/test/must"
 )
 
 // set changes one field as that manager.
 func (w *world) set(manager, manifest, pointer, value string) {
 	w.Helper()
 	patch := fmt.Sprintf(`[{"op": "add", "path": %q, "value": %s}]`, pointer, value)
-	check(w.T, w.kube.Patch(w.Context(), w.objects(manifest)[0], client.RawPatch(types.JSONPatchType, []byte(patch)), client.FieldOwner(manager)))
+	must.Do(w.T, w.kube.Patch(w.Context(), w.objects(manifest)[0], client.RawPatch(types.JSONPatchType, []byte(patch)), client.FieldOwner(manager)))
 }
 
 func controllersFields(w *world) {

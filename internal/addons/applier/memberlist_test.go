@@ -2,7 +2,10 @@
 
 package applier
 
-import "github.com/hactl/hactl/internal/addons"
+import (
+	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/test/must"
+)
 
 func memberlistKey(w *world) {
 	const (
@@ -12,7 +15,7 @@ func memberlistKey(w *world) {
 	)
 	create := func() {
 		w.expect("metallb", addons.Waiting)
-		check(w.T, w.kube.Delete(w.Context(), w.live(speaker)))
+		must.Do(w.T, w.kube.Delete(w.Context(), w.live(speaker)))
 	}
 	w.want("metallb", "{apiVersion: v1, kind: Namespace, metadata: {name: metallb-system}}", speaker)
 	create()

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/hactl/hactl/internal/addons"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAnOverloadedMachineMakesFewerPasses(t *testing.T) {
@@ -57,10 +58,7 @@ func TestAPauseEndsWhenTheAwaitedObjectIsReady(t *testing.T) {
 		} {
 			began, ref := time.Now(), addons.Ref{Group: "apiregistration.k8s.io", Kind: "APIService", Name: "metrics"}
 			p := &pass{kube: availableLater{occupied{served: kindOf(ref).WithVersion("v1")}, began.Add(available)}}
-			live, err := get(t.Context(), p.kube, ref)
-			if err != nil {
-				t.Fatal(err)
-			}
+			live := must.Get(get(t.Context(), p.kube, ref))(t)
 			p.awaitReady(t.Context(), []*item{{Ref: ref, live: live}}, began.Add(pause))
 			if got := time.Since(began); got != want {
 				t.Errorf("available after %v: the pause was %v, want %v", available, got, want)

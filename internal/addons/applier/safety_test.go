@@ -208,7 +208,7 @@ func usersOwn(w *world) string {
 func replacedByUser(w *world) string {
 	w.want("x", configMap("a", "1"))
 	w.pass("x")
-	check(w.T, w.kube.Delete(w.Context(), w.live(configMap("a", ""))))
+	must.Do(w.T, w.kube.Delete(w.Context(), w.live(configMap("a", ""))))
 	w.create(configMap("a", "mine"))
 	w.wantAs("x", removed)
 	w.pass("x")

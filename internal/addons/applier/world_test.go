@@ -36,13 +36,6 @@ type server struct {
 	kube       client.Client
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func startServer(t *testing.T) *server {
 	started := apiserver.Start(t, "--enable-priority-and-fairness=false")
 	s := &server{etcd: started.Etcd.Client(), bin: started.Bin, kubeconfig: started.Kubeconfig}
@@ -130,12 +123,12 @@ const (
 
 func (w *world) create(manifest string) {
 	w.Helper()
-	check(w.T, w.kube.Create(w.Context(), w.objects(manifest)[0], client.FieldOwner("kubectl-create")))
+	must.Do(w.T, w.kube.Create(w.Context(), w.objects(manifest)[0], client.FieldOwner("kubectl-create")))
 }
 
 func (w *world) patch(manifest, patch string) {
 	w.Helper()
-	check(w.T, w.kube.Patch(w.Context(), w.objects(manifest)[0], client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner("kubectl-edit")))
+	must.Do(w.T, w.kube.Patch(w.Context(), w.objects(manifest)[0], client.RawPatch(types.MergePatchType, []byte(patch)), client.FieldOwner("kubectl-edit")))
 }
 
 // setStatus does what a controller would.
@@ -143,7 +136,7 @@ func (w *world) setStatus(manifest, status string) {
 	w.Helper()
 	o := w.live(manifest)
 	o.Object["status"] = w.objects(status)[0].Object
-	check(w.T, w.kube.Status().Update(w.Context(), o))
+	must.Do(w.T, w.kube.Status().Update(w.Context(), o))
 }
 
 // live returns the object that a manifest names; nil if it is gone or being deleted.
@@ -159,7 +152,7 @@ func (w *world) live(manifest string) *unstructured.Unstructured {
 // configMaps returns "a=1 b=2" for those in the namespace.
 func (w *world) configMaps() string {
 	list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "v1", "kind": "ConfigMapList"}}
-	check(w.T, w.kube.List(w.Context(), list, client.InNamespace(w.ns)))
+	must.Do(w.T, w.kube.List(w.Context(), list, client.InNamespace(w.ns)))
 	var all []string
 	for _, o := range list.Items {
 		all = append(all, o.GetName()+"="+text(&o, "data", "k"))

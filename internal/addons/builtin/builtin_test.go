@@ -25,19 +25,13 @@ func cluster(t testing.TB, more string) *config.Cluster {
 	if !strings.Contains(more, "masters:") {
 		text += "masters: [{name: m1, address: 10.0.0.1}]\n"
 	}
-	c, err := config.Parse("cluster.yaml", []byte(text))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Parse("cluster.yaml", []byte(text)))(t)
 	return c
 }
 
 func rendered(t testing.TB, name string, c *config.Cluster) []*unstructured.Unstructured {
 	t.Helper()
-	objects, err := Render(name, c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	objects := must.Get(Render(name, c))(t)
 	return objects
 }
 
@@ -55,10 +49,7 @@ func find(t testing.TB, objects []*unstructured.Unstructured, id string) *unstru
 
 func podIn(t testing.TB, o *unstructured.Unstructured) corev1.PodSpec {
 	t.Helper()
-	pod, err := podOf(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	pod := must.Get(podOf(o))(t)
 	return pod
 }
 
@@ -193,9 +184,7 @@ func TestTheCNIConfigurationIsMadeFromFlannelsFile(t *testing.T) {
 	} {
 		dir, subnet := t.TempDir(), filepath.Join(t.TempDir(), "subnet.env")
 		if env != "" {
-			if err := os.WriteFile(subnet, []byte(env+"FLANNEL_MTU=1450\nFLANNEL_IPMASQ=true\n"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(subnet, []byte(env+"FLANNEL_MTU=1450\nFLANNEL_IPMASQ=true\n"), 0o600))
 		}
 		cmd := exec.CommandContext(t.Context(), "sh", "-c", script)
 		cmd.Env = append(os.Environ(), "SUBNET_FILE="+subnet, "CNI_DIR="+dir)

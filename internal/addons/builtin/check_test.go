@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // expectSaid compares a pattern with the findings, as "fault PATH: …" and "warning PATH: …".
@@ -156,10 +157,7 @@ func TestAPatchKeepsWhatTheClusterNeeds(t *testing.T) {
 
 func TestThePluginsAreThoseOfTheImage(t *testing.T) {
 	dir := release(t, "github.com/coredns/coredns", config.AddonDNS, "Deployment/coredns")
-	list, err := os.ReadFile(filepath.Join(dir, "plugin.cfg"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	list := must.Get(os.ReadFile(filepath.Join(dir, "plugin.cfg")))(t)
 	var all, once []string
 	for _, m := range regexp.MustCompile(`(?m)^(\w+):(.*)`).FindAllStringSubmatch(string(list), -1) {
 		all = append(all, m[1])

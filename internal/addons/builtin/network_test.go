@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The lab runs the probe with the real nft.
@@ -29,9 +30,7 @@ func TestPoliciesAreOnlyReadyWithRulesAndAReader(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		for file, text := range map[string]string{"nft": "#!/bin/sh\necho " + c.tables, "sleep": "#!/bin/sh\n", "nfnetlink_queue": c.queues} {
-			if err := os.WriteFile(filepath.Join(dir, file), []byte(text), 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(dir, file), []byte(text), 0o700))
 		}
 		cmd := exec.CommandContext(t.Context(), probe[0], probe[1], strings.ReplaceAll(probe[2], "/proc/net/netfilter", dir))
 		cmd.Env = []string{"PATH=" + dir + ":" + os.Getenv("PATH")}

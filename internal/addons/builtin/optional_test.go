@@ -18,6 +18,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -53,9 +54,7 @@ func TestCRDsAreUpstreams(t *testing.T) {
 		if os.Getenv("HACTL_UPDATE_CRDS") != "" {
 			var packed bytes.Buffer
 			w := gzip.NewWriter(&packed)
-			if err := errors.Join(json.NewEncoder(w).Encode(theirs), w.Close(), os.WriteFile("crds/"+project+".json.gz", packed.Bytes(), 0o644)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(json.NewEncoder(w).Encode(theirs), w.Close(), os.WriteFile("crds/"+project+".json.gz", packed.Bytes(), 0o644)))
 		} else if ours, err := definitionsOf(project); err != nil || !reflect.DeepEqual(ours, theirs) {
 			t.Errorf("the CRDs of %s differ from %s (%v): run this test with HACTL_UPDATE_CRDS=1", project, files, err)
 		}
@@ -114,10 +113,7 @@ func TestTraefiksRightsAndFlagsAreUpstreams(t *testing.T) {
 	if got := all(ours); !slices.Equal(got, want) {
 		t.Errorf("\n got %q\nwant %q", got, want)
 	}
-	options, err := os.ReadFile(filepath.Join(dir, "docs/content/reference/install-configuration/configuration-options.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	options := must.Get(os.ReadFile(filepath.Join(dir, "docs/content/reference/install-configuration/configuration-options.md")))(t)
 	general := strings.NewReplacer("--", "", ".websecure.", "._name_.", ".web.", "._name_.")
 	for _, arg := range podIn(t, find(t, ours, "Deployment/traefik")).Containers[0].Args {
 		if flag, _, _ := strings.Cut(strings.ToLower(arg), "="); !bytes.Contains(options, []byte(">"+general.Replace(flag)+"</a>")) {

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/yaml"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheSettingsOfLoggingAndMonitoringArrive(t *testing.T) {
@@ -59,18 +60,13 @@ func TestOnlyTheAddonsOwnPodsReachItsServers(t *testing.T) {
 		objects := rendered(t, name, cluster(t, ""))
 		var policy networkingv1.NetworkPolicy
 		i := slices.IndexFunc(objects, func(o *unstructured.Unstructured) bool { return o.GetKind() == "NetworkPolicy" })
-		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(objects[i].Object, &policy); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, runtime.DefaultUnstructuredConverter.FromUnstructured(objects[i].Object, &policy))
 		for _, rule := range policy.Spec.Ingress {
 			if len(rule.From) != 1 || rule.From[0].PodSelector == nil || rule.From[0].NamespaceSelector != nil {
 				t.Errorf("%s admits %v", name, rule.From)
 			}
 		}
-		guarded, err := metav1.LabelSelectorAsSelector(&policy.Spec.PodSelector)
-		if err != nil {
-			t.Fatal(err)
-		}
+		guarded := must.Get(metav1.LabelSelectorAsSelector(&policy.Spec.PodSelector))(t)
 		for _, o := range objects {
 			pods, _, _ := unstructured.NestedStringMap(o.Object, "spec", "template", "metadata", "labels")
 			if o.GetKind() == "Deployment" && !guarded.Matches(labels.Set(pods)) {

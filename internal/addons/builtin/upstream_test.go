@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // upstream is a project's own manifest of one of our workloads, in its Go module.
@@ -152,10 +153,7 @@ func readManifests(t *testing.T, pattern string) []*unstructured.Unstructured {
 	files, _ := filepath.Glob(pattern)
 	var documents []string
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(os.ReadFile(file))(t)
 		if filepath.Ext(file) != ".go" {
 			documents = append(documents, string(text))
 			continue
@@ -222,9 +220,7 @@ func traits(t *testing.T, objects []*unstructured.Unstructured, workload *unstru
 			continue
 		}
 		var role rbacv1.ClusterRole
-		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(objects[i].Object, &role); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, runtime.DefaultUnstructuredConverter.FromUnstructured(objects[i].Object, &role))
 		all = append(all, rights(role)...)
 	}
 	return all

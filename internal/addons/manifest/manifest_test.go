@@ -14,6 +14,8 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	kyaml "k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // configMap has four lines.
@@ -68,10 +70,7 @@ var accepted = []struct{ name, text, want, warning string }{
 func TestAccepted(t *testing.T) {
 	for _, tc := range accepted {
 		t.Run(tc.name, func(t *testing.T) {
-			set, err := read(tc.text)
-			if err != nil {
-				t.Fatal(err)
-			}
+			set := must.Get(read(tc.text))(t)
 			if got := summary(set); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
@@ -221,9 +220,7 @@ func TestDirectories(t *testing.T) {
 	os.Symlink("../other", "app/link")
 	os.Symlink("..", "app/a/loop")
 	set, err := Read([]string{"plain.txt", "app", "other"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if got, want := summary(set), "e@1 a@1 b@1 c@1 d@1"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -233,10 +230,7 @@ func TestDirectories(t *testing.T) {
 }
 
 func TestExportedObjectsLoseTheirIdentity(t *testing.T) {
-	objects, err := Parse("x", []byte(configMap("a")+"  uid: u\n  resourceVersion: '7'\n  managedFields: [{}]\n  labels: {a: null}\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	objects := must.Get(Parse("x", []byte(configMap("a")+"  uid: u\n  resourceVersion: '7'\n  managedFields: [{}]\n  labels: {a: null}\n")))(t)
 	if got, want := fmt.Sprint(objects[0].Object["metadata"]), "map[labels:map[a:] name:a]"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -255,9 +249,7 @@ data:
   a: x
   a.b: y
 `)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for path, want := range map[string]int{
 		"": 2, "nothing": 2, "spec": 6, "spec.containers[1].image": 9, "spec.containers[7]": 7, "data[a.b]": 16, ".data.a.b": 16, "data.a": 15,
 		`.spec.containers[name="two"].ports[port=81,protocol="TCP"].bad`: 13,

@@ -10,6 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 var masters = []config.Master{{Name: "m1", Address: "10.0.0.1"}, {Name: "m2", Address: "10.0.0.2"}}
@@ -18,10 +19,7 @@ func rendered(t *testing.T, name string) []byte {
 	t.Helper()
 	c := config.Default()
 	c.Name, c.Masters = "prod", masters
-	files, err := Files(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(Files(c))(t)
 	for _, f := range files {
 		if f.Name == name {
 			return f.Text
@@ -34,9 +32,7 @@ func rendered(t *testing.T, name string) []byte {
 // One job scrapes every program of every master, each at its own path.
 func TestEachProgramOfEachMasterIsAsked(t *testing.T) {
 	var conf prometheusConfig
-	if err := yaml.Unmarshal(rendered(t, ConfigFile), &conf); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal(rendered(t, ConfigFile), &conf))
 	if len(conf.ScrapeConfigs) != 1 {
 		t.Fatalf("%d jobs", len(conf.ScrapeConfigs))
 	}
@@ -61,14 +57,8 @@ func TestEachProgramOfEachMasterIsAsked(t *testing.T) {
 
 // Each alert says what is broken and which command to run, is explained in the docs, and has a test.
 func TestEachAlertIsExplained(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/monitoring.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	tests, err := os.ReadFile("testdata/alerts.test.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must.Get(os.ReadFile("../../../docs/monitoring.md"))(t)
+	tests := must.Get(os.ReadFile("testdata/alerts.test.yml"))(t)
 	var rules struct {
 		Groups []struct {
 			Rules []struct {
@@ -78,9 +68,7 @@ func TestEachAlertIsExplained(t *testing.T) {
 			}
 		}
 	}
-	if err := yaml.Unmarshal(rendered(t, AlertsFile), &rules); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal(rendered(t, AlertsFile), &rules))
 	for _, r := range rules.Groups[0].Rules {
 		if r.Labels.Severity == "" || !strings.HasPrefix(r.Annotations.Summary, "{{ $labels.cluster }}: ") || !strings.Contains(r.Annotations.Description, "hactl ") {
 			t.Errorf("%s: %+v %+v", r.Alert, r.Labels, r.Annotations)
@@ -114,9 +102,7 @@ type shown struct {
 func panelsShown(t *testing.T) []shown {
 	t.Helper()
 	var board struct{ Panels []shown }
-	if err := json.Unmarshal(rendered(t, BoardFile), &board); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal(rendered(t, BoardFile), &board))
 	return board.Panels
 }
 

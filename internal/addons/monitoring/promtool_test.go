@@ -9,19 +9,15 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // promtool accepts the files, and each alert fires during its fault and ends after it.
 func TestPromtool(t *testing.T) {
 	dir := t.TempDir()
-	files, err := Files(config.Default())
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(Files(config.Default()))(t)
 	for _, f := range append(files, File{CAFile, nil}, File{CertFile, nil}, File{KeyFile, nil}) {
-		if err := os.WriteFile(filepath.Join(dir, f.Name), f.Text, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, f.Name), f.Text, 0o600))
 	}
 	for _, args := range [][]string{
 		{"check", "config", "--syntax-only", filepath.Join(dir, ConfigFile)},

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each backup command sees only the keys that it needs.
@@ -18,10 +19,7 @@ func TestBackupUnits(t *testing.T) {
 	const ours, theirs = "--property=InaccessiblePaths=", "/etc/kubernetes/pki/"
 	unit := func(command string) []string {
 		t.Helper()
-		list, err := properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", command})
-		if err != nil {
-			t.Fatal(err)
-		}
+		list := must.Get(properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", command}))(t)
 		return list
 	}
 	for command, sees := range map[string]map[string]bool{
@@ -100,9 +98,7 @@ func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 		"a file of the system": {"/etc/ssl/keys", func(c *config.Cluster) { c.Etcd.Backup.S3.CredentialsFile = link }, "", system},
 	} {
 		_ = os.Remove(link)
-		if err := os.Symlink(test.target, link); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Symlink(test.target, link))
 		c := config.Default()
 		test.change(c)
 		args, err := properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", "save"})
@@ -120,9 +116,7 @@ func TestBackupUnitsReachWhatIsNamed(t *testing.T) {
 func TestATestRestoreNamesTheKMSPlugin(t *testing.T) {
 	c, file := config.Default(), filepath.Join(t.TempDir(), "encryption.yaml")
 	c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": file}
-	if err := os.WriteFile(file, []byte("resources: [providers: [kms: {endpoint: 'unix:///run/kms.sock'}]]"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte("resources: [providers: [kms: {endpoint: 'unix:///run/kms.sock'}]]"), 0o600))
 	for command, want := range map[string]bool{"verify": true, "save": false, "copy": false} {
 		if _, named := sandbox(command, c, layout.Layout{}); slices.Contains(named, "/run/kms.sock") != want {
 			t.Errorf("%s: %q", command, named)

@@ -72,14 +72,9 @@ func TestBackupMetrics(t *testing.T) {
 		}, float64(made.Unix()), 1, 1, 0},
 		{func(s *ledger.State) { s.Failed, s.TestRestore = broken, &ledger.TestRestore{Error: "damaged"} }, float64(made.Unix()), 3, 1, 1},
 	} {
-		if err := errors.Join(book.Update(t.Context(), c.change), b.check(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(book.Update(t.Context(), c.change), b.check(t.Context())))
 		got := map[string]float64{}
-		families, err := registry.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		families := must.Get(registry.Gather())(t)
 		for _, f := range families {
 			got[f.GetName()] = f.GetMetric()[0].GetGauge().GetValue()
 		}
@@ -113,9 +108,7 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 	}
 	check := func(change func(*ledger.State)) {
 		t.Helper()
-		if err := errors.Join(book.Update(t.Context(), change), b.check(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(book.Update(t.Context(), change), b.check(t.Context())))
 		b.background.Wait()
 	}
 	check(func(s *ledger.State) { s.Tried = time.Now().Add(-b.Plan.Every - 90*time.Second) })
@@ -172,13 +165,9 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 			}
 		}
 	}
-	if err := atomicfile.MkdirWrite(collect.OutsideFile(b.Layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(collect.OutsideFile(b.Layout), []byte(`{"why": "member 1 was removed"}`), 0o600, 0o700))
 	left, old := filepath.Join(b.Layout.TestRestoreDir(), ".hactl-rehearsal-1"), time.Now().Add(-time.Hour)
-	if err := errors.Join(os.MkdirAll(left, 0o700), os.Chtimes(left, old, old)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(left, 0o700), os.Chtimes(left, old, old)))
 	ran = nil
 	check(func(s *ledger.State) { s.Tried = time.Time{} })
 	if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
@@ -195,17 +184,10 @@ func TestBackupsAreLookedAfter(t *testing.T) {
 func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 	book, client := newLedger(t)
 	const first, second = "aaaaaaaa", "bbbbbbbb"
-	own, err := book.ID(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := client.Put(t.Context(), "/hactl/v1/backup/id-earlier", first+" "+second); err != nil {
-		t.Fatal(err)
-	}
+	own := must.Get(book.ID(t.Context()))(t)
+	must.Get(client.Put(t.Context(), "/hactl/v1/backup/id-earlier", first+" "+second))(t)
 	release, err := book.Lock(t.Context(), ledger.Saving) // a backup is made at the same time
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer release()
 	gone := exitcode.Errorf(exitcode.Failed, "%w", backup.ErrNotFound).WithReason(exitcode.BackupNotFound)
 	for name, c := range map[string]struct {
@@ -239,9 +221,7 @@ func TestATestRestoreUsesTheAvailableBackup(t *testing.T) {
 		err := book.Update(t.Context(), func(s *ledger.State) {
 			s.Destinations = []ledger.Destination{{Newest: "prod-" + c.noted + "-20261218T120000Z-r9.tar.zst.age", Made: time.Now(), Revision: 9}}
 		})
-		if err := errors.Join(err, b.testRestore(t.Context())); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, b.testRestore(t.Context())))
 		s, err := book.State(t.Context())
 		if err != nil || (s.TestRestore.Error == "") != (c.want == "") || !strings.Contains(s.TestRestore.Error, c.want) {
 			t.Errorf("%s: %+v, %v; want the error %q", name, s.TestRestore, err, c.want)

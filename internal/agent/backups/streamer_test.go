@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -58,10 +59,7 @@ func TestWhatWouldBeLost(t *testing.T) {
 		s, registry := &Streamer{Plan: plan}, prometheus.NewRegistry()
 		s.state.Store(&state)
 		registry.MustRegister(s)
-		families, err := registry.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		families := must.Get(registry.Gather())(t)
 		if got := families[0].GetMetric()[0].GetGauge().GetValue(); got < c.seconds || got > c.seconds+time.Since(now).Seconds() {
 			t.Errorf("%s: %v seconds are unsaved, want %v", name, got, c.seconds)
 		}
@@ -120,9 +118,7 @@ func TestADamagedChainLeavesTheBackupProven(t *testing.T) {
 		}
 		return []byte(`{"backup": "s3://b/full", "restored": {"apiServer": "v1"}}`), nil
 	}}
-	if err := b.testRestore(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, b.testRestore(t.Context()))
 	if s, err := book.State(t.Context()); err != nil || s.Proven != "full" || s.TestRestore.Error != "a piece is damaged" {
 		t.Errorf("%+v, %v", s, err)
 	}

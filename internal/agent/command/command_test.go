@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLastLineOfACommand(t *testing.T) {
@@ -31,9 +32,7 @@ func TestLastLineOfACommand(t *testing.T) {
 func TestOutputThroughFiles(t *testing.T) {
 	bin, dir := t.TempDir(), t.TempDir()
 	script := "#!/bin/sh\necho result >>\"${1#--property=StandardOutput=append:}\"; echo no room >>\"${2#--property=StandardError=append:}\"; exit $3\n"
-	if err := os.WriteFile(filepath.Join(bin, "systemd-run"), []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(bin, "systemd-run"), []byte(script), 0o755))
 	t.Setenv("PATH", bin)
 	if out, err := throughFiles(t.Context(), dir, []string{"0"}); err != nil || string(out) != "result\n" {
 		t.Errorf("%q, %v", out, err)

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/test/apiserver"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -24,9 +25,7 @@ func TestARealAPIServerAgrees(t *testing.T) {
 	const live, lost, prefix = "192.0.2.2", "192.0.2.1", "/registry/masterleases/"
 	ok := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	ctx := t.Context()
 	server := apiserver.Start(t, "--advertise-address="+live, "--endpoint-reconciler-type=lease")

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -40,13 +41,9 @@ func TestNews(t *testing.T) {
 	if n.Due(now) {
 		t.Error("read though nothing was written")
 	}
-	if _, err := client.Put(ctx, "/folder/a", "b"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(client.Put(ctx, "/folder/a", "b"))(t)
 	changed("what was written")
-	if _, err := client.Put(ctx, "/other", "b"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(client.Put(ctx, "/other", "b"))(t)
 	if n.Due(now) {
 		t.Error("read for what was written elsewhere")
 	}

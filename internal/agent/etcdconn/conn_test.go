@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -106,9 +107,7 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	a.masters = []config.Master{{Name: "m1"}, {Name: "m2"}, {Name: "m3"}}
 	a.Cluster.ActiveConnection().Connect()
 	absent.Members[0].Stop()
-	if _, err := etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Client().MemberAddAsLearner(t.Context(), []string{absent.Members[0].PeerURL()}))(t)
 	if n := a.Present(3); n != 3 {
 		t.Errorf("%d of 3 masters are present while nothing is known", n)
 	}
@@ -117,9 +116,7 @@ func TestTheOnlyVoterIsAskedItself(t *testing.T) {
 	defer wg.Wait()
 	defer cancel()
 	wg.Go(func() { _ = a.FollowVoters(ctx) })
-	if _, err := a.Cluster.Get(ctx, layout.KeyProbe); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(a.Cluster.Get(ctx, layout.KeyProbe))(t)
 	if n := a.Present(3); n != 1 || !a.HasOneVoter() || len(a.Voters()) != 1 {
 		t.Errorf("%d of 3 masters are present, want 1; the voters are %v", n, a.Voters())
 	}

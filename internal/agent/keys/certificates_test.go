@@ -25,27 +25,16 @@ func newIssuer(t *testing.T, l layout.Layout) (*Certificates, *pki.Store, *[]eve
 	t.Helper()
 	c := config.Default()
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	host, err := master.New(c, "m1", l, master.Binaries{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name}))(t)
+	must.Get(store.EnsureCAs())(t)
+	host := must.Get(master.New(c, "m1", l, master.Binaries{}))(t)
 	var events []event.Event
 	return NewCertificates(host, func(e event.Event) { events = append(events, e) }, logging.Discard(), prometheus.NewRegistry()), store, &events
 }
 
 func worst(t *testing.T, s *pki.Store) (status string, left time.Duration) {
 	t.Helper()
-	certs, err := s.Certs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	certs := must.Get(s.Certs())(t)
 	status, left = pki.StatusOK, 1<<62
 	for _, c := range certs {
 		if c.Status != pki.StatusOK {
@@ -98,9 +87,7 @@ func TestCertificatesThatCannotBeRenewedAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, store, _ := newIssuer(t, layout.Layout{Root: t.TempDir()})
 		c.Ensure()
-		if err := c.Check(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, c.Check(t.Context()))
 		issue := c.issue
 		time.Sleep(306 * 24 * time.Hour)
 		c.issue = func() ([]pki.Change, error) {
@@ -128,13 +115,8 @@ func TestCertificatesForANewAddressStay(t *testing.T) {
 	c.Ensure()
 	moved := config.Default()
 	moved.Name, moved.Masters = "prod", []config.Master{{Name: "m1", Address: "10.0.0.2"}}
-	if err := atomicfile.MkdirWrite(l.ConfigFile(), must.Get(config.Marshal(moved))(t), 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
-	host, err := master.New(moved, "m1", l, master.Binaries{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(l.ConfigFile(), must.Get(config.Marshal(moved))(t), 0o644, 0o755))
+	host := must.Get(master.New(moved, "m1", l, master.Binaries{}))(t)
 	if changes, err := host.EnsureCertificates(false); err != nil || len(changes) == 0 {
 		t.Fatalf("%v, %v: want certificates for the new address", changes, err)
 	}

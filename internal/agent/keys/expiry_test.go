@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The old CA counts until its rotation has ended, and a damaged file hides no other CA.
@@ -23,9 +24,7 @@ func TestCAExpiryFollowsARotation(t *testing.T) {
 		RegisterCAExpiry(registry, store)
 		check := func(when string, etcdCA []byte, want map[string]int) {
 			t.Helper()
-			if err := os.WriteFile(filepath.Join(l.PKI(), "etcd/ca.crt"), etcdCA, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(l.PKI(), "etcd/ca.crt"), etcdCA, 0o600))
 			families, err := registry.Gather()
 			if err != nil || len(families) != 1 {
 				t.Fatalf("%s: %v, %v", when, families, err)
@@ -39,10 +38,7 @@ func TestCAExpiryFollowsARotation(t *testing.T) {
 			}
 		}
 		time.Sleep(9 * year)
-		stages, err := store.ChangeCA("etcd/ca")
-		if err != nil {
-			t.Fatal(err)
-		}
+		stages := must.Get(store.ChangeCA("etcd/ca"))(t)
 		check("during the rotation", stages.Issue["etcd/ca.crt"], map[string]int{"kubernetes": 1, "etcd": 1, "front-proxy": 1})
 		check("after it", stages.Alone["etcd/ca.crt"], map[string]int{"kubernetes": 1, "etcd": 10, "front-proxy": 1})
 		check("damaged", []byte("x"), map[string]int{"kubernetes": 1, "front-proxy": 1})

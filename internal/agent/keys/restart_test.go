@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/process"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -38,15 +39,11 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 	m := &podmasters{units: []units.State{{Name: "podmaster@stopped"}}}
 	for name, script := range map[string]string{"holder": "sleep 60; :", "standby": "read x <&0", "other": "sleep 60; :"} {
 		in, w, err := os.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer w.Close()
 		defer in.Close()
 		p, err := process.Start(process.Config{Path: "/bin/sh", Args: []string{"-c", script}, Stdin: in})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer func() { _ = p.Kill(); p.Wait() }()
 		m.units = append(m.units, units.State{Name: "podmaster@" + name, MainPID: p.PID()})
 		if name == "standby" {
@@ -62,17 +59,13 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 	}
 	r := &Rotations{Env: part.Env{Manager: m, Etcd: &etcdconn.Conn{}, Layout: layout.Layout{Root: t.TempDir()}}}
 	file := filepath.Join(r.Layout.PKI(), "ca.crt")
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600)))
 	for _, c := range []struct {
 		changed time.Duration // ago
 		want    []string
 	}{{time.Hour, nil}, {0, []string{"podmaster@holder"}}} {
 		at := time.Now().Add(-c.changed)
-		if err := os.Chtimes(file, at, at); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Chtimes(file, at, at))
 		m.restarted = nil
 		if err := r.restartStale(t.Context(), converge.Fresh{Singletons: []string{"stopped", "standby", "holder"}}, "ca.crt"); err != nil || !slices.Equal(m.restarted, c.want) {
 			t.Errorf("changed %v ago: restarted %v, want %v; %v", c.changed, m.restarted, c.want, err)

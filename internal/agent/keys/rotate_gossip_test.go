@@ -64,9 +64,7 @@ func TestOnlyMastersGetTheNewGossipKey(t *testing.T) {
 		t.Fatalf("the gossip key was installed without the backups' key: %v", err)
 	}
 	missed := must.Get(backup.NewRecoveryKey("prod"))(t) // of an interrupted rotation, and unknown to the command
-	if err := job.WriteRecoveryKey(m1.Layout, missed); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, job.WriteRecoveryKey(m1.Layout, missed))
 	before := must.Get(must.Get(pki.NewSealer(old.Joined(), "test", "here"))(t).Seal([]byte("before")))(t)
 	for _, want := range [][][]byte{{old.Active[0], keys.Gossip}, {keys.Gossip, old.Active[0]}, {keys.Gossip}, {keys.Gossip}} {
 		err := errors.Join(m1.installGossip(o), m1.installGossip(o))

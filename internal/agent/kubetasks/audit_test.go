@@ -8,15 +8,14 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAuditLogsStopGrowingOnAShortDisk(t *testing.T) {
 	a := AuditLimit{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)}
 	write := func(name string) string {
 		path := filepath.Join(a.Dir, name)
-		if err := os.WriteFile(path, nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, nil, 0o600))
 		return path
 	}
 	others := []string{write("audit.log"), write("audit-2020-evidence.log")}

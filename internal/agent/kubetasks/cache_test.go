@@ -39,19 +39,14 @@ func TestACacheIsComparedWithEtcd(t *testing.T) {
 func TestTheCacheCheckKeepsItsClientUntilTheCredentialsChange(t *testing.T) {
 	server := httptest.NewTLSServer(nil) // for its certificate
 	defer server.Close()
-	key, err := x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(x509.MarshalPKCS8PrivateKey(server.TLS.Certificates[0].PrivateKey))(t)
 	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})
 	k := pki.Kubeconfig{Server: server.URL, CA: cert, Cert: cert, Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})}
 	k.Cluster, k.User = "prod", "admin"
 	c := &CacheCheck{Env: part.Env{Cluster: &config.Cluster{}, Self: config.Master{Address: "127.0.0.1"}, Layout: layout.Layout{Root: t.TempDir()}}}
 	for i, renewed := range []bool{true, false, true, false} {
 		if renewed {
-			if err := atomicfile.MkdirWrite(c.Layout.Kubeconfig("super-admin"), must.Get(k.Marshal())(t), 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(c.Layout.Kubeconfig("super-admin"), must.Get(k.Marshal())(t), 0o600, 0o700))
 		}
 		before := c.api
 		if err := c.connect(); err != nil || (c.api != before) != renewed {

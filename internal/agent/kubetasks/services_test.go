@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestServiceCheck(t *testing.T) {
@@ -60,9 +61,7 @@ func TestServiceCheck(t *testing.T) {
 	s.Register(prometheus.NewRegistry())
 	round := func(dial dialFunc, want ...string) {
 		t.Helper()
-		if err := s.check(t.Context(), apiclient.Over(server.Client(), server.URL), dial); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, s.check(t.Context(), apiclient.Over(server.Client(), server.URL), dial))
 		var got []string
 		for _, n := range s.Troubles.Notices() {
 			got = append(got, n.Code+" "+n.Name+": "+n.Text)

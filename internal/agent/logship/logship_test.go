@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 )
 
 // auditLog writes and rotates like the API server.
@@ -35,9 +36,7 @@ func (a *auditLog) append(text string) {
 	if err == nil {
 		_, err = f.WriteString(text)
 	}
-	if err := errors.Join(err, f.Close()); err != nil {
-		a.t.Fatal(err)
-	}
+	must.Do(a.t, errors.Join(err, f.Close()))
 }
 
 // event returns the next line, with that much padding.
@@ -51,9 +50,7 @@ func (a *auditLog) rotate() {
 	a.append("")
 	stamp := time.Date(2026, 1, 1, 0, 0, len(a.backups), 0, time.UTC).Format(backupTime)
 	a.backups = append(a.backups, filepath.Join(filepath.Dir(a.path), "audit-"+stamp+".log"))
-	if err := os.Rename(a.path, a.backups[len(a.backups)-1]); err != nil {
-		a.t.Fatal(err)
-	}
+	must.Do(a.t, os.Rename(a.path, a.backups[len(a.backups)-1]))
 }
 
 // store keeps the lines that it is sent, unless it is down.
@@ -177,18 +174,14 @@ func TestWhereTheAuditLogIsReadFrom(t *testing.T) {
 		a.append(a.event(0))
 	}
 	policy := filepath.Join(filepath.Dir(a.path), "audit-policy.log")
-	if err := errors.Join(os.Remove(a.backups[0]), os.Remove(a.backups[1]), os.WriteFile(policy, []byte("other\n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Remove(a.backups[0]), os.Remove(a.backups[1]), os.WriteFile(policy, []byte("other\n"), 0o600)))
 	drain(t, s, at)
 	if !slices.Equal(to.lines, a.written[1:]) {
 		t.Errorf("after its file was deleted: %q, want all that is left", to.lines)
 	}
 
 	// The file was rotated between opening it and listing the others.
-	if err := os.Link(a.path, filepath.Join(filepath.Dir(a.path), "audit-2027-01-01T00-00-00.000.log")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Link(a.path, filepath.Join(filepath.Dir(a.path), "audit-2027-01-01T00-00-00.000.log")))
 	a.append("\x00\x00damaged\n" + a.event(2*maxLine))
 	to.lines = nil
 	drain(t, s, at)
@@ -219,9 +212,7 @@ func TestARestartRepeatsNothingAndACrashLittle(t *testing.T) {
 		}
 
 		for _, damaged := range []string{"{", "null", `{"audit": "x -5"}`} {
-			if err := os.WriteFile(s.Positions, []byte(damaged), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(s.Positions, []byte(damaged), 0o600))
 			to.lines = nil
 			if run(time.Second); !slices.Equal(to.lines, a.written) {
 				t.Errorf("with the positions %s: %q", damaged, to.lines)

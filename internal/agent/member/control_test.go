@@ -7,15 +7,14 @@ import (
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/test/must"
 )
 
 // m1 and m3 do not reach each other, and each would be a majority with m2.
 func TestAMemberObeysOneMasterAtATime(t *testing.T) {
 	c := &Control{StateDir: t.TempDir()}
 	in := etcddata.NewIntent("prod", "m2", []etcddata.Peer{{Name: "m2", URL: "https://127.0.0.2:2380"}})
-	if err := in.Advance(c.StateDir, etcddata.Used, 0xa, 0xb); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, in.Advance(c.StateDir, etcddata.Used, 0xa, 0xb))
 	in, _ = etcddata.ReadIntent(c.StateDir)
 	synctest.Test(t, func(t *testing.T) {
 		for i, step := range []struct {

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -69,10 +70,7 @@ func startRejoiners(t *testing.T, n int) []*Rejoiner {
 			ClientURL: "http://" + address + ":2379", PeerURL: "http://" + address + ":2380", NoFsync: true,
 		}
 		peers, endpoints = append(peers, etcddata.Peer{Name: cfg.Name, URL: cfg.PeerURL}), append(endpoints, cfg.ClientURL)
-		self, err := clientv3.New(clientv3.Config{Endpoints: []string{cfg.ClientURL}, Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		self := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{cfg.ClientURL}, Logger: zap.NewNop()}))(t)
 		t.Cleanup(func() { _ = self.Close() })
 		rs = append(rs, &Rejoiner{
 			Cluster: config.Default(), Etcd: cfg, Self: self, Manager: &memberUnit{cfg: cfg}, Logger: logging.Discard(),
@@ -103,15 +101,10 @@ func TestAgentsRepairDamage(t *testing.T) {
 		notice           func(t *testing.T, rs []*Rejoiner)
 	}{
 		"at its start": {3, 1, func(t *testing.T, rs []*Rejoiner) {
-			if err := errors.Join(rs[0].Manager.Stop(t.Context(), master.Etcd), rs[0].Manager.Start(t.Context(), master.Etcd)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(rs[0].Manager.Stop(t.Context(), master.Etcd), rs[0].Manager.Start(t.Context(), master.Etcd)))
 		}},
 		"the alarm names a healthy member": {3, 1, func(t *testing.T, rs []*Rejoiner) {
-			st, err := rs[1].Self.Status(t.Context(), rs[1].Etcd.ClientURL)
-			if err != nil {
-				t.Fatal(err)
-			}
+			st := must.Get(rs[1].Self.Status(t.Context(), rs[1].Etcd.ClientURL))(t)
 			raise(t, rs[1], st.Header.MemberId)
 		}},
 		"two of five, and the alarm names nobody": {5, 2, func(t *testing.T, rs []*Rejoiner) { raise(t, rs[2], 0) }},

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The time left is always reported as a number, and as a warning only if somebody should act.
@@ -17,16 +18,12 @@ func TestTimeLeft(t *testing.T) {
 	ks, _ := keepers(t, c)
 	g := &ks[0].growth
 	for i := range 5 {
-		if _, err := c.Client().Put(t.Context(), fmt.Sprintf("/registry/events/default/%d", i), strings.Repeat("x", 1<<20)); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.Client().Put(t.Context(), fmt.Sprintf("/registry/events/default/%d", i), strings.Repeat("x", 1<<20)))(t)
 	}
 	for i := range 11 { // as if that had taken an hour
 		g.samples = append(g.samples, upkeep.Sample{Time: time.Now().Add(time.Duration(i-12) * 5 * time.Minute), InUse: int64(i) << 19})
 	}
-	if err := ks[0].check(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, ks[0].check(t.Context()))
 	if left := time.Duration(g.fullIn.Load()); left < time.Hour || left > 10*time.Hour || g.reported.Load() == nil {
 		t.Errorf("it will be full in %v, want about 4h, and a warning", left)
 	}

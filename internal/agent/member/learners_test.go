@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLearnersArePromotedOrRemoved(t *testing.T) {
@@ -60,10 +61,7 @@ func TestAnswersPeers(t *testing.T) {
 	if !answersPeers(t.Context(), peer, etcd.TLS()) {
 		t.Error("a member that runs is not heard")
 	}
-	mute, err := net.Listen("tcp", net.JoinHostPort(etcd.Members[0].Address, "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	mute := must.Get(net.Listen("tcp", net.JoinHostPort(etcd.Members[0].Address, "0")))(t)
 	defer mute.Close()
 	if answersPeers(t.Context(), "https://"+mute.Addr().String(), etcd.TLS()) {
 		t.Error("somebody who says nothing is heard")

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLeadershipLeavesAHostThatLosesPackets(t *testing.T) {
@@ -42,9 +43,7 @@ func TestLeadershipLeavesAHostThatLosesPackets(t *testing.T) {
 	}
 	first := c.Leader()
 	p := lossy(first)
-	if err := p.Run(ctx); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.Run(ctx))
 	next := c.Leader()
 	if next == first || last.Action != "move-leader" || last.Detail != "to "+next.Name || !p.Lossy() {
 		t.Fatalf("%s leads after %s; event %+v, lossy %v", next.Name, first.Name, last, p.Lossy())

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -53,9 +54,7 @@ func fill(t *testing.T, cl *clientv3.Client, key func(i int) string) {
 		if errors.Is(err, rpctypes.ErrNoSpace) {
 			return
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 }
 
@@ -83,18 +82,14 @@ func fillWithData(t *testing.T, cl *clientv3.Client, least int64) {
 	for round := 0; ; round++ {
 		fill(t, cl, func(i int) string { return fmt.Sprintf("/registry/events/default/%d-%d", round, i) })
 		s, err := cl.Status(ctx, endpoint)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if s.DbSizeInUse >= least {
 			return
 		}
 		if _, err = cl.Defragment(ctx, endpoint); err == nil {
 			_, err = cl.AlarmDisarm(ctx, &clientv3.AlarmMember{})
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 }
 
@@ -146,9 +141,7 @@ func TestFullOfData(t *testing.T) {
 	fillWithData(t, c.Client(), 26<<20)
 	ks, events := keepers(t, c)
 	for range 3 {
-		if err := ks[0].check(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, ks[0].check(t.Context()))
 	}
 	if len(*events) != 1 || (*events)[0].Action != "compact" {
 		t.Errorf("it did %+v", *events)
@@ -181,9 +174,7 @@ func TestLeadershipLeavesASlowDisk(t *testing.T) {
 	own.disk.leads = time.Now().Add(-time.Hour)
 	looks := 0
 	for ; len(*events) == 0 && looks < 20; looks++ {
-		if err := own.check(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, own.check(t.Context()))
 	}
 	if looks < 5 || len(*events) != 1 || (*events)[0].Action != "move-leader" || (*events)[0].Result != "ok" {
 		t.Errorf("after %d looks: %+v", looks, *events)

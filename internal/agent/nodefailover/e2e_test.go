@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/test/apiserver"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,10 +35,7 @@ const (
 func TestAttachedVolumesLeaveOnlyANodeThatIsGivenUp(t *testing.T) {
 	c, kubeconfig := newCluster(t, "fence"), startKubernetes(t)
 	c.connect = func() (*apiclient.Client, error) { return kube.API(kubeconfig) }
-	api, err := c.connect()
-	if err != nil {
-		t.Fatal(err)
-	}
+	api := must.Get(c.connect())(t)
 	defer api.Close()
 	s := storage{t, api}
 	s.create("/apis/storage.k8s.io/v1/csidrivers", `{"metadata": {"name": %q}, "spec": {"attachRequired": true}}`, driver)
@@ -73,9 +71,7 @@ func TestAttachedVolumesLeaveOnlyANodeThatIsGivenUp(t *testing.T) {
 	}
 	reach(config.FailoverEvict)
 	// Even if somebody deletes a pod by force, its volume stays. The event shows that the controller has decided so.
-	if err := api.ForceDelete(t.Context(), apiclient.Pods.In("default"), "db-1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, api.ForceDelete(t.Context(), apiclient.Pods.In("default"), "db-1"))
 	testwait.For(t, "the controller to refuse db-1's volume to n2", patience, func() error {
 		events, err := apiclient.List[corev1.Event](t.Context(), api, "/api/v1/events", url.Values{"fieldSelector": {"reason=FailedAttachVolume,involvedObject.name=db-1"}})
 		if len(events) == 0 {

@@ -10,13 +10,12 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/failover/probe"
+	"github.com/hactl/hactl/test/must"
 )
 
 func nodeOf(t *testing.T, format string, args ...any) (n *corev1.Node) {
 	t.Helper()
-	if err := json.Unmarshal(fmt.Appendf(nil, format, args...), &n); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal(fmt.Appendf(nil, format, args...), &n))
 	return n
 }
 

@@ -106,9 +106,7 @@ func (mc *rendezvousCluster) start(name string, run func(context.Context) error)
 
 func succeeds(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func writeConfig(t *testing.T, l layout.Layout, c *config.Cluster) {
@@ -283,9 +281,7 @@ func TestNoMasterJoinsBeforeAnAdoptionIsCommitted(t *testing.T) {
 	text := pki.NewToken(time.Now().Add(time.Hour))
 	mc, _ := admitted(t, text)
 	l := mc.layouts[0]
-	if err := errors.Join(os.MkdirAll(l.ConfigDropIns(), 0o755), os.WriteFile(l.AdoptionDropIn(), []byte("{}"), 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(l.ConfigDropIns(), 0o755), os.WriteFile(l.AdoptionDropIn(), []byte("{}"), 0o644)))
 	if s, err := mc.hosts[0].secrets(t.Context(), text); s != nil || !strings.Contains(fmt.Sprint(err), "adopt commit") {
 		t.Errorf("the secrets: %d files, %v", len(s), err)
 	}

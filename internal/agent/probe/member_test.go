@@ -16,16 +16,14 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/watchdog"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // If a member answers no reads, but reports that it is at work, the watchdog does not restart it.
 func TestAMemberAtWorkIsNotHung(t *testing.T) {
 	for _, gauge := range slices.Sorted(maps.Keys(etcdadmin.WorkGauges())) {
 		self := config.Master{Name: "m1", Address: etcdtest.Address(t)}
-		listener, err := net.Listen("tcp", net.JoinHostPort(self.MetricsAddress(), strconv.Itoa(config.EtcdMetricsPort)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		listener := must.Get(net.Listen("tcp", net.JoinHostPort(self.MetricsAddress(), strconv.Itoa(config.EtcdMetricsPort))))(t)
 		mux := http.NewServeMux()
 		mux.HandleFunc("/livez", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
 		mux.HandleFunc("/metrics", func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, gauge+" 1\n") })

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // runtimeOnly is a machine with containerd, but without a kubelet.
@@ -32,9 +33,7 @@ func (r *runtimeOnly) Restart(_ context.Context, _ string, force bool) error {
 
 func TestAHungRuntimeIsKilledWithoutItsShims(t *testing.T) {
 	containerd := exec.CommandContext(t.Context(), "sleep", "600")
-	if err := containerd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, containerd.Start())
 	host := &runtimeOnly{pid: containerd.Process.Pid}
 	s := &supervisor{Manager: host, node: host}
 	if got, err := s.Processes(t.Context()); err != nil || got[runtimeUnit].PID != host.pid || got["runs"].PID != 7 {

@@ -74,18 +74,13 @@ func outsideWithout(never outsideAction) outsideRule {
 // outsideLife lets a machine be a member, and then not, and returns what went wrong.
 func outsideLife(t *testing.T, client *clientv3.Client, decide outsideRule) (o *Outsider, h *host, faults []string) {
 	t.Helper()
-	list, err := client.MemberList(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	list := must.Get(client.MemberList(t.Context()))(t)
 	member, ours := fmt.Sprintf("%x", list.Members[0].ID), fmt.Sprintf("%x", list.Header.ClusterId)
 	units := []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "podmaster@kube-scheduler", "hactl-agent"}
 	stopped := []string{"stop podmaster@kube-scheduler", "stop hactl-lb", "stop kube-apiserver", "stop hactl-etcd"}
 	started := []string{"start hactl-etcd", "start kube-apiserver", "start hactl-lb", "start podmaster@kube-scheduler"}
 	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(l.State(), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.State(), 0o700))
 	h = &host{units: map[string]bool{}}
 	for _, u := range units {
 		h.units[u] = true
@@ -141,9 +136,7 @@ func writeIntent(t *testing.T, dir string, state etcddata.State, member, cluster
 	t.Helper()
 	in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://10.0.0.1:2380"}})
 	in.State, in.MemberID, in.ClusterID = state, member, cluster
-	if err := os.WriteFile(filepath.Join(dir, "etcd-intent.json"), must.Get(json.Marshal(in))(t), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, "etcd-intent.json"), must.Get(json.Marshal(in))(t), 0o600))
 }
 
 type hostWithSockets struct{ host }
@@ -157,9 +150,7 @@ func (h *hostWithSockets) StopSocket(_ context.Context, unit string) error {
 func TestAnOutsiderStopsSocketsFirst(t *testing.T) {
 	h := &hostWithSockets{host{units: map[string]bool{}}}
 	for _, unit := range []string{"hactl-lb", "kube-apiserver", "hactl-egress"} {
-		if err := (&Outsider{Manager: h}).stop(t.Context(), unit); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, (&Outsider{Manager: h}).stop(t.Context(), unit))
 	}
 	want := []string{"stop hactl-lb.socket", "stop hactl-lb", "stop kube-apiserver", "stop hactl-egress.socket", "stop hactl-egress"}
 	if !slices.Equal(h.log, want) {

@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/watchdog"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A host that has recovered is not rebooted, even if etcd could not be told yet.
@@ -134,19 +135,10 @@ func (c *clock) steps(ctx context.Context, seconds int, all ...*Quarantine) {
 // candidate adds a candidate for a singleton.
 func candidate(t *testing.T, etcd *etcdtest.Cluster, singleton, name string) {
 	t.Helper()
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: etcd.Endpoints(), TLS: etcd.TLS()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: etcd.Endpoints(), TLS: etcd.TLS()}))(t)
 	t.Cleanup(func() { _ = client.Close() })
-	lock, err := client.Lock(singleton)
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name + "-1", Host: name}, func(etcdlock.Candidate) bool { return true })
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(client.Lock(singleton))(t)
+	p := must.Get(lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name + "-1", Host: name}, func(etcdlock.Candidate) bool { return true }))(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() { defer close(done); _ = p.Run(ctx) }()
@@ -249,18 +241,14 @@ func TestDrainsAreRecordedBeforehand(t *testing.T) {
 	s := &strict{t: t, file: m.File}
 	m.Balancer = s
 	for _, name := range []string{"m1", "gone"} {
-		if _, err := client.Put(t.Context(), markPrefix+name, "ill"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(client.Put(t.Context(), markPrefix+name, "ill"))(t)
 	}
 	now := time.Now()
 	m.drainMarked(t.Context(), now)
 	if !s.drained || len(m.state.Drained) != 2 {
 		t.Errorf("drained %v, written down %v", s.drained, m.state.Drained)
 	}
-	if _, err := client.Delete(t.Context(), markPrefix, clientv3.WithPrefix()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(client.Delete(t.Context(), markPrefix, clientv3.WithPrefix()))(t)
 	for range 2 {
 		now = now.Add(time.Second)
 		m.drainMarked(t.Context(), now)
@@ -344,9 +332,7 @@ func TestASingleMasterIsNotMarked(t *testing.T) {
 func TestReboot(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
 	client := etcd.Client()
-	if err := claimReboot(t.Context(), client, "m1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, claimReboot(t.Context(), client, "m1"))
 	if err := claimReboot(t.Context(), client, "m2"); err == nil || !strings.Contains(err.Error(), "m1 rebooted") {
 		t.Errorf("a second host: %v", err)
 	}

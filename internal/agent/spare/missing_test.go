@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // missedFault returns what is wrong with the time for which a master has been missing, given a
@@ -116,10 +117,7 @@ func TestMissingMastersAreChecked(t *testing.T) {
 
 // A machine that refuses a connection is on.
 func TestAMachineThatRefusesConnectionsIsOn(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	at := "https://" + l.Addr().String()
 	if !isOn(t.Context(), at) {
 		t.Error("a machine that accepts is off")

@@ -21,15 +21,14 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A spare waits while something prevents the replacement. Then it runs the command that replaces
 // the lost master, until it succeeds.
 func TestSpareReplacesAMasterOnlyWhenAllowed(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(l.State(), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.State(), 0o700))
 	synctest.Test(t, func(t *testing.T) { waitsForItsDay(t, l) })
 }
 
@@ -119,9 +118,7 @@ func waitsForItsDay(t *testing.T, l layout.Layout) {
 	}
 
 	// If it was interrupted after it became a member, it continues.
-	if err := os.WriteFile(replacingFile(l), []byte("m2\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(replacingFile(l), []byte("m2\n"), 0o600))
 	broken = errors.New("etcd does not start")
 	if s.check(t.Context()) || replacing(l) != "m2" || !IsSpare(c, l) {
 		t.Error("a command that was cut off is forgotten")

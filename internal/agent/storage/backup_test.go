@@ -189,9 +189,7 @@ func TestNoNodeGetsKeysToTheControlPlanesBackups(t *testing.T) {
 	defer s3.Close()
 	with := func(key string) config.S3 {
 		file := t.TempDir() + "/keys"
-		if err := os.WriteFile(file, []byte("[default]\naws_access_key_id = "+key+"\naws_secret_access_key = secret\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, []byte("[default]\naws_access_key_id = "+key+"\naws_secret_access_key = secret\n"), 0o600))
 		return config.S3{Endpoint: s3.URL, Region: "lab", CredentialsFile: file}
 	}
 	for key, want := range map[string]error{"masters": errSharedKeys, "wide": errSharedKeys, "narrow": nil, "wide-alias": errSharedKeys, "narrow-alias": nil} {

@@ -124,9 +124,7 @@ func ensureCAs(t *testing.T, dir string) []byte {
 
 func succeeds(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {

@@ -47,9 +47,7 @@ func newStore(t testing.TB) *store {
 
 func (s *store) ok(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, err)
 }
 
 func revision(number int64, history string) Revision {

@@ -26,9 +26,7 @@ func (b *bench) another(t *testing.T, name string) *bench {
 	m := &bench{cfg: b.cfg, client: b.client}
 	m.cfg.Master, m.cfg.Layout = name, layout.Layout{Root: t.TempDir()}
 	m.job, m.dir = New(m.cfg), m.cfg.Layout.Under(filepath.Base(b.dir))
-	if err := m.cfg.Layout.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m.cfg.Layout.MkdirAll())
 	return m
 }
 

@@ -53,9 +53,7 @@ func newBench(t *testing.T, to ...string) *bench {
 		Admin: etcdadmin.New(etcdadmin.Config{Endpoints: etcd.Endpoints()}),
 		Files: func() (map[string][]byte, error) { return map[string][]byte{"etc/x": []byte("file")}, nil },
 	}
-	if err := b.cfg.Layout.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, b.cfg.Layout.MkdirAll())
 	b.job = New(b.cfg)
 	for i := range 1200 {
 		must.Get(client.Put(t.Context(), fmt.Sprintf("/registry/%04d", i), strings.Repeat("v", 50)))(t)
@@ -79,9 +77,7 @@ func (b *bench) open(t *testing.T) *backup.Reader {
 
 func (b *bench) update(t *testing.T, change func(*ledger.State)) {
 	t.Helper()
-	if err := b.cfg.Ledger.Update(t.Context(), change); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, b.cfg.Ledger.Update(t.Context(), change))
 }
 
 // refusing is a Judge that counts keys, and accepts nothing.
@@ -98,9 +94,7 @@ func (*refusing) Try(context.Context, *etcdrestore.TestMember, string) error { r
 func TestSaveAndRehearse(t *testing.T) {
 	b := newBench(t, "dir:///proc/nowhere")
 	b.cfg.Cluster.Etcd.Backup.To[1] = "dir:///file/below"
-	if err := os.WriteFile(b.cfg.Layout.Under("/file"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(b.cfg.Layout.Under("/file"), nil, 0o600))
 	r := must.Get(b.job.Save(t.Context()))(t)
 	if len(r.Destinations) != 2 || r.Destinations[0].Error != "" || r.Destinations[1].Error == "" || r.Manifest.Keys < 1200 {
 		t.Errorf("result %+v", r)
@@ -187,9 +181,7 @@ func TestAShareThatWasNeverMounted(t *testing.T) {
 		marker string
 		want   error
 	}{{"hactl's, of the first backup", backup.ErrNotMounted}, {"", nil}} {
-		if err := atomicfile.MkdirWrite(marker, []byte(c.marker), 0o600, 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(marker, []byte(c.marker), 0o600, 0o700))
 		if _, err := b.job.Save(t.Context()); !errors.Is(err, c.want) {
 			t.Errorf("with the marker %q: %v, want %v", c.marker, err, c.want)
 		}
@@ -297,9 +289,7 @@ func TestOneRecoveryKey(t *testing.T) {
 	}
 	foreign := must.Get(backup.NewRecoveryKey("prod"))(t)
 	file := filepath.Join(other.PKI(), "hactl/recovery.key")
-	if err := os.WriteFile(file, foreign, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, foreign, 0o600))
 	if third, err := KeepRecoveryKey(t.Context(), b.cfg.Ledger, other); err != nil || string(third) != string(first) {
 		t.Errorf("a master that had another key: %v", err)
 	}
@@ -374,9 +364,7 @@ func TestAllMastersGetTheKeysThatARestoreHasAdded(t *testing.T) {
 	other := layout.Layout{Root: t.TempDir()}
 	for _, l := range []layout.Layout{other, b.cfg.Layout} {
 		key = backup.WithFormerKeys(key, must.Get(backup.NewRecoveryKey("prod"))(t))
-		if err := WriteRecoveryKey(l, key); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteRecoveryKey(l, key))
 		must.Get(KeepRecoveryKey(t.Context(), b.cfg.Ledger, l))(t)
 	}
 	for _, l := range []layout.Layout{other, {Root: t.TempDir()}} {

@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestS3IsReachedThroughTheClustersProxy(t *testing.T) {
@@ -22,9 +23,7 @@ func TestS3IsReachedThroughTheClustersProxy(t *testing.T) {
 	if got := Options(c, l).S3.DefaultProxy.URL; got != "" {
 		t.Errorf("the administrator's machine uses %s", got)
 	}
-	if err := atomicfile.MkdirWrite(l.ConfigFile(), nil, 0o644, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(l.ConfigFile(), nil, 0o644, 0o755))
 	targets, errs := Destinations(c, l)
 	if errs[0] != nil {
 		t.Fatal(errs[0])

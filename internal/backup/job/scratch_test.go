@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 )
 
 const mib = 1 << 20
@@ -59,15 +60,11 @@ func TestAvailableMemory(t *testing.T) {
 		proc, groups := t.TempDir(), t.TempDir()
 		write := func(path, text string) {
 			t.Helper()
-			if err := atomicfile.MkdirWrite(path, []byte(text+"\n"), 0o644, 0o755); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(path, []byte(text+"\n"), 0o644, 0o755))
 		}
 		write(proc+"/meminfo", "MemTotal: 4000 kB\nMemAvailable: 1000 kB")
 		write(proc+"/42/cgroup", "3:memory:/other\n0::/a.slice/b.service")
-		if err := os.Symlink("42", proc+"/self"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Symlink("42", proc+"/self"))
 		if c.used != "" {
 			for name, text := range map[string]string{"high": c.high, "max": c.most, "current": c.used} {
 				write(fmt.Sprintf("%s/a.slice/memory.%s", groups, name), text)

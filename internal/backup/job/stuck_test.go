@@ -25,19 +25,13 @@ func TestScratchIsRemoved(t *testing.T) {
 	earlier := filepath.Join(l.State(), scratchPrefix+"1")
 	left, busy, fresh := filepath.Join(dir, scratchPrefix+"1"), filepath.Join(dir, scratchPrefix+"2"), filepath.Join(dir, scratchPrefix+"3")
 	for _, path := range []string{earlier, left, busy, fresh} {
-		if err := os.MkdirAll(filepath.Join(path, "data"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.MkdirAll(filepath.Join(path, "data"), 0o700))
 	}
 	old := time.Now().Add(-time.Hour)
-	if err := errors.Join(os.Chtimes(earlier, old, old), os.Chtimes(left, old, old), os.Chtimes(busy, old, old)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Chtimes(earlier, old, old), os.Chtimes(left, old, old), os.Chtimes(busy, old, old)))
 	lock := must.Get(lockDirectory(busy))(t)
 	defer lock.Close()
-	if err := ClearScratch(l); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, ClearScratch(l))
 	for path, want := range map[string]bool{earlier: false, left: false, busy: true, fresh: true} {
 		if _, err := os.Stat(path); (err == nil) != want {
 			t.Errorf("%s is there: %v, want %v", path, err == nil, want)

@@ -50,9 +50,7 @@ func packed(t *testing.T, data []byte, formats ...string) []byte {
 			w := tar.NewWriter(&out)
 			err = errors.Join(w.AddFS(files), w.Close())
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		data = out.Bytes()
 	}
 	return data
@@ -61,9 +59,7 @@ func packed(t *testing.T, data []byte, formats ...string) []byte {
 func openBytes(t *testing.T, content []byte) (*File, error) {
 	t.Helper()
 	path, dir := filepath.Join(t.TempDir(), "no extension"), t.TempDir()
-	if err := os.WriteFile(path, content, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, content, 0o600))
 	f, err := Open(t.Context(), path, dir, backup.RestoreRoom)
 	if err == nil {
 		t.Cleanup(func() { _ = f.Close() })

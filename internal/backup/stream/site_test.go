@@ -81,9 +81,7 @@ func newSite(t testing.TB, members int, o etcdtest.Options) *site {
 
 func (s *site) ok(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, err)
 }
 
 func (s *site) eventually(what string, f func(context.Context) error) {

@@ -9,14 +9,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestWriteReplacesAndSetsMode(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "key")
 	for _, content := range []string{"first", "second, longer"} {
-		if err := Write(path, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Write(path, []byte(content), 0o600))
 		got, err := os.ReadFile(path)
 		if err != nil || string(got) != content {
 			t.Fatalf("got %q, %v; want %q", got, err, content)
@@ -32,9 +32,7 @@ func TestFailedWriteKeepsTheOldAndLeavesNothing(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "target")
 	// A directory that is not empty cannot be renamed over: the last step fails.
-	if err := os.MkdirAll(filepath.Join(path, "occupied"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(path, "occupied"), 0o755))
 	err := Write(path, []byte("x"), 0o600)
 	if err == nil || !strings.Contains(err.Error(), path) {
 		t.Fatalf("err = %v, want one that names %s", err, path)
@@ -50,9 +48,7 @@ func TestWriteNeedsTheFolder(t *testing.T) {
 	if err := Write(path, nil, 0o600); err == nil {
 		t.Fatal("no error for a missing folder")
 	}
-	if err := MkdirWrite(path, []byte("y"), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, MkdirWrite(path, []byte("y"), 0o600, 0o700))
 	fi, err := os.Stat(filepath.Dir(path))
 	if err != nil || fi.Mode().Perm() != 0o700 {
 		t.Fatalf("folder mode %v, %v; want 0700", fi.Mode(), err)
@@ -67,24 +63,15 @@ func TestWriteRemovesWhatEarlierOnesLeft(t *testing.T) {
 	old := time.Now().Add(-2 * leftoverAge)
 	for name, written := range map[string]time.Time{".key.tmp-1": old, ".key.tmp-2": time.Now(), ".other.tmp-1": old, "key.tmp-1": old} {
 		file := filepath.Join(dir, name)
-		if err := os.WriteFile(file, []byte("secret"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Chtimes(file, written, written); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, []byte("secret"), 0o600))
+		must.Do(t, os.Chtimes(file, written, written))
 	}
 	if got, want := Leftovers(path), []string{filepath.Join(dir, ".key.tmp-1"), filepath.Join(dir, ".key.tmp-2")}; !slices.Equal(got, want) {
 		t.Errorf("left behind: %v, want %v", got, want)
 	}
-	if err := Write(path, []byte("new"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Write(path, []byte("new"), 0o600))
 	var names []string
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	entries := must.Get(os.ReadDir(dir))(t)
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
@@ -97,9 +84,7 @@ func TestRenameNoReplace(t *testing.T) {
 	dir := t.TempDir()
 	tmp, path := filepath.Join(dir, "tmp"), filepath.Join(dir, "name")
 	for _, content := range []string{"first", "second"} {
-		if err := os.WriteFile(tmp, []byte(content), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(tmp, []byte(content), 0o600))
 		if err := RenameNoReplace(tmp, path); content == "first" && err != nil || content == "second" && !errors.Is(err, fs.ErrExist) {
 			t.Errorf("the %s file: %v", content, err)
 		}
@@ -115,12 +100,8 @@ func TestRenameNoReplace(t *testing.T) {
 func TestSetAsideRemovesPermissions(t *testing.T) {
 	dir := t.TempDir()
 	old, aside := filepath.Join(dir, "data"), filepath.Join(dir, "data.before")
-	if err := errors.Join(os.Mkdir(old, 0o700), os.WriteFile(filepath.Join(old, "key"), []byte("x"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if err := MoveAside(old, aside); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(old, 0o700), os.WriteFile(filepath.Join(old, "key"), []byte("x"), 0o600)))
+	must.Do(t, MoveAside(old, aside))
 	want := fs.FileMode(0o700) // so that an owner who is not root can still delete it
 	if os.Geteuid() == 0 {
 		want = 0

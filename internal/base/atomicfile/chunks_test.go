@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Both writers write everything, whatever the sizes of its parts.
@@ -18,10 +20,7 @@ func TestLargeFiles(t *testing.T) {
 		"paced": func(f *os.File) (io.Writer, func() error) { return NewPacedWriter(f), f.Sync },
 		"fast":  func(f *os.File) (io.Writer, func() error) { w := NewFastWriter(f); return w, w.Sync },
 	} {
-		f, err := os.Create(filepath.Join(t.TempDir(), name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		f := must.Get(os.Create(filepath.Join(t.TempDir(), name)))(t)
 		w, sync := open(f)
 		for left, size := want, 1; len(left) > 0; size = size*3 + 1 {
 			n, err := w.Write(left[:min(size, len(left))])
@@ -41,10 +40,7 @@ func TestLargeFiles(t *testing.T) {
 
 // The kernel tells a file only once that its data were lost. No later call may succeed.
 func TestLostDataAreNotForgotten(t *testing.T) {
-	f, err := os.Create(filepath.Join(t.TempDir(), "f"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(os.Create(filepath.Join(t.TempDir(), "f")))(t)
 	defer f.Close()
 	fast := NewFastWriter(f)
 	<-fast.synced

@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestStamp(t *testing.T) {
@@ -27,9 +29,7 @@ func TestStamp(t *testing.T) {
 		if same := Stamp(a, directory); same != last {
 			t.Errorf("before %s: the stamp changed by itself", step.what)
 		}
-		if err := step.do(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, step.do())
 		now := Stamp(a, directory)
 		if now == last {
 			t.Errorf("%s: the stamp is the same", step.what)

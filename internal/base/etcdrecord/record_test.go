@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/base/etcdrecord"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -20,18 +21,11 @@ func counter(client *clientv3.Client) etcdrecord.Key[int] {
 	return etcdrecord.Key[int]{KV: client, Name: "/counter", What: "the counter"}
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestWritesAreConditional(t *testing.T) {
 	ctx, client := t.Context(), etcdtest.Shared(t).Client()
 	k := counter(client)
 	first, err := k.PutIf(ctx, k.At(0), 1)
-	check(t, err)
+	must.Do(t, err)
 	if _, err := k.PutIf(ctx, k.At(0), 2); !errors.Is(err, etcdrecord.ErrChanged) {
 		t.Errorf("created twice: %v", err)
 	}
@@ -51,12 +45,12 @@ func TestWritesAreConditional(t *testing.T) {
 	if e.Value != 11 || e.Cluster == 0 || err != nil {
 		t.Errorf("read %+v, %v", e, err)
 	}
-	check(t, k.DeleteIf(ctx, k.At(e.Revision)))
+	must.Do(t, k.DeleteIf(ctx, k.At(e.Revision)))
 	if e, err := k.Get(ctx); e.Value != 0 || e.Revision != 0 || err != nil {
 		t.Errorf("after the deletion: %+v, %v", e, err)
 	}
 	_, err = client.Put(ctx, k.Name, "rubbish")
-	check(t, err)
+	must.Do(t, err)
 	if _, err := k.Update(ctx, func(*int, int64) error { return nil }); err == nil {
 		t.Error("a value that cannot be decoded was overwritten")
 	}
@@ -121,15 +115,15 @@ func is(n int) func(call) bool { return func(c call) bool { return c.value == n 
 func TestFollowSurvivesACompaction(t *testing.T) {
 	ctx, client := t.Context(), etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	k := counter(client)
-	check(t, k.Put(ctx, 1))
+	must.Do(t, k.Put(ctx, 1))
 	f := follow(t, client)
 	f.await("the first value", is(1)) // it has read, and does not watch yet
-	check(t, k.Put(ctx, 2))
-	check(t, k.Put(ctx, 3))
+	must.Do(t, k.Put(ctx, 2))
+	must.Do(t, k.Put(ctx, 3))
 	e, err := k.Get(ctx)
-	check(t, err)
+	must.Do(t, err)
 	_, err = client.Compact(ctx, e.Revision)
-	check(t, err)
+	must.Do(t, err)
 	f.answers <- false
 	f.await("the compaction", func(c call) bool { return errors.Is(c.err, rpctypes.ErrCompacted) })
 	f.answers <- false
@@ -137,7 +131,7 @@ func TestFollowSurvivesACompaction(t *testing.T) {
 	f.answers <- true
 	f.await("that value again, as it was asked to", is(3))
 	f.answers <- false
-	check(t, k.Put(ctx, 4))
+	must.Do(t, k.Put(ctx, 4))
 	f.await("a later value", is(4))
 }
 
@@ -146,21 +140,21 @@ func TestFollowSurvivesALostConnection(t *testing.T) {
 	client := etcd.Client()
 	k := counter(client)
 	f := follow(t, client)
-	check(t, k.Put(ctx, 1))
+	must.Do(t, k.Put(ctx, 1))
 	f.await("the first value", is(1))
 	etcd.Members[0].Stop()
 	f.answers <- true
 	f.await("that etcd is unreachable", func(c call) bool { return c.err != nil })
 	etcd.Members[0].Restart()
-	check(t, k.Put(ctx, 2))
+	must.Do(t, k.Put(ctx, 2))
 	f.answers <- false
 	f.await("what was written meanwhile", is(2))
 	f.answers <- false
-	check(t, k.Put(ctx, 3))
+	must.Do(t, k.Put(ctx, 3))
 	f.await("a value from the watch", is(3))
 	f.answers <- false
 	etcd.Members[0].Stop()
 	etcd.Members[0].Restart()
-	check(t, k.Put(ctx, 4))
+	must.Do(t, k.Put(ctx, 4))
 	f.await("a value after the watch was cut", is(4))
 }

@@ -7,22 +7,19 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOneHolderAtATime(t *testing.T) {
 	dir := t.TempDir()
 	open := func() *os.File {
-		f, err := os.Open(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		f := must.Get(os.Open(dir))(t)
 		t.Cleanup(func() { Release(f) })
 		return f
 	}
 	first, second := open(), open()
-	if err := Lock(first); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Lock(first))
 	if err := Try(second); !errors.Is(err, ErrHeld) {
 		t.Fatalf("Try of a held lock: %v", err)
 	}
@@ -33,9 +30,7 @@ func TestOneHolderAtATime(t *testing.T) {
 	}
 
 	inherited, err := syscall.Dup(int(first.Fd())) // as a child has before its exec
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer func() { _ = syscall.Close(inherited) }()
 	ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestHungCheckIsAFailedCheck(t *testing.T) {
@@ -60,17 +62,11 @@ func TestHandler(t *testing.T) {
 }
 
 func TestServeStopsWithItsContext(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- Serve(ctx, ln, Endpoints{}) }()
-	resp, err := http.Get("http://" + ln.Addr().String() + "/readyz")
-	if err != nil {
-		t.Fatal(err)
-	}
+	resp := must.Get(http.Get("http://" + ln.Addr().String() + "/readyz"))(t)
 	_, _ = io.Copy(io.Discard, resp.Body)
 	_ = resp.Body.Close()
 	cancel()

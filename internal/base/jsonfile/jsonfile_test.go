@@ -6,6 +6,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 type pair struct{ A, B int }
@@ -16,9 +18,7 @@ func TestFormats(t *testing.T) {
 		if err := format.Write(path, pair{1, 2}); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("Write without the directory: %v", err)
 		}
-		if err := format.MkdirWrite(path, pair{1, 2}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, format.MkdirWrite(path, pair{1, 2}))
 		if text, err := os.ReadFile(path); string(text) != want {
 			t.Errorf("wrote %q, %v; want %q", text, err, want)
 		}
@@ -39,9 +39,7 @@ func TestReadReturnsNoPartOfADamagedFile(t *testing.T) {
 		t.Errorf("a missing file: %v", err)
 	}
 	for _, text := range []string{"", `{"A":1`, `{"A":1,"B":"two"}`} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 		if got, err := Read[pair](path); err == nil || errors.Is(err, fs.ErrNotExist) || got != (pair{}) {
 			t.Errorf("%q: %v, %v", text, got, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 	_ "time/tzdata"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var times = map[string][]string{
@@ -30,10 +32,7 @@ var times = map[string][]string{
 }
 
 func TestTimesAsProgramsPrintThem(t *testing.T) {
-	berlin, err := time.LoadLocation("Europe/Berlin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	berlin := must.Get(time.LoadLocation("Europe/Berlin"))(t)
 	for want, texts := range times {
 		for _, text := range texts {
 			at, err := Past(text, time.Date(2026, 1, 2, 0, 30, 0, 0, berlin))

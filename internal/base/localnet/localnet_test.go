@@ -6,6 +6,8 @@ import (
 	"os"
 	"syscall"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestHas(t *testing.T) {
@@ -17,10 +19,7 @@ func TestHas(t *testing.T) {
 }
 
 func TestControlReturnsBothKindsOfErrors(t *testing.T) {
-	f, err := os.Open(os.DevNull)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(os.Open(os.DevNull))(t)
 	if err := Control(f, func(fd int) error { return syscall.Listen(fd, 1) }); !errors.Is(err, syscall.ENOTSOCK) {
 		t.Errorf("a file that listens: %v", err)
 	}

@@ -3,14 +3,13 @@ package logging
 import (
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestStdMapsLevels(t *testing.T) {
 	var b strings.Builder
-	l, err := New(&b, Config{Level: "info"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(New(&b, Config{Level: "info"}))(t)
 	std := Std(l)
 	std.Printf("[WARN] memberlist: refuting")
 	std.Printf("[DEBUG] memberlist: chatter")

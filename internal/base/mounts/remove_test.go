@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/mountstest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestRemovalEntersNoMountAndFollowsNoLink(t *testing.T) {
@@ -61,9 +62,7 @@ func TestRemoveOwnLeavesWhatOthersHavePutThere(t *testing.T) {
 	for _, dir := range []string{"ours", "shared", "link", "mount", "missing"} {
 		err = errors.Join(err, RemoveOwn(at(dir), "data"))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	files[at("ours")] = false
 	for file, stays := range files {
 		if _, err := os.Stat(file); (err == nil) != stays {

@@ -5,14 +5,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestALinkAndItsTarget(t *testing.T) {
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "file"), filepath.Join(dir, "link")
-	if err := errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink(file, link)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(file, nil, 0o600), os.Symlink(file, link)))
 	if !Exists(link) || !Same(file, link) || Same(file, dir) {
 		t.Errorf("the link exists: %v, is the file: %v; the directory is the file: %v", Exists(link), Same(file, link), Same(file, dir))
 	}

@@ -3,6 +3,8 @@ package plain
 import (
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // others are names that somebody may choose, and how they are displayed.
@@ -29,9 +31,7 @@ func TestText(t *testing.T) {
 
 func TestTable(t *testing.T) {
 	var b strings.Builder
-	if err := Table(&b, [][]string{{"NAME", "HOLDER", "NOTE"}, {"世界", "m1\x1b[2J\nfake  row", ""}, {"long-name", "e\u0301", "x"}}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Table(&b, [][]string{{"NAME", "HOLDER", "NOTE"}, {"世界", "m1\x1b[2J\nfake  row", ""}, {"long-name", "e\u0301", "x"}}))
 	want := "NAME       HOLDER           NOTE\n世界       m1 [2J fake row\nlong-name  e\u0301                x\n"
 	if b.String() != want {
 		t.Errorf("got\n%s\nwant\n%s", b.String(), want)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/inject"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOverloaded(t *testing.T) {
@@ -108,9 +109,7 @@ func procWith(t *testing.T, file string) string {
 	if file == "" {
 		return proc
 	}
-	if err := errors.Join(os.Mkdir(filepath.Join(proc, "pressure"), 0o755), os.WriteFile(filepath.Join(proc, "pressure", "cpu"), []byte(file), 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(filepath.Join(proc, "pressure"), 0o755), os.WriteFile(filepath.Join(proc, "pressure", "cpu"), []byte(file), 0o644)))
 	return proc
 }
 

@@ -9,6 +9,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func request(address string) *http.Request {
@@ -77,13 +79,8 @@ func TestLoginsSurvive(t *testing.T) {
 			want += string(alphabet[random.IntN(len(alphabet))])
 		}
 		want += "x"
-		if err := os.WriteFile(c.CredentialsFile, []byte(`CORP\me:`+want+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		u, err := c.For(request("https://example.org"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(c.CredentialsFile, []byte(`CORP\me:`+want+"\n"), 0o600))
+		u := must.Get(c.For(request("https://example.org")))(t)
 		if got, _ := u.User.Password(); got != want || u.User.Username() != `CORP\me` || u.Host != "proxy:3128" {
 			t.Fatalf("%q became %v", want, u)
 		}

@@ -6,15 +6,14 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // newSocket creates a socket file. If unused is true, no process listens on it.
 func newSocket(t *testing.T, path string, unused bool) {
 	t.Helper()
-	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"}))(t)
 	ln.SetUnlinkOnClose(false)
 	if unused {
 		_ = ln.Close()
@@ -26,9 +25,7 @@ func newSocket(t *testing.T, path string, unused bool) {
 func TestOnlySocketsAreRemoved(t *testing.T) {
 	dir := t.TempDir()
 	at := func(name string) string { return filepath.Join(dir, name) }
-	if err := errors.Join(os.WriteFile(at("file"), []byte("precious"), 0o600), os.Mkdir(at("folder"), 0o700), os.Symlink(at("file"), at("link"))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(at("file"), []byte("precious"), 0o600), os.Mkdir(at("folder"), 0o700), os.Symlink(at("file"), at("link"))))
 	for _, remove := range []func(string) error{Check, Remove, RemoveUnused} {
 		for _, name := range []string{"file", "folder", "link"} {
 			if err := remove(at(name)); !errors.Is(err, ErrNotSocket) {

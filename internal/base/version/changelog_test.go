@@ -6,14 +6,13 @@ import (
 	"testing"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // The packages take their version from the binary, so this holds them to the changelog too.
 func TestReleaseIsTheChangelogsNewest(t *testing.T) {
-	text, err := os.ReadFile("../../../CHANGELOG.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile("../../../CHANGELOG.md"))(t)
 	headings := regexp.MustCompile(`(?m)^## (\S+)`).FindAllStringSubmatch(string(text), -1)
 	if len(headings) == 0 || headings[0][1] != Release {
 		t.Fatalf("Release is %s, but the sections of CHANGELOG.md are %q", Release, headings)

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // The linker silently ignores -X for a variable that does not exist. So every -X for this module, in
@@ -42,9 +44,7 @@ func TestEveryBuildStampsTheCommit(t *testing.T) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for _, path := range []string{"Makefile", "deploy/packages/build.go"} {
 		if !slices.Contains(stamping, path) {
 			t.Errorf("%s does not set %s", path, want)

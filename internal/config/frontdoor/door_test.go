@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // What kubeadm's guide to highly available clusters has, with some lines that people add.
@@ -87,16 +88,10 @@ func brief(t *testing.T, files ...string) string {
 	c := config.Default()
 	c.Name = "x"
 	for _, f := range files {
-		d, err := Read([]byte(f))
-		if err != nil {
-			t.Fatal(err)
-		}
+		d := must.Get(Read([]byte(f)))(t)
 		d.ApplyTo(c)
 	}
-	text, err := config.Brief(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Brief(c))(t)
 	_, rest, _ := strings.Cut(string(text), "name: x")
 	return strings.Join(strings.Fields(rest), " ")
 }
@@ -139,10 +134,7 @@ func TestIgnoredLinesAreReported(t *testing.T) {
 		ipvsFile:       "line 1: virtual_server 10.0.0.10 6443: remove it from keepalived's file, or the kernel will keep balancing instead of hactl",
 		"listen kube\nbind ${VIP}:6443\nserver a 10.0.0.11:6443\nserver b /run/b.sock\nserver-template c 3 c.example.com:6443": "line 2: bind ${VIP}:6443; line 4: server b /run/b.sock; line 5: server-template c 3 c.example.com:6443",
 	} {
-		d, err := Read([]byte(file))
-		if err != nil {
-			t.Fatal(err)
-		}
+		d := must.Get(Read([]byte(file)))(t)
 		if got := strings.Join(d.Ignored, "; "); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
 		}
@@ -180,9 +172,7 @@ func FuzzRead(f *testing.F) {
 		c := config.Default()
 		d.ApplyTo(c)
 		text, err := config.Brief(c)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		// The result may be invalid, but then only in some of its fields: the file itself can be
 		// read.
 		_, err = config.Parse("f", text)

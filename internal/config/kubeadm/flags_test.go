@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Ordinary settings are converted or named, and the result can run once it has its addresses.
@@ -41,9 +42,7 @@ func TestImportedClustersAreUsable(t *testing.T) {
 			r.Cluster.Masters[i].Address = fmt.Sprint("192.0.2.", 21+i)
 		}
 		text, err := config.Brief(r.Cluster)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		said := strings.Join(append(r.Left, r.Notes...), "\n")
 		if !strings.Contains(string(text), c.has) || c.lacks != "" && strings.Contains(string(text), c.lacks) || !strings.Contains(said, c.says) || c.says == "" && said != "" {
 			t.Errorf("%s\nbecomes\n%s%s", c.file, text, said)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Configuration of an HA cluster, in the formats v1beta4 and v1beta3.
@@ -37,15 +38,9 @@ kind: KubeletConfiguration
 `
 
 func TestImport(t *testing.T) {
-	r, err := Import([]byte(whole))
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(Import([]byte(whole)))(t)
 	c, left := r.Cluster, r.Left
-	text, err := config.Brief(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Brief(c))(t)
 	const want = `apiVersion: hactl/v1alpha1
 kind: Cluster
 name: prod
@@ -102,9 +97,7 @@ etcd:
 func TestImportOfAMinimalFile(t *testing.T) {
 	r, err := Import([]byte("apiVersion: kubeadm.k8s.io/v1beta3\nkind: InitConfiguration\nlocalAPIEndpoint: {advertiseAddress: 10.0.0.11, bindPort: 8443}\n" +
 		"---\napiVersion: kubeadm.k8s.io/v1beta3\nkind: ClusterConfiguration\nkubernetesVersion: stable-1\ncontrolPlaneEndpoint: 10.0.0.11\n"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if c := r.Cluster; c.Name != "kubernetes" || c.FrontDoor.Host != "" || c.FrontDoor.Port != 8443 || c.Kubernetes.Version != config.Default().Kubernetes.Version || len(c.Unaddressed()) != 2 {
 		t.Errorf("%+v", c)
 	}
@@ -124,8 +117,6 @@ func FuzzImport(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if _, err := config.Brief(r.Cluster); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(config.Brief(r.Cluster))(t)
 	})
 }

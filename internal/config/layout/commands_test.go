@@ -4,13 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestCommandsNameTheDevDirectory(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, DevInfoName), nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, DevInfoName), nil, 0o644))
 	for root, want := range map[string]string{
 		"":                       "systemctl stop hactl-etcd",
 		t.TempDir():              "systemctl stop hactl-etcd",

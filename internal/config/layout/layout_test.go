@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestZeroValueIsTheRealMachine(t *testing.T) {
@@ -26,9 +28,7 @@ func TestZeroValueIsTheRealMachine(t *testing.T) {
 func TestMkdirAllStaysUnderRoot(t *testing.T) {
 	root := t.TempDir()
 	l := Layout{Root: root}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	for path, perm := range map[string]os.FileMode{l.State(): 0o700, l.TestRestoreDir(): 0o700, l.PKI(): 0o700, l.Run(): 0o755} {
 		if !strings.HasPrefix(path, root+string(filepath.Separator)) {
 			t.Errorf("%s is not below %s", path, root)

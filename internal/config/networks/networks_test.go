@@ -8,36 +8,28 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 }
 
 // configure writes and reads the master's cluster.yaml.
 func configure(t *testing.T, l layout.Layout, format, kubernetes string) *config.Cluster {
 	t.Helper()
 	write(t, l.ConfigFile(), "apiVersion: hactl/"+format+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\nmastersAsNodes: none\nkubernetes: {"+kubernetes+"}\n")
-	c, err := config.Load(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Load(l))(t)
 	return c
 }
 
 func running(t *testing.T, format, kubernetes string) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	write(t, filepath.Join(l.PKI(), "ca.crt"), "a CA")
-	if err := Record(l, configure(t, l, format, kubernetes)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Record(l, configure(t, l, format, kubernetes)))
 	return l
 }
 
@@ -63,10 +55,7 @@ func TestWhatARunningClusterBears(t *testing.T) {
 		{"v1alpha1", "", "clusterCIDR: 10.245.0.0/16", "", "clusterCIDR"},
 	} {
 		l := running(t, tc.format, tc.was)
-		was, err := Load(l)
-		if err != nil {
-			t.Fatal(err)
-		}
+		was := must.Get(Load(l))(t)
 		want := configure(t, l, tc.format, tc.now)
 		faults, warnings := Check(l, want)
 		if paths(faults) != tc.faults || paths(warnings) != tc.warnings {

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/ops/preflight/probe"
+	"github.com/hactl/hactl/test/must"
 )
 
 // network is three masters and some workers, with a firewall between them.
@@ -45,9 +46,7 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 		c.Workers = append(c.Workers, config.Worker{Name: fmt.Sprint("w", i+1), Address: fmt.Sprint("10.0.1.", i+1)})
 	}
 	file := plan.File{Path: filepath.Join(t.TempDir(), "hactl.deb")}
-	if err := os.WriteFile(file.Path, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file.Path, nil, 0o600))
 	cfg := Config{Desired: plan.Desired{Cluster: c}, Parallel: 2, Host: func(m config.Machine) remote.Runner { return station{n, m.Name} }}
 	n.run = &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Machines: map[string]plan.Facts{}}, board: newBoard(io.Discard, c, true), result: newResult(cfg)}
 	n.add(c.Machines())

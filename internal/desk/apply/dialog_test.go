@@ -10,15 +10,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The input stays open, as it does when a connection is lost without a word. This timeout expires at once.
 func TestSilenceEndsAWorkspace(t *testing.T) {
 	m, parent := fakePrograms(t, map[string]string{"timeout": "exit 124"}), t.TempDir()
 	d := m.begin(t.Context(), shell("workspace", parent)...)
-	if _, err := io.ReadAll(d); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.ReadAll(d))(t)
 	if left, err := os.ReadDir(parent); errors.Join(err, d.Close()) != nil || len(left) > 0 {
 		t.Errorf("%v, %v, %v", left, err, d.Close())
 	}

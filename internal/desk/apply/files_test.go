@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 // copiesIn is this machine, with a directory in place of layout.AppliedFiles. It notes the commands' arguments.
@@ -42,9 +43,7 @@ func namedFiles(t *testing.T, login, auth string) (*config.Cluster, NamedFiles, 
 		c.Images.CredentialsFile = "~/auth"
 	}
 	for name, text := range map[string]string{"login": login, "auth": auth} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))
 	}
 	n, err := ReadNamedFiles(c, dir)
 	return c, n, err
@@ -63,9 +62,7 @@ func TestAMachineFollowsTheNamedFiles(t *testing.T) {
 		if err != nil || slices.Equal(before, n.checksums()) {
 			t.Fatalf("the survey misses a change: %v, %v", before, err)
 		}
-		if err := cmp.Or(n.bring(t.Context(), m, before), n.removeOthers(t.Context(), m, before)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmp.Or(n.bring(t.Context(), m, before), n.removeOthers(t.Context(), m, before)))
 		if _, after, err := m.survey(t.Context(), c); err != nil || !slices.Equal(after, n.checksums()) {
 			t.Errorf("afterwards: %v, %v", after, err)
 		}
@@ -77,9 +74,7 @@ func TestAMachineFollowsTheNamedFiles(t *testing.T) {
 
 func TestCommandsGetTheProxyWithoutArguments(t *testing.T) {
 	_, n, err := namedFiles(t, "me:s3cret $*", "")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	h := &copiesIn{dir: t.TempDir()}
 	for input, c := range map[string]remote.Command{"": {}, "a\nfile": {Stdin: strings.NewReader("a\nfile")}} {
 		var out strings.Builder

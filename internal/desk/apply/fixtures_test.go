@@ -11,16 +11,14 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/remotetest"
 )
 
 const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
 
 func clusterOf(t *testing.T, machines string) *config.Cluster {
-	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}")))(t)
 	return c
 }
 
@@ -66,14 +64,9 @@ func running(cfg Config, verdict status.Verdict) *run {
 func fakePrograms(t *testing.T, scripts map[string]string) machine {
 	dir := remotetest.FakeSSH(t)
 	for name, text := range scripts {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o700))
 	}
-	s, err := remote.Open(remote.Config{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(remote.Open(remote.Config{}))(t)
 	t.Cleanup(s.Close)
 	return machine{s.Host(config.Machine{SSH: config.SSH{Host: "m1"}}), io.Discard}
 }

@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/maintenance"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // admission is a master m1 and a worker w1, which is about to be joined.
@@ -227,9 +228,7 @@ func TestApplyDoesNotLogInToARevokedWorker(t *testing.T) {
 		a := &admission{revoked: revoked}
 		r := a.run(t)
 		all := r.Cluster.Machines()
-		if err := r.look(t.Context(), all[:1], all[1:]); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.look(t.Context(), all[:1], all[1:]))
 		if _, err := plan.Make(r.input); a.loggedIn == revoked || strings.Contains(fmt.Sprint(err), "w1: its node was revoked") != revoked {
 			t.Errorf("revoked %v: logged in %v: %v", revoked, a.loggedIn, err)
 		}
@@ -249,9 +248,7 @@ func TestADryRunForeseesWhoMustRejoin(t *testing.T) {
 	} {
 		r := c.run(t)
 		all := r.Cluster.Machines()
-		if err := r.look(t.Context(), all[:1], all[1:]); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.look(t.Context(), all[:1], all[1:]))
 		r.plan.Stages = []plan.Stage{{Tasks: []plan.Task{{Machine: "w1", Action: plan.JoinWorker}}}}
 		foreseen, happens := r.predictRejoins(), c.join(t)
 		if (foreseen != nil) != c.refused || exitcode.HintOf(foreseen) != exitcode.HintOf(happens) {
@@ -264,10 +261,7 @@ func TestTheSurveyJudgesTheKubeletsCertificate(t *testing.T) {
 	_, key, _ := ed25519.GenerateKey(nil)
 	pair := func(lasts time.Duration) string {
 		cert := &x509.Certificate{NotAfter: time.Now().Add(lasts)}
-		der, err := x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		der := must.Get(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t)
 		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key}))
 	}
 	for name, c := range map[string]struct {

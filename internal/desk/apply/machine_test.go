@@ -10,13 +10,12 @@ import (
 
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAFileThatArrivesInPartReplacesNothing(t *testing.T) {
 	m, path := fakePrograms(t, nil), filepath.Join(t.TempDir(), "a dir", "it's $x")
-	if err := m.put(t.Context(), path, "600", []byte("whole")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m.put(t.Context(), path, "600", []byte("whole")))
 	if _, err := m.call(t.Context(), strings.NewReader("ha"), "put", path, "600", "4"); err == nil {
 		t.Error("no error")
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/jsonfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/backups"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The same command never takes a restored cluster back again, and never drops what that cluster has stored.
@@ -37,9 +38,7 @@ func TestTheSameMomentAgain(t *testing.T) {
 			newest.ID, newest.Revision = "bbbbbbbb", 1e9
 		}
 		was := restored{From: from, To: c.to, ID: "aaaaaaaa", Revision: 100, Began: time.Now().Add(-c.age)}
-		if err := errors.Join(os.WriteFile(filepath.Join(dir, newest.Name()), nil, 0o600), jsonfile.Compact.Write(memory, was)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.WriteFile(filepath.Join(dir, newest.Name()), nil, 0o600), jsonfile.Compact.Write(memory, was)))
 		m := &Moment{To: c.to, Again: c.again, Memory: memory, Progress: io.Discard}
 		moment, err := m.choose(t.Context(), backups.Finder{Layout: layout.Layout{Root: t.TempDir()}}, from)
 		if began := m.begin(c.empty); err != nil || (moment.Revision == 100) != c.same || (exitcode.Of(began) == exitcode.Refused) != c.refused {

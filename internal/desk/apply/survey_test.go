@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/facts"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEachScriptDefinesItsFunction(t *testing.T) {
@@ -53,16 +54,12 @@ func readyNode(t *testing.T) string {
 	if err == nil {
 		_, err = store.EnsureCAs()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	text, err := pki.Kubeconfig{
 		Cluster: "c", User: "u", Server: api.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw}),
 		CertFile: filepath.Join(dir, "ca.crt"), KeyFile: filepath.Join(dir, "ca.key"),
 	}.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return string(text)
 }
 
@@ -99,9 +96,7 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
 			t.Setenv("PATH", l.Under("bin")+":"+os.Getenv("PATH"))
 			write := func(name, text string) {
-				if err := atomicfile.MkdirWrite(l.Under(name), []byte(text), 0o700, 0o700); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, atomicfile.MkdirWrite(l.Under(name), []byte(text), 0o700, 0o700))
 			}
 			write("bin/systemctl", "#!/bin/sh")
 			write("bin/hactl", fmt.Sprintf("#!/bin/sh\ncase $1 in facts) cat '%s';; kube) echo --kubelet;; *) [ -f '%s' ];; esac", l.Under("facts"), l.Under(kubelet)))
@@ -128,10 +123,7 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 			if brief != c.want || strings.Contains(out, "\nfacts ") {
 				t.Errorf("with an older hactl: %q, want %q\n%s", brief, c.want, out)
 			}
-			found, err := facts.Gather(t.Context(), l, allActive{})
-			if err != nil {
-				t.Fatal(err)
-			}
+			found := must.Get(facts.Gather(t.Context(), l, allActive{}))(t)
 			report, _ := json.Marshal(facts.Of(found))
 			write("facts", string(report))
 			now, brief, out := survey()
@@ -150,13 +142,8 @@ func TestOnlyAnOlderReleaseIsEmulated(t *testing.T) {
 		"restored to the old release":        {old, old, ""},
 	} {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := errors.Join(config.RecordKubernetesVersion(l, c.recorded), config.RecordEmulation(l, config.Emulating(old))); err != nil {
-			t.Fatal(err)
-		}
-		found, err := facts.Gather(t.Context(), l, allActive{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(config.RecordKubernetesVersion(l, c.recorded), config.RecordEmulation(l, config.Emulating(old))))
+		found := must.Get(facts.Gather(t.Context(), l, allActive{}))(t)
 		report, _ := json.Marshal(facts.Of(found))
 		if f, err := parseSurvey(fmt.Appendf(nil, "kubernetes %s\nfacts %s\nend\n", c.apiServer, report)); err != nil || f.Emulated != c.want {
 			t.Errorf("%s: it emulates %q, want %q: %v", name, f.Emulated, c.want, err)
@@ -166,9 +153,7 @@ func TestOnlyAnOlderReleaseIsEmulated(t *testing.T) {
 
 func TestAnUnreadableRecordIsNoEmptyMachine(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(filepath.Join(l.State(), layout.EtcdIntentName), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(l.State(), layout.EtcdIntentName), 0o700))
 	if found, err := facts.Gather(t.Context(), l, allActive{}); err == nil {
 		t.Errorf("no error: %+v", found)
 	}
@@ -194,9 +179,7 @@ func TestAWorkerIsNotJoinedAgainForASlowAPI(t *testing.T) {
 			{"hactl", "#!/bin/sh\n[ $1 != lb ] || exec " + c.balancer + "\necho \"{\\\"reasons\\\": [$REASONS]}\"; [ -z \"$REASONS\" ]"},
 			{"systemctl", "#!/bin/sh\n"}, {"worker.json", `{"node": "w1"}`},
 		} {
-			if err := os.WriteFile(filepath.Join(dir, file[0]), []byte(file[1]), 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(dir, file[0]), []byte(file[1]), 0o700))
 		}
 		args := shell("survey", dir)
 		args[2] = strings.Replace(args[2], "state=/var/lib/hactl", "state="+dir, 1)

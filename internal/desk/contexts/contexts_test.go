@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func home(t *testing.T) func(string) string {
@@ -20,9 +21,7 @@ func home(t *testing.T) func(string) string {
 
 func write(t *testing.T, path, text string) string {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
 	return path
 }
 
@@ -60,17 +59,11 @@ func TestOnlyUseChangesTheCurrentContext(t *testing.T) {
 		t.Errorf("use c: %v", err)
 	}
 	current("a")
-	if err := Use(env, "b"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Use(env, "b"))
 	current("b")
-	if err := Remove(env, "b"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Remove(env, "b"))
 	current("")
-	if err := Add(env, "b", b, false); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Add(env, "b", b, false))
 	current("")
 	if c, err := resolve(env, "a"); err != nil || c.Masters[0].Address != "192.0.2.1" {
 		t.Errorf("a: %v", err)
@@ -90,9 +83,7 @@ func TestANameStaysWithItsCluster(t *testing.T) {
 		"other masters, by force": {address: "192.0.2.2", force: true},
 	} {
 		env, old, next := home(t), clusterFile(t, "192.0.2.1", ""), clusterFile(t, k.address, k.ssh)
-		if err := Add(env, "prod", old, false); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Add(env, "prod", old, false))
 		if k.gone {
 			os.Remove(old)
 		}

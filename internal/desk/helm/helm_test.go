@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheDigestFollowsContentAlone(t *testing.T) {
@@ -113,9 +114,7 @@ version*) echo v4.2.0 ;;
 esac
 `
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "helm"), []byte(script), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, "helm"), []byte(script), 0o700))
 	t.Setenv("PATH", dir)
 	client := Client{
 		Kubeconfig: func() (string, error) { return filepath.Join(dir, "kubeconfig"), nil },
@@ -124,9 +123,7 @@ esac
 	upgrade := func(takeOver bool) error {
 		s := &Spec{ID: ID{"shop", "db"}}
 		p := s.Outline()
-		if err := client.upgrade(t.Context(), p, s, history{last: 1, good: 1}, takeOver); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, client.upgrade(t.Context(), p, s, history{last: 1, good: 1}, takeOver))
 		return client.Do(t.Context(), p)
 	}
 	if err := upgrade(false); !strings.HasSuffix(exitcode.HintOf(err), "--take-over db") {

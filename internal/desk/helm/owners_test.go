@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/ops/addon"
+	"github.com/hactl/hactl/test/must"
 )
 
 const someSecret = `{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "login", "namespace": "db"%s}, "data": {"password": %q}}`
@@ -17,10 +18,7 @@ func clusterWith(object string) Client {
 
 func TestNoChangeDeletesWhatHasANewOwner(t *testing.T) {
 	const heir, keep = `, "labels": {"hactl.dev/addon": "heir"}`, `, "annotations": {"helm.sh/resource-policy": "keep"}`
-	current, err := parse(fmt.Appendf(nil, someSecret, "", "YQ=="), "db")
-	if err != nil {
-		t.Fatal(err)
-	}
+	current := must.Get(parse(fmt.Appendf(nil, someSecret, "", "YQ=="), "db"))(t)
 	for _, c := range []struct {
 		action, live string
 		refused      bool
@@ -37,9 +35,7 @@ func TestATakeOverNamesThePasswordsOfHooks(t *testing.T) {
 	for event, risks := range map[string]int{"pre-upgrade": 1, "pre-install": 0} {
 		var next revision
 		text := fmt.Appendf(nil, `{"hooks": [{"kind": "Secret", "name": "login", "events": [%q], "manifest": %q}]}`, event, fmt.Sprintf(someSecret, "", "Yg=="))
-		if err := json.Unmarshal(text, &next); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, json.Unmarshal(text, &next))
 		p := newPlan(ID{"db", "db"}, addon.Release{Action: Install})
 		if _, err := clusterWith(fmt.Sprintf(someSecret, "", "YQ==")).takeOver(t.Context(), p, next); err != nil || len(p.Release.Risks) != risks {
 			t.Errorf("%s: %q, %v", event, p.Release.Risks, err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 // shell runs the scripts for real, on files in a directory. Its PATH cannot find the real systemctl.
@@ -28,9 +29,7 @@ func newShell(t *testing.T) (*machine, *shell) {
 		if err == nil {
 			err = os.Symlink(path, s.file(name))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	s.write(t, "systemctl", "#!/bin/sh\necho \"$@\" >>asked\n")
 	s.write(t, "boot_id", "first\n")
@@ -40,9 +39,7 @@ func newShell(t *testing.T) (*machine, *shell) {
 func (s *shell) file(path string) string { return filepath.Join(s.dir, filepath.Base(path)) }
 
 func (s *shell) write(t *testing.T, name, text string) {
-	if err := os.WriteFile(s.file(name), []byte(text), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(s.file(name), []byte(text), 0o700))
 }
 
 func (s *shell) read(name string) string {
@@ -135,9 +132,7 @@ func TestTheCommandOutlivesItsConnection(t *testing.T) {
 	m, s := newShell(t)
 	m.boot = "first"
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer w.Close()
 	done := make(chan error, 1)
 	go func() {

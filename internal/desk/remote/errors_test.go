@@ -13,15 +13,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 // replace puts a script in front of a program.
 func replace(t *testing.T, program, script string) {
 	t.Helper()
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\n"+script+"\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, program), []byte("#!/bin/sh\n"+script+"\n"), 0o700))
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 }
 
@@ -81,15 +80,10 @@ func TestTheReasonForALostConnectionIsKept(t *testing.T) {
 
 // This asks OpenSSH itself.
 func TestTheRouteIncludesTheUsersConfiguration(t *testing.T) {
-	ssh, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ssh := must.Get(exec.LookPath("ssh"))(t)
 	t.Chdir(t.TempDir())
 	const text = "Host behind\n ProxyJump ada@gate\nHost piped\n ProxyCommand nc %h %p\nHost alias\n HostName 192.0.2.7\nHost except\n ProxyJump none\n"
-	if err := os.WriteFile("config", []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile("config", []byte(text), 0o600))
 	replace(t, "ssh", "exec "+ssh+` -F config "$@"`)
 	for host, want := range map[string]Route{
 		"plain": {"plain", ""}, "behind": {"behind", "ada@gate"}, "piped": {"piped", "nc %h %p"}, "alias": {"192.0.2.7", ""}, "except": {"except", ""},
@@ -102,17 +96,12 @@ func TestTheRouteIncludesTheUsersConfiguration(t *testing.T) {
 
 // This runs OpenSSH itself, whose connection is a command that ends at once.
 func TestTheUsersLogLevelHidesNoCause(t *testing.T) {
-	ssh, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ssh := must.Get(exec.LookPath("ssh"))(t)
 	host := session(t, Config{Batch: true})
 	t.Chdir(t.TempDir())
 	replace(t, "ssh", "exec "+ssh+` -F config "$@"`)
 	for _, level := range []string{"QUIET", "DEBUG3"} {
-		if err := os.WriteFile("config", []byte("ProxyCommand sh -c 'read banner'\nIdentityAgent none\nIdentityFile none\nLogLevel "+level+"\n"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile("config", []byte("ProxyCommand sh -c 'read banner'\nIdentityAgent none\nIdentityFile none\nLogLevel "+level+"\n"), 0o600))
 		if said := fmt.Sprint(host("m1").Login(t.Context())); !strings.Contains(said, "Connection closed") || strings.Contains(said, "debug") {
 			t.Errorf("%s: %s", level, said)
 		}

@@ -6,29 +6,21 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // This asks OpenSSH itself what it would do with each command line. The mutant has no options against forwarding.
 func TestNothingIsForwarded(t *testing.T) {
-	ssh, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ssh := must.Get(exec.LookPath("ssh"))(t)
 	host := session(t, Config{})
 	t.Chdir(t.TempDir())
 	const text = "ForwardAgent yes\nForwardX11 yes\nGSSAPIDelegateCredentials yes\nTunnel yes\nRemoteForward 2222 127.0.0.1:22\nLocalForward 2223 127.0.0.1:22\nDynamicForward 2224\n"
-	if err := os.WriteFile("config", []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	fake, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile("config", []byte(text), 0o600))
+	fake := must.Get(exec.LookPath("ssh"))(t)
 	replace(t, "ssh", `[ "$1" = -G ] || `+ssh+` -F config -G "$@" >>resolved; exec `+fake+` "$@"`)
 	forwarded := func(name string) (found []string) {
-		if _, err := host(name).Output(t.Context(), "true"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(host(name).Output(t.Context(), "true"))(t)
 		resolved, err := os.ReadFile("resolved")
 		if err != nil || strings.Count(string(resolved), "hostname "+name+"\n") != 2 { // the login and the command
 			t.Fatalf("%v: %s", err, resolved)

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // The input stays open, as it does when a connection is lost without a word.
@@ -15,9 +17,7 @@ func TestSilenceEndsALeasedCommand(t *testing.T) {
 	if err == nil {
 		err = cmd.Start()
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	io.WriteString(input, mark+"\n\n")
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 128+15 {
 		t.Errorf("%v, want the exit code of SIGTERM", err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/remotetest"
 )
 
@@ -28,10 +29,7 @@ func TestAPasswordCanBeKeptToTheMasters(t *testing.T) {
 	} {
 		t.Chdir(t.TempDir())
 		warned := ""
-		s, err := Open(Config{Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second, Exposed: func(w string) { warned += w }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := must.Get(Open(Config{Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second, Exposed: func(w string) { warned += w }}))(t)
 		for _, m := range []struct{ name, want string }{{"m1", "masters"}, {"w1", c.want}} {
 			err := s.Host(config.Machine{Name: m.name, Master: m.name == "m1", SSH: config.SSH{Host: m.name, SudoPassword: c.setting}}).Login(t.Context())
 			if got, _ := os.ReadFile(m.name); strings.TrimSpace(string(got)) != m.want || errors.Is(err, ErrLogin) != (m.want == "") {

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/remotetest"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -23,10 +24,7 @@ import (
 func session(t *testing.T, cfg Config) func(name string) *Host {
 	t.Helper()
 	remotetest.FakeSSH(t)
-	s, err := Open(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(Open(cfg))(t)
 	t.Cleanup(s.Close)
 	return func(name string) *Host { return s.Host(config.Machine{Name: name, SSH: config.SSH{Host: name}}) }
 }
@@ -35,10 +33,7 @@ var odd = []string{"", "a b", "'", `"`, `\`, `\'`, "$(false)", "`false`", "a\nb"
 
 func TestCommandsIgnoreTheLoginsUmask(t *testing.T) {
 	host := session(t, Config{})("m1")
-	fake, err := exec.LookPath("ssh")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fake := must.Get(exec.LookPath("ssh"))(t)
 	replace(t, "ssh", "umask 077; exec "+fake+` "$@"`)
 	if out, err := host.Output(t.Context(), "sh", "-c", "umask; echo $LOGIN_UMASK"); err != nil || string(out) != "0022\n0077\n" {
 		t.Errorf("%q, %v", out, err)
@@ -137,13 +132,9 @@ func TestACommandEndsWithItsConnection(t *testing.T) {
 	cmd := exec.Command("sh", "-c", tethered(0), "sh", "sh", "-c", `trap 'kill -KILL $!; touch "$0"; exit' TERM; sleep 3600 & echo runs; wait`, ended)
 	stdin, _ := cmd.StdinPipe()
 	stdout, _ := cmd.StdoutPipe()
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	_, _ = io.WriteString(stdin, mark+"\n\n")
-	if _, err := io.ReadFull(stdout, make([]byte, len(mark+"\nruns\n"))); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.ReadFull(stdout, make([]byte, len(mark+"\nruns\n"))))(t)
 	_ = stdin.Close()
 	testwait.For(t, "SIGTERM", time.Minute, func() error { _, err := os.Stat(ended); return err })
 	_ = cmd.Wait()

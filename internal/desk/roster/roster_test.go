@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/test/must"
 )
 
 type hostFunc func(context.Context, remote.Command) error
@@ -28,9 +29,7 @@ func masterWith(t *testing.T, scripts map[string]string) (_ remote.Runner, dir s
 	for name, text := range scripts {
 		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\n"+text), 0o700))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return hostFunc(func(ctx context.Context, c remote.Command) error {
 		var stderr strings.Builder
 		cmd := exec.CommandContext(ctx, filepath.Join(dir, c.Args[0]), c.Args[1:]...)

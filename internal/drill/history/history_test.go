@@ -10,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // story builds a history in which each call ends before the next one begins.
@@ -180,16 +182,11 @@ func TestRun(t *testing.T) {
 		go func() { defer close(done); h.Run(ctx, s, s, s) }()
 		time.Sleep(10 * time.Second)
 		var copied Seen
-		b, err := h.Saved(func() (err error) { copied, err = s.Read(ctx); return err })
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := must.Get(h.Saved(func() (err error) { copied, err = s.Read(ctx); return err }))(t)
 		time.Sleep(10 * time.Second)
 		s.cutOff()
 		time.Sleep(10 * time.Second)
-		if err := h.Restored(b, func() (int64, error) { s.restore(copied.Written, 1e9); return 1e9, nil }); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, h.Restored(b, func() (int64, error) { s.restore(copied.Written, 1e9); return 1e9, nil }))
 		time.Sleep(10 * time.Second)
 		stop()
 		<-done

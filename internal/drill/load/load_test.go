@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEveryRequestIsCountedAndNewMeansNew(t *testing.T) {
@@ -128,10 +130,7 @@ func TestRetryAfterIsObeyed(t *testing.T) {
 }
 
 func TestARefusedConnectIsAFailure(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	ln.Close()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()

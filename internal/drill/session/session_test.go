@@ -9,18 +9,15 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/drill"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAReportOnlyDestroysAReport(t *testing.T) {
 	dir := t.TempDir()
 	d := session{Options: Options{ReportFile: filepath.Join(dir, "cluster.yaml"), Progress: io.Discard}}
-	if err := os.WriteFile(d.ReportFile, []byte("name: prod\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(d.ReportFile, []byte("name: prod\n"), 0o600))
 	for _, name := range []string{"first", "second"} {
-		if err := d.writePage([]*drill.Report{{Drill: name, Clients: []drill.ClientResult{{}}}}, name); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, d.writePage([]*drill.Report{{Drill: name, Clients: []drill.ClientResult{{}}}}, name))
 	}
 	if page, err := os.ReadFile(d.ReportFile); !strings.Contains(string(page), "<title>second") {
 		t.Errorf("the report is %q: %v", page, err)

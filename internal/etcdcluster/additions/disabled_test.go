@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each addition that a member has leaves no trace if it is off, and the others work on.
@@ -36,9 +37,7 @@ func TestDisabledAdditions(t *testing.T) {
 			cl := m.Client()
 
 			membertest.MustPut(t, m, "k", "v")
-			if _, err := pb.NewKVClient(cl.ActiveConnection()).Txn(membertest.Within(t), membertest.PutIf("new", 0)); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(pb.NewKVClient(cl.ActiveConnection()).Txn(membertest.Within(t), membertest.PutIf("new", 0)))(t)
 			if r, err := cl.Get(membertest.Within(t), layout.KeyFences, clientv3.WithPrefix()); err != nil || (r.Count > 0) != (off != config.RepeatWrites) {
 				t.Errorf("fences for repeated writes: %v, %v", r, err)
 			}
@@ -69,10 +68,7 @@ func TestDisabledAdditions(t *testing.T) {
 
 func takesDetour(t *testing.T, registry prometheus.Gatherer) bool {
 	t.Helper()
-	families, err := registry.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	families := must.Get(registry.Gather())(t)
 	for _, f := range families {
 		if f.GetName() == etcdadmin.DetourMetric {
 			return f.GetMetric()[0].GetGauge().GetValue() == 1

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/history/once"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -156,9 +157,7 @@ func (f *five) leader(t *testing.T, old *membertest.Master) *membertest.Master {
 
 func (f *five) signal(t *testing.T, m *membertest.Master, sig syscall.Signal) {
 	t.Helper()
-	if err := f.others[m].Cmd.Process.Signal(sig); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, f.others[m].Cmd.Process.Signal(sig))
 }
 
 // restart starts a member again that a signal has ended.
@@ -183,9 +182,7 @@ func TestUpdatesAreAppliedOnce(t *testing.T) {
 			defer clients.End()
 			work := func() {
 				t.Helper()
-				if err := clients.Progress(membertest.Within(t), 10); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, clients.Progress(membertest.Within(t), 10))
 			}
 			work()
 			faults(t, work)
@@ -228,9 +225,7 @@ func TestUpdatesAreAppliedOnce(t *testing.T) {
 		}
 	})
 	under("the member that stands in is lost", func(t *testing.T, work func()) {
-		if err := f.own.Stop(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, f.own.Stop())
 		loseHelpers(t, work)
 		f.own.Start()
 		f.own.WaitServes()

@@ -31,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -169,17 +170,13 @@ func repeatsOnlyAfter(t *testing.T) {
 	}
 	for after, want := range repeated {
 		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		member, server := &failsOnce{err: after}, grpc.NewServer()
 		pb.RegisterKVServer(server, member)
 		go func() { _ = server.Serve(ln) }()
 		t.Cleanup(server.Stop)
 		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{ln.Addr().String()}, Logger: zap.NewNop()})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		t.Cleanup(func() { _ = cl.Close() })
 		_, err = cl.Txn(membertest.Within(t)).Then(clientv3.OpPut("k", "v")).Commit()
 		if got := member.calls.Load() > 1; got != want {

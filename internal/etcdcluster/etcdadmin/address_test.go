@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -94,15 +95,11 @@ func TestMembersMove(t *testing.T) {
 	}
 	// If a link still used the old address, a living leader would seem dead, and writes would
 	// wait.
-	if _, err := adminOf(ms).MoveLeader(t.Context(), ms[1].Cfg.Name); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(adminOf(ms).MoveLeader(t.Context(), ms[1].Cfg.Name))(t)
 	before := membertest.Observed(t, registry, "hactl_etcd_held_write_seconds")
 	kv := pb.NewKVClient(ms[2].Client().ActiveConnection())
 	for i := range 5 { // a plain put is never repeated
-		if _, err := kv.Txn(membertest.Within(t), membertest.PutIf(fmt.Sprint("new", i), 0)); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(kv.Txn(membertest.Within(t), membertest.PutIf(fmt.Sprint("new", i), 0)))(t)
 	}
 	if n := membertest.Observed(t, registry, "hactl_etcd_held_write_seconds") - before; n > 0 {
 		t.Errorf("%d writes were repeated, though the leader lives", n)

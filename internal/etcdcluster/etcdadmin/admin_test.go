@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -31,14 +32,9 @@ func TestReplaceALostMember(t *testing.T) {
 	if _, err := admin.Replace(membertest.Within(t), lost.Cfg); !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
-	before, err := etcddata.ReadIntent(lost.Cfg.StateDir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	before := must.Get(etcddata.ReadIntent(lost.Cfg.StateDir))(t)
 	membertest.StopEach(lost)
-	if err := os.RemoveAll(filepath.Join(lost.Cfg.DataDir, "member", "wal")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.RemoveAll(filepath.Join(lost.Cfg.DataDir, "member", "wal")))
 	lost.Start()
 	membertest.WantErr(t, lost.Wait(), etcddata.ErrDataLost)
 
@@ -46,10 +42,7 @@ func TestReplaceALostMember(t *testing.T) {
 	if err != nil || len(plan.Steps) != 2 || plan.Steps[0].ID != before.MemberID || plan.Aside == "" {
 		t.Fatalf("the plan is %+v, %v; want to remove %s and add a learner, and keep the data", plan, err, before.MemberID)
 	}
-	done, err := admin.Replace(membertest.Within(t), lost.Cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	done := must.Get(admin.Replace(membertest.Within(t), lost.Cfg))(t)
 	if _, err := os.Stat(filepath.Join(done.Aside, "member", "snap", "db")); err != nil {
 		t.Errorf("the old data is not kept: %v", err)
 	}
@@ -106,10 +99,7 @@ func TestMembershipStepByStep(t *testing.T) {
 		}
 	}
 	membertest.WantErr(t, lead.Wait(), etcddata.ErrRemoved)
-	observed, err := adminOf(ms).Members(membertest.Within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	observed := must.Get(adminOf(ms).Members(membertest.Within(t)))(t)
 	var names []string
 	for _, m := range observed {
 		if m.IDText != "" {

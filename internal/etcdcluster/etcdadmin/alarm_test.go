@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -38,9 +39,7 @@ func TestAlarmsThatNameNoMember(t *testing.T) {
 			if err := admin.Defrag(membertest.Within(t), func(Defragmented) {}); !errors.Is(err, ErrRefused) {
 				t.Errorf("a defragmentation during %s of %x: %v", kind, id, err)
 			}
-			if err := admin.Disarm(membertest.Within(t)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, admin.Disarm(membertest.Within(t)))
 			if _, err := ms[0].Client().Put(membertest.Within(t), "k", "v"); err != nil {
 				t.Fatalf("after %s of %x: %v", kind, id, err)
 			}

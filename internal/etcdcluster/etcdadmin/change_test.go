@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // onMessage is a slog.Handler that calls f when something is logged.
@@ -54,10 +55,7 @@ func TestMembersChangeWhileTheLeaderIsLost(t *testing.T) {
 	}
 	learners := func() (n int) {
 		t.Helper()
-		all, err := adminOf(three).Members(membertest.Within(t))
-		if err != nil {
-			t.Fatal(err)
-		}
+		all := must.Get(adminOf(three).Members(membertest.Within(t)))(t)
 		for _, m := range all {
 			if m.IDText != "" && m.Role == Learner {
 				n++
@@ -95,9 +93,7 @@ func TestMembersChangeWhileTheLeaderIsLost(t *testing.T) {
 		if n := learners(); n != 1 {
 			t.Fatalf("%v, once more: %d learners, want 1", fault, n)
 		}
-		if _, err := adminOf(three).Do(membertest.Within(t), Step{Kind: Remove, Peer: add.Peer}); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(adminOf(three).Do(membertest.Within(t), Step{Kind: Remove, Peer: add.Peer}))(t)
 	}
 
 	for _, m := range three[1:] {

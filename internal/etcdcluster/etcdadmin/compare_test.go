@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -24,10 +25,7 @@ func TestReplaceChecksItsSource(t *testing.T) {
 	id := blamed.Server().MemberID()
 	etcdtest.Raise(t, bad.Client(), etcdserverpb.AlarmType_CORRUPT, uint64(id))
 	waitAlarms(t, admin, Alarm{blamed.Cfg.Name, id.String(), Corrupt})
-	ms, err := admin.Members(membertest.Within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	ms := must.Get(admin.Members(membertest.Within(t)))(t)
 	if admin.Agree(membertest.Within(t), ms, id.String()) {
 		t.Error("its agent would replace the healthy member")
 	}
@@ -62,9 +60,7 @@ func TestWithoutAMajorityAPersonDecides(t *testing.T) {
 	waitAlarms(t, admin, Alarm{ID: "0", Kind: Corrupt})
 	membertest.WantErr(t, admin.Disarm(membertest.Within(t)), ErrRefused)
 	for _, m := range []*membertest.Master{good[1], bad} {
-		if _, err := admin.Do(membertest.Within(t), Step{Kind: Remove, Peer: m.Cfg.Peer()}); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(admin.Do(membertest.Within(t), Step{Kind: Remove, Peer: m.Cfg.Peer()}))(t)
 	}
 	testwait.For(t, "the end of the alarm", membertest.Patience, func() error { return admin.Disarm(membertest.Within(t)) })
 	membertest.MustPut(t, good[0], "other", "v")

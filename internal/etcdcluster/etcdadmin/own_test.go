@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -37,26 +38,17 @@ func TestOwnSnapshot(t *testing.T) {
 	cl := m.Client()
 	var revision int64
 	for i := range 20 {
-		resp, err := cl.Put(membertest.Within(t), fmt.Sprint("k", i), strings.Repeat("v", 1<<14))
-		if err != nil {
-			t.Fatal(err)
-		}
+		resp := must.Get(cl.Put(membertest.Within(t), fmt.Sprint("k", i), strings.Repeat("v", 1<<14)))(t)
 		revision = resp.Header.Revision
 	}
 	admin := New(Config{Endpoints: []string{m.Cfg.ClientURL}, StateDir: m.Cfg.StateDir})
 	save := func(name string) Snapshot {
 		t.Helper()
-		s, err := admin.Save(membertest.Within(t), filepath.Join(t.TempDir(), name), nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := must.Get(admin.Save(membertest.Within(t), filepath.Join(t.TempDir(), name), nil))(t)
 		if fi, err := os.Stat(s.File); err != nil || fi.Size() != s.Size || s.Revision != revision {
 			t.Errorf("%s: %+v, file %v, %v; want revision %d", name, s, fi, err, revision)
 		}
-		f, err := os.Open(s.File)
-		if err != nil {
-			t.Fatal(err)
-		}
+		f := must.Get(os.Open(s.File))(t)
 		defer f.Close()
 		if _, err := io.Copy(io.Discard, etcdrestore.StripHash(f)); err != nil { // StripHash checks the hash at the end
 			t.Errorf("%s: %v", name, err)
@@ -69,9 +61,7 @@ func TestOwnSnapshot(t *testing.T) {
 		t.Errorf("through the socket: %+v, %v", s, err)
 	}
 	save("own")
-	if err := os.Remove(etcddata.OwnSocket(m.Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(etcddata.OwnSocket(m.Cfg.StateDir)))
 	if err := new(Snapshot).receiveOwn(membertest.Within(t), m.Cfg.StateDir, nil, nil); !errors.Is(err, errNotOwn) {
 		t.Errorf("without the socket: %v", err)
 	}
@@ -102,9 +92,7 @@ func TestOwnSnapshotAndDefragmentationExcludeEachOther(t *testing.T) {
 		}
 		return io.Discard, nil
 	}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	testwait.For(t, "a defragmentation afterwards", membertest.Patience, func() error { _, err := cl.Defragment(membertest.Within(t), m.Cfg.ClientURL); return err })
 
 	release := m.Hold()
@@ -138,9 +126,7 @@ func TestDefragWaitsForASnapshot(t *testing.T) {
 			return nil, fmt.Errorf("it does not wait: %w", err)
 		}
 	}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if err := <-ended; err != nil || done != 1 {
 		t.Errorf("%d members were defragmented: %v", done, err)
 	}

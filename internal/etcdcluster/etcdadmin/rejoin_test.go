@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func listed(name string, role Role, alarms ...string) MemberStatus {
@@ -94,9 +95,7 @@ func TestACopyTakesNobodyOut(t *testing.T) {
 	membertest.StartAll(ms)
 	membertest.StopEach(ms[2])
 	twin := membertest.NewMaster(t, "m3")
-	if err := os.CopyFS(twin.Cfg.StateDir, os.DirFS(ms[2].Cfg.StateDir)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.CopyFS(twin.Cfg.StateDir, os.DirFS(ms[2].Cfg.StateDir)))
 	admin := adminOf(ms[:2])
 	var refused *RefusedError
 	if _, err := admin.Rejoin(membertest.Within(t), twin.Cfg); !errors.As(err, &refused) || !strings.Contains(refused.Safe, "copy of its disk") {
@@ -117,25 +116,16 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	m := ms[2]
 	membertest.StopEach(m)
 	db := datadir.ToBackendFileName(m.Cfg.DataDir)
-	data, err := os.ReadFile(db)
-	if err != nil {
-		t.Fatal(err)
-	}
+	data := must.Get(os.ReadFile(db))(t)
 	for i := 4 * os.Getpagesize(); i < len(data); i++ { // after the first pages, which are always checked
 		data[i] = 0xff
 	}
-	if err := os.WriteFile(db, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(db, data, 0o600))
 	if _, err := etcdrestore.StartReplay(membertest.Within(t), m.Cfg, filepath.Join(t.TempDir(), "copy")); err == nil || etcddata.Fault(m.Cfg.StateDir) == "" {
 		t.Fatalf("a recovery from these data: %v, and no fault is recorded", err)
 	}
-	if err := etcddata.RemoveNote(m.Cfg.StateDir, layout.EtcdFaultName); err != nil {
-		t.Fatal(err)
-	}
-	if err := etcddata.WriteNote(m.Cfg.StateDir, layout.EtcdStartingName, "as etcd leaves it that ended there"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.RemoveNote(m.Cfg.StateDir, layout.EtcdFaultName))
+	must.Do(t, etcddata.WriteNote(m.Cfg.StateDir, layout.EtcdStartingName, "as etcd leaves it that ended there"))
 	m.Start()
 	if err := m.Wait(); exitcode.Of(err) != exitcode.Failed || !strings.Contains(err.Error(), "cannot be read") {
 		t.Errorf("its start: %v", err)
@@ -146,10 +136,7 @@ func TestADamagedMemberIsMadeAnew(t *testing.T) {
 	if state, _ := etcddata.InspectData(m.Cfg.StateDir, m.Cfg.DataDir); state != etcddata.DataDamaged {
 		t.Errorf("its data is %s", state)
 	}
-	r, err := adminOf(ms[:2]).Rejoin(membertest.Within(t), m.Cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(adminOf(ms[:2]).Rejoin(membertest.Within(t), m.Cfg))(t)
 	if _, err := os.Stat(filepath.Join(r.Aside, etcddata.MemberDir)); err != nil {
 		t.Errorf("the damaged data is not kept: %v", err)
 	}
@@ -173,17 +160,12 @@ func TestTheAlarmGoesWithTheDamagedMember(t *testing.T) {
 		t.Fatal("a cluster with the alarm CORRUPT takes a write")
 	}
 	admin := adminOf(ms[:2])
-	members, err := admin.Members(membertest.Within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	members := must.Get(admin.Members(membertest.Within(t)))(t)
 	if corrupt, spared := MayRebuild(members, membertest.MemberID(t, ms[2]), ms[2].Cfg.PeerURL); !corrupt || !spared {
 		t.Errorf("corrupt %v, spared %v: %+v", corrupt, spared, members)
 	}
 	membertest.StopEach(ms[2])
-	if _, err := admin.Rejoin(membertest.Within(t), ms[2].Cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(admin.Rejoin(membertest.Within(t), ms[2].Cfg))(t)
 	membertest.MustPut(t, ms[0], "kept", "3")
 	ms[2].Start()
 	ms[2].WaitSaid("STATUS=learner")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -40,10 +41,7 @@ func TestSaveSnapshot(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "etcd.snapshot")
 	var done, total int64
-	s, err := admin.Save(membertest.Within(t), file, func(d, of int64) { done, total = d, of })
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(admin.Save(membertest.Within(t), file, func(d, of int64) { done, total = d, of }))(t)
 	fi, err := os.Stat(file)
 	if err != nil || fi.Mode().Perm() != 0o600 || fi.Size() != s.Size || done != s.Size || total != s.Size {
 		t.Errorf("file %v, %v; snapshot %+v, progress %d of %d", fi, err, s, done, total)
@@ -101,9 +99,7 @@ func TestSnapshotIsChecked(t *testing.T) {
 
 	bad := filepath.Join(t.TempDir(), "bad")
 	for name, content := range map[string][]byte{"empty": nil, "zeros": make([]byte, 1<<16), "noise": bytes.Repeat([]byte{0xed, 0xda, 0x0c, 0xed}, 1<<14)} {
-		if err := os.WriteFile(bad, content, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(bad, content, 0o600))
 		if err := new(Snapshot).check(bad); err == nil {
 			t.Errorf("a database of %s is taken", name)
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKinds(t *testing.T) {
@@ -42,9 +43,7 @@ func TestUsage(t *testing.T) {
 	cl, ctx := c.Client(), membertest.Within(t)
 	put := func(n, size int, format string) {
 		for i := range n {
-			if _, err := cl.Put(ctx, fmt.Sprintf(format, i), strings.Repeat("x", size)); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(cl.Put(ctx, fmt.Sprintf(format, i), strings.Repeat("x", size)))(t)
 		}
 	}
 	put(300, 8000, "/registry/events/default/%d")
@@ -54,14 +53,8 @@ func TestUsage(t *testing.T) {
 	put(2, 10, "/hactl/%d")
 	put(1, 10, "key%d")
 	admin := New(Config{Endpoints: c.Endpoints()})
-	ms, err := admin.Members(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := admin.Usage(ctx, ms[0])
-	if err != nil {
-		t.Fatal(err)
-	}
+	ms := must.Get(admin.Members(ctx))(t)
+	got := must.Get(admin.Usage(ctx, ms[0]))(t)
 	var text []string
 	for _, u := range got {
 		text = append(text, fmt.Sprintf("%s %d", u.Kind, u.Keys))
@@ -78,23 +71,15 @@ func TestUsage(t *testing.T) {
 	// compacted.
 	churn := func(want string) {
 		t.Helper()
-		ms, err := admin.Members(ctx)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ms := must.Get(admin.Members(ctx))(t)
 		got, err := admin.Churn(ctx, ms[0])
 		if err != nil || len(got) == 0 || fmt.Sprintf("%s %d", got[0].Kind, got[0].Keys) != want {
 			t.Errorf("history %v, %v; want most of it %s", got, err, want)
 		}
 	}
 	churn("events 300")
-	last, err := cl.Get(ctx, "x")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := cl.Compact(ctx, last.Header.Revision); err != nil {
-		t.Fatal(err)
-	}
+	last := must.Get(cl.Get(ctx, "x"))(t)
+	must.Get(cl.Compact(ctx, last.Header.Revision))(t)
 	for range 7 {
 		put(1, 100, "/registry/leases/kube-system/%d")
 	}

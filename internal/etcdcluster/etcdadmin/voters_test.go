@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -59,10 +60,7 @@ func TestGuardSaysWhatEtcdSays(t *testing.T) {
 		healthy, all := Voters(ms)
 		return err == nil && healthy == 2 && all == 3
 	})
-	dead, err := Find(ms, down.Name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	dead := must.Get(Find(ms, down.Name))(t)
 	// Ask etcd directly, without Guard.
 	if err := admin.applyStep(t.Context(), ms, add); !sameError(err, rpctypes.ErrGRPCUnhealthy) {
 		t.Fatalf("etcd says %v to a new member, want that the cluster is unhealthy", err)

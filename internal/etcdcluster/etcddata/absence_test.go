@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each case is the history of a member, in minutes of the last hour, and whether the member
@@ -43,20 +45,12 @@ func TestYields(t *testing.T) {
 		log := filepath.Join(data, "member", "wal", "0000000000000000-0000000000000000.wal")
 		for i, minute := range tt.events {
 			if i%2 == 1 {
-				if err := RecordReturn(state, data, at(minute)); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, RecordReturn(state, data, at(minute)))
 				continue
 			}
-			if err := os.MkdirAll(filepath.Dir(log), 0o700); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.WriteFile(log, nil, 0o600); err != nil {
-				t.Fatal(err)
-			}
-			if err := os.Chtimes(log, at(minute), at(minute)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.MkdirAll(filepath.Dir(log), 0o700))
+			must.Do(t, os.WriteFile(log, nil, 0o600))
+			must.Do(t, os.Chtimes(log, at(minute), at(minute)))
 		}
 		if got := Yields(state, data, tt.to); got != tt.yields {
 			t.Errorf("%s: %v, want %v", tt.name, got, tt.yields)

@@ -12,15 +12,13 @@ import (
 	"go.etcd.io/etcd/api/v3/mvccpb"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The records in etcd of a cluster that was restored, and then recovered.
 func TestGenerationsAreCounted(t *testing.T) {
 	record := func(revision int64, g Generation) *mvccpb.KeyValue {
-		text, err := json.Marshal(g)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(json.Marshal(g))(t)
 		return &mvccpb.KeyValue{Key: []byte(layout.KeyGenerations + g.ClusterID), Value: text, ModRevision: revision}
 	}
 	restored := record(20, Generation{ClusterID: "b", Cause: Restoring, From: "prod", Ancestors: []string{"a"}})
@@ -102,21 +100,15 @@ func TestReadGeneration(t *testing.T) {
 		t.Errorf("without a member: %v", err)
 	}
 	in := NewIntent("prod", "m1", []Peer{{"m1", "https://127.0.0.1:2380"}})
-	if err := in.Advance(dir, Used, 1, 0xa); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, in.Advance(dir, Used, 1, 0xa))
 	if g, err := ReadGeneration(dir); err != nil || g.Number != 1 || g.ClusterID != "a" || g.Cause != Founding {
 		t.Errorf("a cluster of before: %+v, %v", g, err)
 	}
-	if err := (Generation{Number: 4, ClusterID: "d"}).Save(dir); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, (Generation{Number: 4, ClusterID: "d"}).Save(dir))
 	if g, err := ReadGeneration(dir); err != nil || g.Number != 1 {
 		t.Errorf("the file of another cluster: %+v, %v", g, err)
 	}
-	if err := in.Advance(dir, Used, 1, 0xd); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, in.Advance(dir, Used, 1, 0xd))
 	if g, err := ReadGeneration(dir); err != nil || g.Number != 4 {
 		t.Errorf("its own: %+v, %v", g, err)
 	}

@@ -7,6 +7,8 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/wal/walpb"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A deposed leader's last entries stay in its files when it gets a snapshot. They were never committed.
@@ -17,9 +19,7 @@ func TestEntriesBeforeAForeignSnapshotDoNotCount(t *testing.T) {
 		if err == nil {
 			err = tail.take(&walpb.Record{Type: &kind, Data: data})
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	for index := range uint64(3) {
 		take(wal.EntryType, &raftpb.Entry{Term: new(uint64(2)), Index: new(index + 1), Data: []byte("x")})

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func examplePeers() []Peer {
@@ -22,9 +23,7 @@ func TestWriteIntent(t *testing.T) {
 		t.Fatalf("read of none: %v, want fs.ErrNotExist", err)
 	}
 	in := NewIntent("prod", "m1", examplePeers())
-	if err := WriteIntent(dir, data, in); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, WriteIntent(dir, data, in))
 	if fi, err := os.Stat(filepath.Join(dir, layout.EtcdIntentName)); err != nil || fi.Mode().Perm() != 0o644 {
 		t.Errorf("file %v, %v; want mode 0644, for the other units", fi, err)
 	}
@@ -44,9 +43,7 @@ func TestWriteIntent(t *testing.T) {
 	if err != nil || !got.same(in) || got.State != Pending {
 		t.Fatalf("read %+v, %v; want %+v", got, err, in)
 	}
-	if err := got.Advance(dir, Used, 0xabc, 0xdef); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, got.Advance(dir, Used, 0xabc, 0xdef))
 	if got, err = ReadIntent(dir); err != nil || got.State != Used || got.MemberID != "abc" || got.ClusterID != "def" || got.Changed.IsZero() {
 		t.Fatalf("read %+v, %v; want it used by abc in def", got, err)
 	}
@@ -59,12 +56,8 @@ func TestWriteIntentRefusesData(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, "etcd")
 	db := filepath.Join(data, "member", "snap", "db")
-	if err := os.MkdirAll(filepath.Dir(db), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(db, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(db), 0o700))
+	must.Do(t, os.WriteFile(db, []byte("x"), 0o600))
 	if err := WriteIntent(dir, data, NewIntent("prod", "m1", examplePeers())); !errors.Is(err, ErrIntentExists) {
 		t.Fatalf("got %v, want ErrIntentExists", err)
 	}
@@ -74,13 +67,9 @@ func TestWriteIntentRefusesData(t *testing.T) {
 // different token another one.
 func TestIntentIDs(t *testing.T) {
 	m1, c1, err := NewIntent("prod", "m1", examplePeers()).IDs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	m2, c2, err := NewIntent("prod", "m2", examplePeers()).IDs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if c1 != c2 || m1 == m2 {
 		t.Errorf("clusters %x and %x, members %x and %x; want one cluster, two members", c1, c2, m1, m2)
 	}
@@ -125,9 +114,7 @@ func FuzzParseIntent(f *testing.F) {
 			t.Errorf("a valid intent has no ids: %v\n%s", err, text)
 		}
 		dir := t.TempDir()
-		if err := in.Write(dir); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, in.Write(dir))
 		if back, err := ReadIntent(dir); err != nil || !back.same(in) {
 			t.Errorf("read back %+v, %v; want %+v", back, err, in)
 		}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A lock is free as soon as it is released, even if a program that was just being started has a
@@ -15,9 +17,7 @@ func TestLocksAreReleasedAtOnce(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	unlock, err := Lock(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if again, err := Lock(dir); err == nil {
 		again()
 		t.Error("it was locked twice")
@@ -33,20 +33,11 @@ func TestLocksAreReleasedAtOnce(t *testing.T) {
 // copyOf duplicates this process's descriptor of an open file, as a fork does.
 func copyOf(t *testing.T, path string) int {
 	t.Helper()
-	fds, err := filepath.Glob("/proc/self/fd/*")
-	if err != nil {
-		t.Fatal(err)
-	}
+	fds := must.Get(filepath.Glob("/proc/self/fd/*"))(t)
 	for _, fd := range fds {
 		if to, err := os.Readlink(fd); err == nil && to == path {
-			n, err := strconv.Atoi(filepath.Base(fd))
-			if err != nil {
-				t.Fatal(err)
-			}
-			dup, err := unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			n := must.Get(strconv.Atoi(filepath.Base(fd)))(t)
+			dup := must.Get(unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0))(t)
 			return dup
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAPinFollowsEveryChangeOfTheIntent(t *testing.T) {
@@ -35,9 +37,7 @@ func TestAPinFollowsEveryChangeOfTheIntent(t *testing.T) {
 
 	other := filepath.Join(dir, "other")
 	write(other, "c", old)
-	if err := os.Rename(other, file); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(other, file))
 	expect("another file with the same time", "c")
 	write(file, "d", recent)
 	expect("a write in place", "d")
@@ -45,8 +45,6 @@ func TestAPinFollowsEveryChangeOfTheIntent(t *testing.T) {
 	expect("another write within the same tick", "e")
 	write(file, "f", old)
 	expect("an old file again", "f")
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(file))
 	expect("a removed file", "")
 }

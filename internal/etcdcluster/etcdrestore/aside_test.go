@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // asideEnv is set when the test runs again in its own mount namespace.
@@ -33,24 +34,16 @@ func TestDataOnADiskOfTheirOwn(t *testing.T) {
 		return
 	}
 	data := filepath.Join(dir, "etcd")
-	if err := os.Mkdir(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Mount("tmpfs", data, "tmpfs", 0, "size=360M"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Mkdir(data, 0o700))
+	must.Do(t, syscall.Mount("tmpfs", data, "tmpfs", 0, "size=360M"))
 	if etcddata.HasData(data) {
 		t.Error("an empty disk counts as data")
 	}
-	if err := os.MkdirAll(filepath.Join(data, etcddata.MemberDir, "wal"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(data, etcddata.MemberDir, "wal"), 0o700))
 	if !etcddata.HasData(data) {
 		t.Error("data count as none")
 	}
-	if err := etcddata.MoveAside(data, data+".replaced-1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.MoveAside(data, data+".replaced-1"))
 	if etcddata.HasData(data) {
 		t.Error("still there")
 	}
@@ -61,9 +54,7 @@ func TestDataOnADiskOfTheirOwn(t *testing.T) {
 	// etcd keeps five log files of 64 MB and creates the next one in advance. A test restore
 	// needs the same space, and does not disturb a restore that is under way.
 	under := filepath.Join(data, "etcd.restoring", etcddata.MemberDir)
-	if err := os.MkdirAll(under, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(under, 0o700))
 	cfg := etcdconf.Config{Name: "m1", Cluster: "prod", StateDir: dir, DataDir: data, PeerURL: "https://127.0.0.1:2380"}
 	if _, err := Prepare(cfg, Source{Database: strings.NewReader(""), Trial: true}); err == nil || !strings.Contains(err.Error(), "MiB free") {
 		t.Errorf("on a small disk: %v", err)
@@ -84,24 +75,16 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	m := ms[0]
 	membertest.StartAll(ms)
 	file := filepath.Join(t.TempDir(), "snapshot")
-	if _, err := adminOf(ms).Save(membertest.Within(t), file, nil); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(adminOf(ms).Save(membertest.Within(t), file, nil))(t)
 	membertest.StopEach(m)
 	own := func() etcddata.Generation {
 		t.Helper()
-		g, err := etcddata.ReadGeneration(m.Cfg.StateDir)
-		if err != nil {
-			t.Fatal(err)
-		}
+		g := must.Get(etcddata.ReadGeneration(m.Cfg.StateDir))(t)
 		return g
 	}
 	restore := func(from string) (Restored, etcddata.Generation) {
 		t.Helper()
-		r, err := Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: from, Unlabelled: from == "two"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		r := must.Get(Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: from, Unlabelled: from == "two"}))(t)
 		return r, own()
 	}
 	founded := own()
@@ -128,9 +111,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	expect("restored from one", "generation 1, founded")
 	putBack := func(aside string) {
 		t.Helper()
-		if _, err := PutBack(m.Cfg, aside); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(PutBack(m.Cfg, aside))(t)
 		if _, err := os.Stat(aside); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("an empty directory is left: %v", err)
 		}

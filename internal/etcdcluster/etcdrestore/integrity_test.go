@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // stoppedDatabase returns a member that has run, and its database, which has several levels of pages.
@@ -29,10 +30,7 @@ func stoppedDatabase(t *testing.T) (*membertest.Master, []byte) {
 		membertest.MustPut(t, ms[0], fmt.Sprint("key", i), strings.Repeat("v", 900))
 	}
 	membertest.StopEach(ms[0])
-	db, err := os.ReadFile(filepath.Join(ms[0].Cfg.DataDir, etcddata.MemberDir, "snap", "db"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	db := must.Get(os.ReadFile(filepath.Join(ms[0].Cfg.DataDir, etcddata.MemberDir, "snap", "db")))(t)
 	return ms[0], db
 }
 
@@ -92,19 +90,13 @@ func TestRestoreWithEtcdsOwnSettings(t *testing.T) {
 	prepare := func(settings ...[3]string) (*Prepared, error) {
 		t.Helper()
 		file := filepath.Join(t.TempDir(), "db")
-		if err := os.WriteFile(file, whole, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, whole, 0o600))
 		db, err := bolt.Open(file, 0o600, &bolt.Options{NoSync: true, NoFreelistSync: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for _, s := range settings {
 			err = errors.Join(err, db.Update(func(tx *bolt.Tx) error { return tx.Bucket([]byte(s[0])).Put([]byte(s[1]), []byte(s[2])) }))
 		}
-		if err := errors.Join(err, db.Close()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, db.Close()))
 		return Prepare(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring})
 	}
 	for _, newer := range [][3]string{{"meta", "storageVersion", "3.99.0"}, {"cluster", "clusterVersion", "4.0.0"}} {
@@ -114,10 +106,7 @@ func TestRestoreWithEtcdsOwnSettings(t *testing.T) {
 	}
 	auth := [3]string{"auth", "authEnabled", "\x01"}
 	user := func(name string) [3]string {
-		text, err := proto.Marshal(&authpb.User{Name: []byte(name), Roles: []string{"root"}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(proto.Marshal(&authpb.User{Name: []byte(name), Roles: []string{"root"}}))(t)
 		return [3]string{"authUsers", name, string(text)}
 	}
 	p, err := prepare(auth, user(etcdconf.APIServerClient), user(etcdconf.HactlClient))
@@ -125,9 +114,7 @@ func TestRestoreWithEtcdsOwnSettings(t *testing.T) {
 		t.Fatalf("with users for the control plane: %+v, %v", p, err)
 	}
 	copied, err := p.StartCopy(membertest.Within(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if _, err := copied.Delete(membertest.Within(t), "key1"); err != nil {
 		t.Errorf("a test restore with users: %v", err)
 	}

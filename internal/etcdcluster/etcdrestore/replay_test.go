@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // appendUnheard appends an entry to the log of a stopped member, as if the leader had died
@@ -27,31 +28,18 @@ import (
 func appendUnheard(t *testing.T, m *membertest.Master, requests ...*etcdserverpb.InternalRaftRequest) {
 	t.Helper()
 	dir := datadir.ToWALDir(m.Cfg.DataDir)
-	log, err := readLog(zap.NewNop(), dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	w, err := wal.Open(zap.NewNop(), dir, &walpb.Snapshot{Index: log.snapshot.Index, Term: log.snapshot.Term})
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(readLog(zap.NewNop(), dir))(t)
+	w := must.Get(wal.Open(zap.NewNop(), dir, &walpb.Snapshot{Index: log.snapshot.Index, Term: log.snapshot.Term}))(t)
 	defer w.Close()
 	_, state, entries, err := w.ReadAll()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	last := entries[len(entries)-1]
 	var more []*raftpb.Entry
 	for i, r := range requests {
-		data, err := proto.Marshal(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := must.Get(proto.Marshal(r))(t)
 		more = append(more, &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Term: new(last.GetTerm()), Index: new(last.GetIndex() + uint64(i) + 1), Data: data})
 	}
-	if err := w.Save(state, more); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, w.Save(state, more))
 }
 
 func writes(id uint64, key, value string) *etcdserverpb.InternalRaftRequest {
@@ -77,10 +65,7 @@ func TestReplayKeepsWhatWasNeverHeardToBeCommitted(t *testing.T) {
 	if after.State != etcddata.DataIntact || after.Index != before.Index+3 || after.Committed != before.Committed || !after.Newer(before) || len(after.Voters) != 3 {
 		t.Errorf("it holds %+v, and before %+v; want three more entries, not committed, of three voters", after, before)
 	}
-	log, err := readLog(zap.NewNop(), datadir.ToWALDir(m.Cfg.DataDir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	log := must.Get(readLog(zap.NewNop(), datadir.ToWALDir(m.Cfg.DataDir)))(t)
 	unheard := 0 // what would be missing with only the entries that the member knew to be committed
 	for _, e := range log.entries {
 		if e.GetIndex() > log.state.GetCommit() {
@@ -91,14 +76,8 @@ func TestReplayKeepsWhatWasNeverHeardToBeCommitted(t *testing.T) {
 		t.Errorf("%d entries were never heard to be committed, want 3", unheard)
 	}
 	dir := filepath.Join(t.TempDir(), "r")
-	r, err := StartReplay(t.Context(), m.Cfg, dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	got, err := r.Client().Get(membertest.Within(t), "", clientv3.WithPrefix())
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(StartReplay(t.Context(), m.Cfg, dir))(t)
+	got := must.Get(r.Client().Get(membertest.Within(t), "", clientv3.WithPrefix()))(t)
 	var have []string
 	for _, kv := range got.Kvs {
 		have = append(have, fmt.Sprintf("%s=%s", kv.Key, kv.Value))

@@ -42,10 +42,7 @@ func saved(t *testing.T) (ms []*membertest.Master, file string, revision int64) 
 		m.WaitServing() // the snapshot is a follower's
 	}
 	file = filepath.Join(t.TempDir(), "snapshot")
-	s, err := adminOf(ms).Save(membertest.Within(t), file, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(adminOf(ms).Save(membertest.Within(t), file, nil))(t)
 	must.Get(ms[0].Client().AlarmDisarm(membertest.Within(t), &clientv3.AlarmMember{MemberID: 1, Alarm: etcdserverpb.AlarmType_NOSPACE}))(t)
 	membertest.MustPut(t, ms[0], "lost", "after")
 	return ms, file, s.Revision
@@ -68,10 +65,7 @@ func TestRevisionsOnlyGrow(t *testing.T) {
 
 func open(t *testing.T, file string) io.Reader {
 	t.Helper()
-	f, err := os.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(os.Open(file))(t)
 	t.Cleanup(func() { f.Close() })
 	return StripHash(f)
 }
@@ -84,10 +78,7 @@ func TestRestore(t *testing.T) {
 		t.Fatalf("beside the running member: %v, want ErrInUse", err)
 	}
 	membertest.StopEach(ms...)
-	r, err := Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(Restore(m.Cfg, Source{Database: open(t, file), Cause: etcddata.Restoring, From: "prod"}))(t)
 	if r.Revision != revision || r.Raised < revision+RevisionBump || r.Aside == "" || r.MemberID == "" || r.ClusterID == "" {
 		t.Errorf("got %+v, want revision %d", r, revision)
 	}
@@ -114,9 +105,7 @@ func TestRestore(t *testing.T) {
 
 	// A new learner can join it, as it could join any cluster.
 	admin := adminOf(ms[:1])
-	if _, err := admin.Replace(membertest.Within(t), ms[1].Cfg); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(admin.Replace(membertest.Within(t), ms[1].Cfg))(t)
 	ms[1].Start()
 	ms[1].WaitSaid("STATUS=learner")
 	testwait.For(t, "the learner to know its generation", time.Minute, func() error {
@@ -177,10 +166,7 @@ func TestRestoreRefusesWhatIsNotWhole(t *testing.T) {
 	ms, file, _ := saved(t)
 	m := ms[0]
 	membertest.StopEach(m)
-	whole, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	whole := must.Get(os.ReadFile(file))(t)
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)/2] ^= 1
 	zeros := make([]byte, 1<<16)
@@ -218,9 +204,7 @@ func fingerprint(t *testing.T, dir string) string {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return b.String()
 }
 

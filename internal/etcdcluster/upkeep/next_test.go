@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/test/must"
 )
 
 const mib = 1 << 20
@@ -19,9 +20,7 @@ func member(t *testing.T, text string) etcdadmin.MemberStatus {
 	m := etcdadmin.MemberStatus{
 		Name: f[0], IDText: f[0], Endpoint: f[0], Role: etcdadmin.Role(f[1]), Reachable: true, LeaderID: "m1", DBQuota: 2000 * mib,
 	}
-	if _, err := fmt.Sscanf(f[2], "%d/%d", &m.DBSize, &m.DBInUse); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(fmt.Sscanf(f[2], "%d/%d", &m.DBSize, &m.DBInUse))(t)
 	m.DBSize, m.DBInUse = m.DBSize*mib, m.DBInUse*mib
 	for _, word := range f[3:] {
 		switch word {

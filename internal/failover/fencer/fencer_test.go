@@ -26,6 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -53,9 +54,7 @@ type machine struct {
 
 func (m *machine) ok(err error) {
 	m.t.Helper()
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	must.Do(m.t, err)
 }
 
 func (m *machine) write(path, text string) {

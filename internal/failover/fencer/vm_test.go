@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/test/hosts/vm"
+	"github.com/hactl/hactl/test/must"
 )
 
 // guestFault is set by the guest's kernel, and names the signal that its last fencer gets.
@@ -49,9 +50,7 @@ func TestMain(m *testing.M) {
 // TestVMWatchdog runs the fencer with real drivers. The times are those of the guest, whose host does not affect them.
 func TestVMWatchdog(t *testing.T) {
 	program, err := os.ReadFile("/proc/self/exe") // static, with CGO_ENABLED=0
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	server := httptest.NewTLSServer(nil) // any CA will do
 	server.Close()
 	files := map[string][]byte{"init": program, "ca.crt": pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw})}

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestRequestsForObjects(t *testing.T) {
@@ -25,9 +27,7 @@ func TestRequestsForObjects(t *testing.T) {
 		c.DeleteIf(ctx, Nodes, "w1", metav1.Preconditions{ResourceVersion: new("7")}),
 		c.ForceDelete(ctx, Pods.In("a"), "b"),
 	} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	const want = `GET /apis/rbac.authorization.k8s.io/v1/namespaces/kube-system/roles/hactl:a%3Fb
 POST /api/v1/namespaces/a/configmaps {"metadata":{"name":"b"}}

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // release returns the files of a release server with the binaries of one version.
@@ -91,9 +92,7 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 		return dir
 	}
 	incomplete := all(good)
-	if err := os.Remove(filepath.Join(incomplete, "kubectl")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(incomplete, "kubectl")))
 	for name, tc := range map[string]struct {
 		version, from, want string
 		code                int
@@ -127,10 +126,7 @@ func TestGetKeepsWhatIsThereWhenItFails(t *testing.T) {
 func TestOnlyOneGetAtATime(t *testing.T) {
 	from, to := directory(t, t.TempDir(), script("Kubernetes v1.2.3")), t.TempDir()
 	write(t, filepath.Join(to, ".new-1", "kubectl"), "half", 0o755) // left by a killed process
-	unlock, err := alone(to)
-	if err != nil {
-		t.Fatal(err)
-	}
+	unlock := must.Get(alone(to))(t)
 	s := New(Config{})
 	if _, err := s.Get(t.Context(), Request{From: from, To: to}); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("beside another one: %v", err)
@@ -160,9 +156,7 @@ func TestLook(t *testing.T) {
 	if f := Look(t.Context(), dir); f.Version() != "" || !strings.Contains(f.Programs[3].Problem, "not a version") {
 		t.Errorf("without a version: %+v", f)
 	}
-	if err := os.Remove(filepath.Join(dir, "kubectl")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(dir, "kubectl")))
 	if f := Look(t.Context(), dir); f.Version() != "" || len(f.Missing) != 1 || f.Missing[0] != "kubectl" {
 		t.Errorf("one missing: %+v", f)
 	}

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func newKubelets(t *testing.T) Kubelets {
@@ -55,9 +57,7 @@ func TestChooseKeepsTheKubeletBefore(t *testing.T) {
 	s := New(Config{})
 	write(t, filepath.Join(foreign, "kubelet"), "somebody else's", 0o755)
 	write(t, filepath.Join(k.Dir, "v1.30.0", "notes"), "", 0o644)
-	if err := os.Symlink(foreign, filepath.Join(k.Dir, "v1.31.0")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Symlink(foreign, filepath.Join(k.Dir, "v1.31.0")))
 	for _, step := range []struct{ version, stored string }{
 		{"v1.37.3", ""}, {"v1.37.4", "v1.37.4"}, {"v1.37.5", "v1.37.4 v1.37.5"}, {"v1.37.5", "v1.37.4 v1.37.5"},
 		{"v1.37.6", "v1.37.5 v1.37.6"}, {"v1.37.2", "v1.37.2 v1.37.6"}, {"v1.37.3", "v1.37.2"},

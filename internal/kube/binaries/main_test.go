@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // wants checks that the output has all of subs.
@@ -27,15 +29,9 @@ func newStore(cfg Config) (*Store, *strings.Builder) {
 
 func write(t *testing.T, path, content string, perm os.FileMode) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), perm); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(path, perm); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must.Do(t, os.WriteFile(path, []byte(content), perm))
+	must.Do(t, os.Chmod(path, perm))
 }
 
 func script(said string) string { return "#!/bin/sh\necho '" + said + "'\n" }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const older, current, newer = "v1.35.4", "v1.36.3", "v1.37.0"
@@ -24,9 +26,7 @@ func installed(t *testing.T, linked bool) Bin {
 		return b
 	}
 	for _, name := range masterPrograms {
-		if err := os.Symlink(filepath.Join(b.Packaged, name), filepath.Join(b.Dir, name)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.Symlink(filepath.Join(b.Packaged, name), filepath.Join(b.Dir, name)))
 	}
 	return b
 }
@@ -79,17 +79,13 @@ func TestSource(t *testing.T) {
 		{false, "v1.38.0", current},
 	} {
 		b := installed(t, true)
-		if _, err := b.Pin(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(b.Pin(t.Context()))(t)
 		b.Member = c.member
 		binaries(t, Kept(b.Dir, older), older)
 		binaries(t, Kept(b.Dir, newer), newer)
 		binaries(t, b.Packaged, packaged)
 		if source := b.Source(t.Context(), c.version); source != b.Dir {
-			if err := b.Take(t.Context(), c.version, source); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, b.Take(t.Context(), c.version, source))
 		}
 		if got := Look(t.Context(), b.Dir).Version(); got != c.wants || pinnedTo(b.Dir, "kubectl") != c.wants {
 			t.Errorf("%+v: it runs %q", c, got)

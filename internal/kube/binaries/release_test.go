@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // fileServer serves files over TLS, like a release server. nil content means a 404.
@@ -92,9 +93,7 @@ func TestDownload(t *testing.T) {
 				}
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			wants(t, out, "downloading Kubernetes v0.1.2 from "+srv.URL+"/base: first, second", "second (2 of 2): downloaded, checksum verified")
 			if data, err := os.ReadFile(filepath.Join(dir, "second")); err != nil || string(data) != program {
 				t.Errorf("second: %q, %v", data, err)

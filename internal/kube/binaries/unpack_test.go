@@ -20,19 +20,11 @@ func archive(t *testing.T, names ...string) []byte {
 	z := gzip.NewWriter(&b)
 	w := tar.NewWriter(z)
 	for _, name := range names {
-		if err := w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len("#!" + name))}); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Write([]byte("#!" + name)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, w.WriteHeader(&tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: 0o755, Size: int64(len("#!" + name))}))
+		must.Get(w.Write([]byte("#!" + name)))(t)
 	}
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := z.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, w.Close())
+	must.Do(t, z.Close())
 	return b.Bytes()
 }
 
@@ -76,9 +68,7 @@ func TestUnpack(t *testing.T) {
 func zeros(t *testing.T, size int64) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := tar.NewWriter(&b).WriteHeader(&tar.Header{Name: "kube-apiserver", Typeflag: tar.TypeReg, Size: size}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, tar.NewWriter(&b).WriteHeader(&tar.Header{Name: "kube-apiserver", Typeflag: tar.TypeReg, Size: size}))
 	return append(b.Bytes(), make([]byte, 1<<16)...)
 }
 
@@ -93,9 +83,7 @@ func TestOpenAnArchive(t *testing.T) {
 		t.Fatalf("%s, %v", first, err)
 	}
 	_, done, err := Open(t.Context(), file, scratch)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	done()
 	only(t, first)
 	firstDone()

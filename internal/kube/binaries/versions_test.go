@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestVersionsBesideThoseInUse(t *testing.T) {
@@ -30,9 +32,7 @@ func TestVersionsBesideThoseInUse(t *testing.T) {
 	}
 	for _, version := range []string{"v1.36.1", "v1.36.3", "v1.36.3"} {
 		write(t, filepath.Join(dir, ".link-kube-apiserver"), "of one that was killed", 0o755)
-		if err := Use(dir, version, "kube-apiserver"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Use(dir, version, "kube-apiserver"))
 		says("kube-apiserver", version)
 		says("kubectl", "own")
 		if !Uses(dir, version, "kubectl", "kube-apiserver") || Uses(dir, version, "kubectl") {
@@ -46,9 +46,7 @@ func TestVersionsBesideThoseInUse(t *testing.T) {
 	if err := os.Remove(filepath.Join(Kept(dir, "v1.35.4"), Names()[0])); err != nil { // left by a killed Forget
 		t.Fatal(err)
 	}
-	if err := Forget(dir, "v1.36.1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Forget(dir, "v1.36.1"))
 	if got := versionsNamed(dir); !slices.Equal(got, []string{"v1.36.1", "v1.36.3"}) {
 		t.Errorf("it keeps %v", got)
 	}
@@ -59,9 +57,7 @@ func TestVersionsBesideThoseInUse(t *testing.T) {
 	if _, err := Sums(Kept(dir, "v1.35.4")); err == nil {
 		t.Error("sums of what is not there")
 	}
-	if err := Forget(dir, "v1.37.0"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Forget(dir, "v1.37.0"))
 	says("kube-apiserver", "v1.36.3")
 	if got := versionsNamed(dir); !slices.Equal(got, []string{"v1.36.3"}) {
 		t.Errorf("it keeps %v, and uses v1.36.3", got)

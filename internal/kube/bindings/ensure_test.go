@@ -107,9 +107,7 @@ func serve(t *testing.T, c *cluster) (kubeconfig string) {
 	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(s.TLS.Certificates[0].PrivateKey))(t)})
 	text := must.Get(pki.Kubeconfig{Cluster: "c", User: "u", Server: s.URL, CA: cert, Cert: cert, Key: key}.Marshal())(t)
 	path := filepath.Join(t.TempDir(), "super-admin.conf")
-	if err := os.WriteFile(path, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, text, 0o600))
 	return path
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"google.golang.org/grpc"
 	runtime "k8s.io/cri-api/pkg/apis/runtime/v1"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // fake is a runtime with two pods. The lab's tests ask a real containerd.
@@ -56,10 +58,7 @@ func (n newer) RuntimeConfig(context.Context, *runtime.RuntimeConfigRequest) (*r
 func serve(t *testing.T, server runtime.RuntimeServiceServer) (socket string) {
 	t.Helper()
 	socket = filepath.Join(t.TempDir(), "s")
-	ln, err := net.Listen("unix", socket)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("unix", socket))(t)
 	s := grpc.NewServer()
 	if server != nil {
 		runtime.RegisterRuntimeServiceServer(s, server)

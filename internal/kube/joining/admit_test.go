@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/test/must"
 )
 
 // gate is a fake API server with tokens and signing requests. TestThreeMasters in test/e2e has a real one.
@@ -47,10 +48,7 @@ func newGate(t *testing.T) *gate {
 		{"revoked", "stolen", "stolen", oneNodeGroup}, {"no-token", "gone", "w3", oneNodeGroup}, {"nameless", "gone", "", oneNodeGroup},
 		{"not-ours", "w2", "w2", group},
 	} {
-		der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "system:node:" + r.node}}, key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		der := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "system:node:" + r.node}}, key))(t)
 		g.requests = append(g.requests, signingRequest{
 			ObjectMeta: metav1.ObjectMeta{Name: r.name, UID: types.UID(r.name)},
 			Spec: certificatesv1.CertificateSigningRequestSpec{

@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 // removed returns which of a set of nodes that ask to go RemoveLeft deletes. It sees each node's YAML
@@ -27,15 +28,11 @@ func removed(t *testing.T, blind ...string) (gone []string) {
 		"w1":       `{metadata: {name: w1, uid: "7"}}`,
 	} {
 		var o map[string]any
-		if err := yaml.Unmarshal([]byte(strings.NewReplacer(blind...).Replace(text)), &o); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, yaml.Unmarshal([]byte(strings.NewReplacer(blind...).Replace(text)), &o))
 		s.objects[apiclient.Nodes.Named(name)] = o
 	}
 	before := len(s.objects)
-	if err := RemoveLeft(t.Context(), api, time.Second, func(name string) { gone = append(gone, name) }); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, RemoveLeft(t.Context(), api, time.Second, func(name string) { gone = append(gone, name) }))
 	if len(s.objects) != before-len(gone) {
 		t.Errorf("gone %v, left %v", gone, s.objects)
 	}

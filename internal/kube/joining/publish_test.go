@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 // store is a fake API server that stores any object under its path. The lab's tests use a real
@@ -104,9 +105,7 @@ func TestPublish(t *testing.T) {
 	publish := func() {
 		t.Helper()
 		s.writes = nil
-		if err := Publish(ctx, api, c, CA{[]byte("the CA"), []byte("who signs")}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Publish(ctx, api, c, CA{[]byte("the CA"), []byte("who signs")}))
 	}
 	publish()
 	if len(s.objects) != 10 {
@@ -145,10 +144,7 @@ func TestPublish(t *testing.T) {
 
 func TestKubeletConfiguration(t *testing.T) {
 	k := config.Default().Kubernetes
-	text, err := yaml.Marshal(kubeletConfiguration(k))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(yaml.Marshal(kubeletConfiguration(k)))(t)
 	for _, want := range []string{"rotateCertificates: true", "serverTLSBootstrap: true", "clusterDNS:\n- 10.96.0.10\n", "anonymous:\n    enabled: false"} {
 		if !strings.Contains(string(text), want) {
 			t.Errorf("no %q in\n%s", want, text)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyClustersThatAskHaveSettings(t *testing.T) {
@@ -20,9 +21,7 @@ func TestOnlyClustersThatAskHaveSettings(t *testing.T) {
 	mirrored.Images.Mirror = "registry.example.com"
 	for c, has := range map[*config.Cluster]bool{cluster(): false, mirrored: true, v1: true} {
 		s, api := serve(t)
-		if err := Publish(t.Context(), api, c, CA{}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Publish(t.Context(), api, c, CA{}))
 		data := map[string]string{}
 		for key, value := range s.data(t, ConfigMap) {
 			data[key] = value.(string)

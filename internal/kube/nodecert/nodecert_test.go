@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 // authority is a CA. All have the same name, like a cluster's old and new one.
@@ -31,10 +32,7 @@ type authority struct {
 
 func newAuthority(t *testing.T) authority {
 	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	a := authority{key: key}
 	a.cert = a.sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: "kubernetes-ca"}, IsCA: true, KeyUsage: x509.KeyUsageCertSign}, key)
 	return a
@@ -48,14 +46,8 @@ func (a authority) sign(t *testing.T, template *x509.Certificate, key *ecdsa.Pri
 	if parent == nil {
 		parent = template
 	}
-	der, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), a.key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificate(rand.Reader, template, parent, key.Public(), a.key))(t)
+	cert := must.Get(x509.ParseCertificate(der))(t)
 	return cert
 }
 
@@ -68,21 +60,11 @@ func (a authority) kubelet(t *testing.T) (dir string) {
 		if k.usage == "server auth" {
 			template.DNSNames, template.IPAddresses = []string{"w1"}, []net.IP{net.IPv4(127, 0, 0, 1)}
 		}
-		key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-		if err != nil {
-			t.Fatal(err)
-		}
-		der, err := x509.MarshalPKCS8PrivateKey(key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
+		der := must.Get(x509.MarshalPKCS8PrivateKey(key))(t)
 		text := append(encode("CERTIFICATE", a.sign(t, template, key).Raw), encode("PRIVATE KEY", der)...)
-		if err := os.WriteFile(filepath.Join(dir, k.name+"-1.pem"), text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.Symlink(filepath.Join(dir, k.name+"-1.pem"), k.current(dir)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, k.name+"-1.pem"), text, 0o600))
+		must.Do(t, os.Symlink(filepath.Join(dir, k.name+"-1.pem"), k.current(dir)))
 	}
 	return dir
 }
@@ -137,18 +119,14 @@ func TestRenew(t *testing.T) {
 	}
 	signer = now
 	for range 2 {
-		if err := Renew(t.Context(), c, dir, now.cert); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Renew(t.Context(), c, dir, now.cert))
 	}
 	if files, _ := filepath.Glob(filepath.Join(dir, "*.pem")); len(files) != 6 || len(Renewed(dir)) != 2 {
 		t.Errorf("want the old files, the new ones and the links to these: %q, %q", files, Renewed(dir))
 	}
 	for _, k := range kinds {
 		pair, err := tls.LoadX509KeyPair(k.current(dir), k.current(dir)) // like the kubelet
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if err := pair.Leaf.CheckSignatureFrom(now.cert); err != nil || pair.Leaf.Subject.CommonName != "system:node:w1" {
 			t.Errorf("%s: %v, %v", k.name, pair.Leaf.Subject, err)
 		}
@@ -164,18 +142,13 @@ func TestRenew(t *testing.T) {
 func TestBehind(t *testing.T) {
 	before, now := newAuthority(t), newAuthority(t)
 	dir := before.kubelet(t)
-	pair, err := tls.LoadX509KeyPair(kinds[1].current(dir), kinds[1].current(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	pair := must.Get(tls.LoadX509KeyPair(kinds[1].current(dir), kinds[1].current(dir)))(t)
 	kubelet := httptest.NewUnstartedServer(nil)
 	kubelet.TLS = &tls.Config{MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{pair}}
 	kubelet.StartTLS()
 	defer kubelet.Close()
 	_, port, err := net.SplitHostPort(kubelet.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	masters := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		const node = `{"metadata": {"name": %q}, "status": {"addresses": [{"type": "Hostname", "address": "nobody"}, {"type": "InternalIP", "address": "127.0.0.1"}], "daemonEndpoints": {"kubeletEndpoint": {"Port": %s}}}}`
 		fmt.Fprintf(w, `{"items": [`+node+`,`+node+`]}`, "w1", port, "away", "1")

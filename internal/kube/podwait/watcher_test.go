@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 )
 
 // cluster answers with YAML.
@@ -62,9 +63,7 @@ func watch(ctx context.Context, w *Watcher, c *cluster, d time.Duration) (said [
 func TestItSaysWhyAPodWaits(t *testing.T) {
 	logs := t.TempDir()
 	text := strings.Repeat("2026-01-01T10:00:00Z stdout F starting\n", 99) + "2026-01-01T10:00:01Z stderr F Loop detected\x1b[2J\n"
-	if err := atomicfile.MkdirWrite(filepath.Join(logs, "kube-system_dns_u/c/2.log"), []byte(text), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(filepath.Join(logs, "kube-system_dns_u/c/2.log"), []byte(text), 0o600, 0o700))
 	const noPause = `"rpc error: code = Unknown desc = failed to get sandbox image \"pause\": failed to pull image \"pause\": HEAD https://r.test/v2/pause: 403 Forbidden"`
 	creating := waits("ContainerCreating", "")
 	for name, c := range map[string]struct {

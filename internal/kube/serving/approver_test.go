@@ -117,14 +117,9 @@ func approver(t *testing.T, c *cluster, approved func(node, request string)) *Ap
 		Cluster: "c", User: "u", Server: server.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}),
 		CertFile: filepath.Join(dir, "apiserver-kubelet-client.crt"), KeyFile: filepath.Join(dir, "apiserver-kubelet-client.key"),
 	}
-	text, err := k.Marshal()
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(k.Marshal())(t)
 	kubeconfig := filepath.Join(dir, "super-admin.conf")
-	if err := os.WriteFile(kubeconfig, text, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(kubeconfig, text, 0o600))
 	return New(Config{
 		Kubeconfig: kubeconfig, APIServer: filepath.Join(dir, "apiserver.crt"), Services: ranges("10.96.0.0/16"), Kubelet: dir,
 		Approved: approved, Trouble: func(error) {}, Logger: slog.New(slog.DiscardHandler),
@@ -236,9 +231,7 @@ func TestCredentials(t *testing.T) {
 	text := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert.Raw})
 	text = append(text, pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: []byte("k")})...)
 	for _, name := range []string{"kubelet-client-2026-01-01-00-00-00.pem", "kubelet-client-current.pem", "kubelet-server-current.pem"} {
-		if err := os.WriteFile(filepath.Join(dir, name), text, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
 	ids, err := credentials(dir)
 	if err != nil || len(ids) != 2 || !strings.HasPrefix(ids[0], "X509SHA256=") || len(ids[0]) != len("X509SHA256=")+64 {

@@ -15,6 +15,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 // objects are an API server's answers, by the end of their path. "pod" is its only pod.
@@ -47,9 +48,7 @@ func look(t *testing.T, changes objects) *View {
 	}
 	maps.Copy(all, changes)
 	var p corev1.Pod
-	if err := yaml.Unmarshal([]byte(all["pod"]), &p); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal([]byte(all["pod"]), &p))
 	has := fields.Set{"spec.nodeName": p.Spec.NodeName, "status.phase": string(p.Status.Phase), "status.podIP": p.Status.PodIP}
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := path.Base(r.URL.Path)
@@ -71,10 +70,7 @@ func look(t *testing.T, changes objects) *View {
 		w.Write(body)
 	}))
 	t.Cleanup(server.Close)
-	v, err := Look(t.Context(), apiclient.Over(server.Client(), server.URL))
-	if err != nil {
-		t.Fatal(err)
-	}
+	v := must.Get(Look(t.Context(), apiclient.Over(server.Client(), server.URL)))(t)
 	return v
 }
 
@@ -115,9 +111,7 @@ func TestStranded(t *testing.T) {
 	} {
 		v := look(t, c.objects)
 		if c.restoredOn != "" {
-			if err := v.AfterRestore(t.Context(), c.restoredOn); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, v.AfterRestore(t.Context(), c.restoredOn))
 		}
 		got, err := v.Stranded(t.Context())
 		if err != nil || len(got) != min(1, len(c.want)) || got != nil && (!strings.Contains(got[0].String(), c.want) || !strings.Contains(got[0].Hint(), c.hint)) {

@@ -15,6 +15,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // served sends a request over a new connection and expects an answer.
@@ -269,13 +271,8 @@ func TestFullOfTalkers(t *testing.T) {
 // The default limit leaves file descriptors for probes, the admin socket and logs.
 func TestDescriptorsAreReserved(t *testing.T) {
 	var lim syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim); err != nil {
-		t.Fatal(err)
-	}
-	e, err := New(Config{Router: &inOrder{}, ReservedFDs: 100, MaxPipes: 10})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &lim))
+	e := must.Get(New(Config{Router: &inOrder{}, ReservedFDs: 100, MaxPipes: 10}))(t)
 	defer e.Close()
 	if left := int64(min(lim.Cur, 1<<30)) - 2*int64(e.MaxConns()) - 2*10; left < 100 || left > 101 {
 		t.Errorf("%d descriptors are left of %d, want the reserved 100", left, lim.Cur)
@@ -289,17 +286,9 @@ const childEnv = "DATAPLANE_TEST_FEW_FILES"
 func TestOutOfDescriptors(t *testing.T) {
 	cmd := exec.Command(os.Args[0], "-test.run=^TestChildWithFewFiles$")
 	cmd.Env = append(os.Environ(), childEnv+"="+serverAddr(server(t, "good", named("good"))))
-	in, err := cmd.StdinPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	in := must.Get(cmd.StdinPipe())(t)
+	out := must.Get(cmd.StdoutPipe())(t)
+	must.Do(t, cmd.Start())
 	lines := bufio.NewScanner(out)
 	lines.Scan()
 	p := &plane{addr: strings.TrimPrefix(lines.Text(), "addr ")}
@@ -325,10 +314,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	beats := func() int {
 		fmt.Fprintln(in)
 		lines.Scan()
-		n, err := strconv.Atoi(lines.Text())
-		if err != nil {
-			t.Fatal(err)
-		}
+		n := must.Get(strconv.Atoi(lines.Text()))(t)
 		return n
 	}
 	before, start := beats(), time.Now()
@@ -369,14 +355,9 @@ func TestChildWithFewFiles(t *testing.T) {
 	if addr == "" {
 		return // not started by TestOutOfDescriptors
 	}
-	e, err := New(Config{Router: routerOf(mustTarget(t, "good", addr)), Hello: true, MaxConns: 10000, Loops: 2, HelloTimeout: time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must.Get(New(Config{Router: routerOf(mustTarget(t, "good", addr)), Hello: true, MaxConns: 10000, Loops: 2, HelloTimeout: time.Hour}))(t)
 	self := handTo(t, e, listenTCP(t))
-	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 80, Max: 80}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: 80, Max: 80}))
 	runUntilEnd(t, e)
 	fmt.Println("addr " + self)
 	// For each line of input, print how often the loops have woken up.

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // cutOff drops every packet that arrives for c, so that nothing is acknowledged any more, as if
@@ -16,16 +18,12 @@ func cutOff(t *testing.T, c *net.TCPConn) {
 	t.Helper()
 	drop := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0}
 	raw, err := c.SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	var serr error
 	err = raw.Control(func(fd uintptr) {
 		serr = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &drop})
 	})
-	if err := errors.Join(err, serr); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, serr))
 }
 
 // established returns both ends of a connection through an engine with the shortest possible

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestPlainEcho(t *testing.T) {
@@ -385,21 +387,13 @@ func TestStopAcceptingLosesNoNewcomer(t *testing.T) {
 // startBeside runs a second engine on p's listener.
 func startBeside(t *testing.T, p *plane, cfg Config) (*Engine, func()) {
 	t.Helper()
-	e, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := listenAtCopy(e, int(p.listenerFDs()[0])); err != nil {
-		t.Fatal(err)
-	}
+	e := must.Get(New(cfg))(t)
+	must.Do(t, listenAtCopy(e, int(p.listenerFDs()[0])))
 	return e, runUntilEnd(t, e)
 }
 
 func TestIPv6(t *testing.T) {
-	ln, err := net.Listen("tcp", "[::1]:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "[::1]:0"))(t)
 	serve(t, ln, echo)
 	p := start(t, Config{Router: routerOf(targetOf(t, "six", ln))})
 	c := p.dial(t)

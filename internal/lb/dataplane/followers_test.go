@@ -5,6 +5,8 @@ import (
 	"net"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const testGreeting = "GET /follow\r\n"
@@ -17,9 +19,7 @@ func withFollowers(t *testing.T, cfg Config) *plane {
 func (p *plane) say(t *testing.T, words string) *net.TCPConn {
 	t.Helper()
 	c := p.dial(t)
-	if _, err := io.WriteString(c, words); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(io.WriteString(c, words))(t)
 	return c
 }
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"net"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // records cuts a handshake message into TLS records of size n.
@@ -29,10 +31,7 @@ func realHello(tb testing.TB, cfg *tls.Config) []byte {
 		_ = a.Close()
 	}()
 	buf := make([]byte, MaxHello)
-	n, err := b.Read(buf)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	n := must.Get(b.Read(buf))(tb)
 	_ = b.Close()
 	return buf[:n]
 }
@@ -166,9 +165,7 @@ func TestHelloByteByByte(t *testing.T) {
 	c := p.dial(t)
 	_ = c.SetNoDelay(true)
 	for i := range hello {
-		if _, err := c.Write(hello[i : i+1]); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.Write(hello[i : i+1]))(t)
 	}
 	if got := read(t, c, len(hello)); got != string(hello) {
 		t.Error("the backend got something else")

@@ -72,20 +72,14 @@ func listenTCP(tb testing.TB) *net.TCPListener {
 	tb.Helper()
 	lc := net.ListenConfig{}
 	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(tb.Context(), "tcp", "127.0.0.1:0")
-	if err != nil {
-		tb.Fatal(err)
-	}
+	ln := must.Get(lc.Listen(tb.Context(), "tcp", "127.0.0.1:0"))(tb)
 	tb.Cleanup(func() { _ = ln.Close() })
 	return ln.(*net.TCPListener)
 }
 
 func targetOf(tb testing.TB, name string, ln net.Listener) *Target {
 	tb.Helper()
-	t, err := NewTarget(name, ln.Addr().(*net.TCPAddr).AddrPort())
-	if err != nil {
-		tb.Fatal(err)
-	}
+	t := must.Get(NewTarget(name, ln.Addr().(*net.TCPAddr).AddrPort()))(tb)
 	return t
 }
 
@@ -153,10 +147,7 @@ func start(tb testing.TB, cfg Config) *plane {
 	if cfg.Loops == 0 {
 		cfg.Loops = 2
 	}
-	e, err := New(cfg)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	e := must.Get(New(cfg))(tb)
 	return &plane{e, handTo(tb, e, listenTCP(tb)), runUntilEnd(tb, e)}
 }
 
@@ -164,9 +155,7 @@ func start(tb testing.TB, cfg Config) *plane {
 func handTo(tb testing.TB, e *Engine, ln net.Listener) string {
 	tb.Helper()
 	defer ln.Close()
-	if err := localnet.Control(ln.(syscall.Conn), func(fd int) error { return listenAtCopy(e, fd) }); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, localnet.Control(ln.(syscall.Conn), func(fd int) error { return listenAtCopy(e, fd) }))
 	return ln.Addr().String()
 }
 
@@ -214,10 +203,7 @@ func keptBytes(l *loop) (n int) {
 
 func (p *plane) dial(tb testing.TB) *net.TCPConn {
 	tb.Helper()
-	c, err := net.Dial("tcp", p.addr)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	c := must.Get(net.Dial("tcp", p.addr))(tb)
 	tb.Cleanup(func() { _ = c.Close() })
 	_ = c.SetDeadline(time.Now().Add(patience))
 	return c.(*net.TCPConn)
@@ -226,9 +212,7 @@ func (p *plane) dial(tb testing.TB) *net.TCPConn {
 // ask sends the hello and returns the name that answers.
 func (p *plane) ask(tb testing.TB, c net.Conn, n int) string {
 	tb.Helper()
-	if _, err := c.Write(testHello); err != nil {
-		tb.Fatal(err)
-	}
+	must.Get(c.Write(testHello))(tb)
 	return read(tb, c, n)
 }
 
@@ -308,9 +292,6 @@ func eventually(tb testing.TB, what string, ok func() bool) {
 
 func mustTarget(tb testing.TB, name, addr string) *Target {
 	tb.Helper()
-	t, err := NewTarget(name, netip.MustParseAddrPort(addr))
-	if err != nil {
-		tb.Fatal(err)
-	}
+	t := must.Get(NewTarget(name, netip.MustParseAddrPort(addr)))(tb)
 	return t
 }

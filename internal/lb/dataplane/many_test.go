@@ -98,9 +98,7 @@ func TestManyTryManyBackends(t *testing.T) {
 		clients = append(clients, p.dial(t))
 	}
 	for _, c := range clients {
-		if _, err := c.Write(testHello); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.Write(testHello))(t)
 	}
 	for i, c := range clients {
 		if got := read(t, c, len(testHello)); got != string(testHello) {

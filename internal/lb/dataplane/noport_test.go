@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // insideEnv is set when the test runs again in its own network namespace.
@@ -35,15 +37,10 @@ func TestNoSourcePortLeft(t *testing.T) {
 	a, b := server(t, "a", named("a")), server(t, "b", named("b"))
 	r := routerOf(a, b)
 	p := start(t, Config{Router: r, Hello: true, ReplayAfter: time.Hour, AnswerTimeout: time.Hour})
-	if err := os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("50001 50001"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile("/proc/sys/net/ipv4/ip_local_port_range", []byte("50001 50001"), 0o644))
 	for i, want := range []string{"a", "b"} {
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 40001 + i}}
-		c, err := d.Dial("tcp", p.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(d.Dial("tcp", p.addr))(t)
 		defer c.Close()
 		_ = c.SetDeadline(time.Now().Add(patience))
 		if got := p.ask(t, c, 1); got != want {

@@ -9,21 +9,17 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // unixServer handles each connection until the test ends.
 func unixServer(t *testing.T, handle func(*net.UnixConn)) *Target {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "s")
-	ln, err := net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"}))(t)
 	serve(t, ln, handle)
-	target, err := NewUnixTarget("u", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	target := must.Get(NewUnixTarget("u", path))(t)
 	return target
 }
 
@@ -63,22 +59,13 @@ func TestUnixClientThatSpeaksAndLeaves(t *testing.T) {
 		all, _ := io.ReadAll(c)
 		heard <- string(all)
 	})
-	e, err := New(Config{Router: routerOf(target), Loops: 1})
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must.Get(New(Config{Router: routerOf(target), Loops: 1}))(t)
 	path := filepath.Join(t.TempDir(), "front")
-	ln, err := net.Listen("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("unix", path))(t)
 	ln.(*net.UnixListener).SetUnlinkOnClose(false)
 	handTo(t, e, ln)
 	// The client has connected and closed before the loop notices.
-	c, err := net.Dial("unix", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(net.Dial("unix", path))(t)
 	_, _ = io.WriteString(c, "last words")
 	_ = c.Close()
 	runUntilEnd(t, e)

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const patience = time.Minute
@@ -65,9 +67,7 @@ func TestInheritedRefusesNonsense(t *testing.T) {
 func TestCheckProgram(t *testing.T) {
 	dir := t.TempDir()
 	plain := filepath.Join(dir, "plain")
-	if err := os.WriteFile(plain, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(plain, nil, 0o600))
 	for path, want := range map[string]string{
 		filepath.Join(dir, "none"): "no such file", plain: "permission denied", dir: "is a directory",
 	} {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestListenTakesInheritedSocket(t *testing.T) {
@@ -133,15 +135,9 @@ func ipv6Alone(t *testing.T) (*os.File, string) {
 	port := reservePort(t)
 	lc := net.ListenConfig{}
 	lc.SetMultipathTCP(false)
-	ln, err := lc.Listen(t.Context(), "tcp6", "[::]:"+port)
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(lc.Listen(t.Context(), "tcp6", "[::]:"+port))(t)
 	defer ln.Close()
-	f, err := ln.(*net.TCPListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	f := must.Get(ln.(*net.TCPListener).File())(t)
 	return f, port
 }
 
@@ -149,10 +145,7 @@ func ipv6Alone(t *testing.T) (*os.File, string) {
 // The socket that holds it does not listen, so listeners with SO_REUSEADDR can still ask for it.
 func reservePort(t *testing.T) string {
 	t.Helper()
-	fd, err := syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0))(t)
 	t.Cleanup(func() { _ = syscall.Close(fd) })
 	if err := errors.Join(
 		syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, 0),
@@ -202,18 +195,13 @@ func TestListenUnix(t *testing.T) {
 func listener(tb testing.TB, addr string) *os.File {
 	tb.Helper()
 	files, _, err := Open(tb.Context(), []string{addr}, nil)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, err)
 	return files[0]
 }
 
 func addressOf(tb testing.TB, f *os.File) string {
 	tb.Helper()
-	at, err := boundTo(f)
-	if err != nil {
-		tb.Fatal(err)
-	}
+	at := must.Get(boundTo(f))(tb)
 	return at.address
 }
 

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/must"
 )
 
 // tlsServer is a server of httptest, whose certificate is for example.com.
@@ -104,10 +105,7 @@ func TestHTTPS(t *testing.T) {
 }
 
 func TestChecksOfDeadAddresses(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	addr := ln.Addr().String()
 	if r := ask(t, TCP("tcp", addr), nil); r.Answer != pool.OK {
 		t.Errorf("open port: %+v", r)
@@ -130,10 +128,7 @@ func TestChecksOfDeadAddresses(t *testing.T) {
 func TestNotTLSAndMute(t *testing.T) {
 	plain := httptest.NewServer(http.NotFoundHandler())
 	defer plain.Close()
-	mute, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	mute := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer mute.Close()
 	roots := func() *x509.CertPool { return x509.NewCertPool() }
 	for addr, want := range map[string]pool.Answer{plain.Listener.Addr().String(): pool.NotReady, mute.Addr().String(): pool.Silent} {

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/lb/pool"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -19,9 +20,7 @@ import (
 func drop(t *testing.T, c net.Conn, all bool) {
 	t.Helper()
 	raw, err := c.(*net.TCPConn).SyscallConn()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	filter := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 20}
 	if all {
 		filter.K = 0
@@ -29,9 +28,7 @@ func drop(t *testing.T, c net.Conn, all bool) {
 	cerr := raw.Control(func(fd uintptr) {
 		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: 1, Filter: &filter})
 	})
-	if err := errors.Join(cerr, err); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(cerr, err))
 }
 
 func TestLostPacketsAreReported(t *testing.T) {

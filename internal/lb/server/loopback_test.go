@@ -7,6 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyNodesServeLoopback(t *testing.T) {
@@ -23,9 +24,7 @@ func TestOnlyNodesServeLoopback(t *testing.T) {
 	} {
 		l := layout.Layout{Root: t.TempDir()}
 		if c.joined {
-			if err := atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700))
 		}
 		c.cluster.Masters = []config.Master{{Name: "m1", Address: c.address}}
 		var o Options
@@ -39,9 +38,7 @@ func TestAllAddressesNeedOneSocket(t *testing.T) {
 	c, l := config.Default(), layout.Layout{Root: t.TempDir()}
 	c.Masters = []config.Master{{Name: "m1", Address: "192.0.2.1"}}
 	c.FrontDoor.Host, c.FrontDoor.Virtual, c.FrontDoor.AllAddresses = "192.0.2.9", true, true
-	if err := atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(filepath.Join(l.State(), layout.WorkerJournalName), nil, 0o600, 0o700))
 	var o Options
 	if o.OnMaster(l, c, "m1"); len(o.Listen) != 1 || o.Listen[0] != ":6443" || o.Virtual != nil || o.Loopback != "" {
 		t.Errorf("it listens at %q, %q and %q", o.Listen, o.Virtual, o.Loopback)

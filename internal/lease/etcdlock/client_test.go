@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -139,9 +140,7 @@ func TestTLSFiles(t *testing.T) {
 		t.Errorf("nothing named: %v, %v", cfg, err)
 	}
 	empty := filepath.Join(t.TempDir(), "empty")
-	if err := os.WriteFile(empty, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(empty, nil, 0o600))
 	for name, f := range map[string]TLSFiles{
 		"half a pair": {CertFile: empty}, "no CA": {CAFile: empty + "x"}, "empty CA": {CAFile: empty}, "empty pair": {CertFile: empty, KeyFile: empty},
 	} {
@@ -176,15 +175,9 @@ func TestFrozenMember(t *testing.T) {
 	}
 	frozen.Resume()
 	// An address at which nobody ever answers does not prevent an answer from the others either.
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer ln.Close()
-	h, err := Dial(Config{Endpoints: append([]string{"http://" + ln.Addr().String()}, cluster.Endpoints()...)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := must.Get(Dial(Config{Endpoints: append([]string{"http://" + ln.Addr().String()}, cluster.Endpoints()...)}))(t)
 	defer h.Close()
 	if err := h.Check(ctx); err != nil {
 		t.Errorf("check with a black hole first: %v", err)
@@ -194,15 +187,9 @@ func TestFrozenMember(t *testing.T) {
 func TestCandidates(t *testing.T) {
 	cluster := etcdtest.Shared(t)
 	c := dial(t, cluster)
-	l, err := c.Lock("cands")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(c.Lock("cands"))(t)
 	first := Candidate{Name: "m1", Address: "10.0.0.1", ID: "one", Priority: 2, Host: "h", PID: 1, Since: time.Now()}
-	p, err := l.Register(t.Context(), first, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(l.Register(t.Context(), first, nil))(t)
 	second := first
 	second.ID, second.Address = "two", "10.0.0.2"
 	var taken *NameTakenError
@@ -213,10 +200,7 @@ func TestCandidates(t *testing.T) {
 		t.Errorf("the successor of a dead process: %v", err)
 	}
 	waiting := func() []Candidate {
-		info, err := Get(t.Context(), c, "cands", false)
-		if err != nil {
-			t.Fatal(err)
-		}
+		info := must.Get(Get(t.Context(), c, "cands", false))(t)
 		return info.Waiting
 	}
 	if w := waiting(); len(w) != 1 || w[0].ID != "two" {
@@ -227,21 +211,14 @@ func TestCandidates(t *testing.T) {
 	}
 	// An entry that was deleted is written again.
 	third := Candidate{Name: "m3", ID: "three", Host: "h3"}
-	q, err := l.Register(t.Context(), third, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	q := must.Get(l.Register(t.Context(), third, nil))(t)
 	for what, lose := range map[string]func() error{
 		"its lease revoked": func() error { _, err := cluster.Client().Revoke(t.Context(), leaseID(q.lease)); return err },
 		"its key deleted":   func() error { _, err := cluster.Client().Delete(t.Context(), Root+"cands/waiting/m3"); return err },
 		"nothing lost":      func() error { return nil },
 	} {
-		if err := lose(); err != nil {
-			t.Fatal(err)
-		}
-		if err := q.refresh(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, lose())
+		must.Do(t, q.refresh(t.Context()))
 		testwait.For(t, "m3 to be listed again, "+what, 10*time.Second, func() error {
 			for _, w := range waiting() {
 				if w.Name == "m3" {
@@ -256,14 +233,8 @@ func TestCandidates(t *testing.T) {
 // The number of singletons that a candidate holds is written only when it has changed.
 func TestHeldIsWrittenOnce(t *testing.T) {
 	c := dial(t, etcdtest.Shared(t))
-	l, err := c.Lock("cands")
-	if err != nil {
-		t.Fatal(err)
-	}
-	p, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "one"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(c.Lock("cands"))(t)
+	p := must.Get(l.Register(t.Context(), Candidate{Name: "m1", ID: "one"}, nil))(t)
 	look := func() (held int, version int64) {
 		t.Helper()
 		resp, err := c.endpoints[0].kv.Range(t.Context(), &etcdserverpb.RangeRequest{Key: l.key(keyWaiting + "m1")})
@@ -281,9 +252,7 @@ func TestHeldIsWrittenOnce(t *testing.T) {
 		writes int64
 	}{{0, 1}, {2, 2}, {2, 2}, {1, 3}, {1, 3}, {0, 4}} {
 		p.SetHeld(tc.held)
-		if err := p.refresh(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, p.refresh(t.Context()))
 		if held, writes := look(); held != tc.held || writes != tc.writes {
 			t.Errorf("held %d after %d writes, want %d after %d", held, writes, tc.held, tc.writes)
 		}
@@ -294,14 +263,8 @@ func TestHeldIsWrittenOnce(t *testing.T) {
 // masters, may have to wait for longer than its own lease lives.
 func TestEnlistOutlivesItsLease(t *testing.T) {
 	cluster := etcdtest.Shared(t)
-	l, err := dial(t, cluster).Lock("cands")
-	if err != nil {
-		t.Fatal(err)
-	}
-	dead, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "one", Host: "the boot before"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(dial(t, cluster).Lock("cands"))(t)
+	dead := must.Get(l.Register(t.Context(), Candidate{Name: "m1", ID: "one", Host: "the boot before"}, nil))(t)
 	enlisted := make(chan error, 1)
 	go func() {
 		p, err := l.Register(t.Context(), Candidate{Name: "m1", ID: "two", Host: "this boot"}, nil)
@@ -324,9 +287,7 @@ func TestEnlistOutlivesItsLease(t *testing.T) {
 		}
 		return errors.New("it has none yet")
 	})
-	if err := dead.Withdraw(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, dead.Withdraw(t.Context()))
 	if err := <-enlisted; err != nil {
 		t.Fatal(err)
 	}
@@ -339,20 +300,11 @@ func TestTwinOnAnotherHost(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.Shared(t)
 	var said bytes.Buffer
-	c, err := Dial(Config{Endpoints: cluster.Endpoints(), Logger: slog.New(slog.NewTextHandler(&said, nil))})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(Dial(Config{Endpoints: cluster.Endpoints(), Logger: slog.New(slog.NewTextHandler(&said, nil))}))(t)
 	defer c.Close()
-	l, err := c.Lock("twins")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(c.Lock("twins"))(t)
 	first := Candidate{Name: "m1", Address: "10.0.0.1", ID: "one", Host: "h1", PID: 1, Since: time.Now()}
-	p, err := l.Register(t.Context(), first, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(l.Register(t.Context(), first, nil))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- p.Run(ctx) }()
@@ -380,9 +332,7 @@ func TestListAndParse(t *testing.T) {
 	for _, name := range []string{"b", "a"} {
 		l, _ := take(t, c, name, "m-"+name)
 		for _, cand := range []Candidate{{Name: "m-" + name, ID: "1"}, {Name: "x", ID: "2"}, {Name: "y", ID: "3", Priority: 1}} {
-			if _, err := l.Register(t.Context(), cand, nil); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(l.Register(t.Context(), cand, nil))(t)
 		}
 	}
 	for _, serializable := range []bool{false, true} {
@@ -449,10 +399,7 @@ func TestResetWithoutACertificate(t *testing.T) {
 		"with one":      {&tls.Config{Certificates: make([]tls.Certificate, 1)}, reset, false},
 		"without TLS":   {nil, reset, false},
 	} {
-		c, err := Dial(Config{Endpoints: []string{"127.0.0.1:2379"}, TLS: tt.tls})
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(Dial(Config{Endpoints: []string{"127.0.0.1:2379"}, TLS: tt.tls}))(t)
 		defer c.Close()
 		if got := c.maybeWithoutCertificate(tt.err); (got != "") != tt.want {
 			t.Errorf("%s: %q", name, got)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // etcd uses the same code for being too busy, which is temporary, and for being full, which is
@@ -75,23 +76,16 @@ func (b *busy) LeaseRevoke(ctx context.Context, in *etcdserverpb.LeaseRevokeRequ
 func TestReleaseOutlastsABusyEtcd(t *testing.T) {
 	c := dial(t, etcdtest.Shared(t))
 	l, held := take(t, c, "busy", "a")
-	p, err := l.Register(t.Context(), Candidate{Name: "a", ID: "a"}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(l.Register(t.Context(), Candidate{Name: "a", ID: "a"}, nil))(t)
 	ep := c.endpoints[0]
 	b := &busy{KVClient: ep.kv, LeaseClient: ep.lease, refuse: 3}
 	ep.kv, ep.lease = b, b
-	if err := held.Release(t.Context(), lease.Release{Reason: "test"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.Release(t.Context(), lease.Release{Reason: "test"}))
 	if rec, err := l.Read(t.Context()); err != nil || !rec.Ended {
 		t.Errorf("after the release: %+v, %v", rec, err)
 	}
 	b.refuse = 3
-	if err := p.Withdraw(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.Withdraw(t.Context()))
 	if info, err := Get(t.Context(), c, "busy", false); err != nil || len(info.Waiting) != 0 {
 		t.Errorf("after the withdrawal: %+v, %v", info, err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/history"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/history/linear"
+	"github.com/hactl/hactl/test/must"
 )
 
 func leaseID(id int64) clientv3.LeaseID { return clientv3.LeaseID(id) }
@@ -28,17 +29,11 @@ func TestHistoryIsLinearizable(t *testing.T) {
 	t.Parallel()
 	cluster := etcdtest.StartProcesses(t, 3, etcdtest.Options{})
 	file := filepath.Join(t.TempDir(), "history")
-	out, err := history.Open(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	out := must.Get(history.Open(file))(t)
 	defer out.Close()
 	var wg sync.WaitGroup
 	for id := range 5 {
-		l, err := dial(t, cluster).Lock("history")
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := must.Get(dial(t, cluster).Lock("history"))(t)
 		name := fmt.Sprintf("c%d", id)
 		r := history.New(history.Config{Who: name, Out: out})
 		wg.Go(func() { client(name, r.Lock(l)) })
@@ -48,10 +43,7 @@ func TestHistoryIsLinearizable(t *testing.T) {
 	wg.Wait()
 	leader.Restart()
 	tail := linear.Tail{Name: file}
-	ops, err := tail.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	ops := must.Get(tail.Next())(t)
 	report, err := linear.Check(ops)
 	if err != nil {
 		t.Error(err)

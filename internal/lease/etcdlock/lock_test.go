@@ -19,10 +19,7 @@ func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 
 // A move does not end a pause, and replaces an earlier move.
 func TestMoveLiftsNoPause(t *testing.T) {
-	l, err := dial(t, etcdtest.Shared(t)).Lock("paused")
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(dial(t, etcdtest.Shared(t)).Lock("paused"))(t)
 	for _, step := range []struct {
 		do     func() error
 		err    error
@@ -46,10 +43,7 @@ func TestMoveLiftsNoPause(t *testing.T) {
 
 func dial(t *testing.T, cluster *etcdtest.Cluster) *Client {
 	t.Helper()
-	c, err := Dial(Config{Endpoints: cluster.Endpoints(), TLS: cluster.TLS()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(Dial(Config{Endpoints: cluster.Endpoints(), TLS: cluster.TLS()}))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -72,10 +66,7 @@ func TestLockSuite(t *testing.T) {
 	cl := cluster.Client()
 	var n atomic.Int32
 	leasetest.Suite(t, func(t *testing.T) (lease.Lock, leasetest.Orders) {
-		l, err := c.Lock(fmt.Sprintf("test-%d", n.Add(1)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := must.Get(c.Lock(fmt.Sprintf("test-%d", n.Add(1))))(t)
 		do := func(what string, f func() error) func() {
 			return func() {
 				if err := f(); err != nil {
@@ -104,9 +95,7 @@ func TestALateQuickRenewalIsRefused(t *testing.T) {
 	l, taken := take(t, c, "late", "m1")
 	const quick = 1300 * time.Millisecond
 	stray := taken.Renewal(quick)
-	if err := taken.Renewal(0)(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, taken.Renewal(0)(t.Context()))
 	if err := stray(t.Context()); !errors.Is(err, lease.ErrChanged) {
 		t.Errorf("it was made before another renewal: %v, want %v", err, lease.ErrChanged)
 	}
@@ -129,9 +118,7 @@ func TestALateQuickRenewalIsRefused(t *testing.T) {
 			t.Errorf("a renewal for %v after a restore: %v, want %v", validFor, err, lease.ErrRestored)
 		}
 	}
-	if err := taken.Release(t.Context(), lease.Release{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, taken.Release(t.Context(), lease.Release{}))
 	if err := taken.Renewal(quick)(t.Context()); !errors.Is(err, lease.ErrLost) {
 		t.Errorf("after the term: %v, want %v", err, lease.ErrLost)
 	}

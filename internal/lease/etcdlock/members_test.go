@@ -5,15 +5,14 @@ import (
 	"net/netip"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // If a member answers at another machine's address, a machine that believes it is this member
 // is a copy. If its machine has a new address, or is off, it is not.
 func TestElsewhere(t *testing.T) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	at := ln.Addr().String()
 	here, there := func(netip.Addr) bool { return true }, func(netip.Addr) bool { return false }
 	if got := RemotePeer(t.Context(), []string{"https://" + at}, there); got != at {

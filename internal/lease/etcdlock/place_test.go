@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Names as people write them. Only harmful ones are refused.
@@ -27,18 +28,13 @@ func TestUsable(t *testing.T) {
 // An API server's directory is recognised by a key that each API server has.
 func TestCheckPlace(t *testing.T) {
 	cluster := etcdtest.Shared(t)
-	if _, err := cluster.Client().Put(t.Context(), "/prod/k8s/namespaces/kube-system", "x"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(cluster.Client().Put(t.Context(), "/prod/k8s/namespaces/kube-system", "x"))(t)
 	c := dial(t, cluster)
 	for name, ok := range map[string]bool{
 		"report": true, "/report": true, "/prod/report": true, "/prod": true, "/prod/k8s-2/secrets": true,
 		"/prod/k8s": false, "/prod/k8s/secrets": false, "/prod/k8s/minions/m1/x": false,
 	} {
-		l, err := c.Lock(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := must.Get(c.Lock(name))(t)
 		if err := l.CheckPrefix(t.Context()); ok && err != nil || !ok && !errors.Is(err, ErrNotOurs) {
 			t.Errorf("%q: %v, want free %v", name, err, ok)
 		}

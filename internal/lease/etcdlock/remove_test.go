@@ -6,6 +6,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Nothing is deleted if any of the keys has changed, and other singletons' keys never are.
@@ -26,9 +27,7 @@ func TestRemoveOnlyWhatWasSeen(t *testing.T) {
 		l, h := take(t, c, "after-"+name, "m1")
 		seen := read(t, l)
 		if change != nil {
-			if err := change(l, h); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, change(l, h))
 		}
 		err := l.Remove(t.Context(), seen)
 		now := read(t, l)

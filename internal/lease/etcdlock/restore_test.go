@@ -11,6 +11,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // An etcd that was restored to an older state uses the same revisions again. No holder or
@@ -20,18 +21,14 @@ func TestRestoredEtcd(t *testing.T) {
 	member, c := cluster.Members[0], dial(t, cluster)
 	backup := t.TempDir()
 	member.Stop()
-	if err := os.CopyFS(backup, os.DirFS(member.Dir())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.CopyFS(backup, os.DirFS(member.Dir())))
 	member.Restart()
 	member.WaitServing()
 	l, first := take(t, c, "restored", "first")
 	seen, receipt := read(t, l), l.Receipt(first.Token())
 
 	member.Kill()
-	if err := errors.Join(os.RemoveAll(member.Dir()), os.CopyFS(member.Dir(), os.DirFS(backup))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.RemoveAll(member.Dir()), os.CopyFS(member.Dir(), os.DirFS(backup))))
 	member.Restart()
 	member.WaitServing()
 	if rec := read(t, l); !rec.Forgets(seen) {
@@ -51,9 +48,7 @@ func TestRestoredEtcd(t *testing.T) {
 		t.Error(err)
 	}
 	left, err := l.Resume(first.Token(), receipt, lease.Claim{}) // as the supervisor does after the holder's death
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if err := left.Release(t.Context(), lease.Release{}); err != nil {
 		t.Error(err)
 	}
@@ -73,10 +68,7 @@ func TestATakeThatReachesARestoredEtcd(t *testing.T) {
 	} {
 		for _, answered := range []string{"first", "second"} {
 			c := dial(t, cluster)
-			l, err := c.Lock(name + "-" + answered)
-			if err != nil {
-				t.Fatal(err)
-			}
+			l := must.Get(c.Lock(name + "-" + answered))(t)
 			seen := read(t, l)
 			if answered == "second" {
 				c.endpoints[0].kv = twice{c.endpoints[0].kv}

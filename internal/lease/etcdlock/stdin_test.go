@@ -9,14 +9,13 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAnOpenKeyFollowsRenewalsUntilItIsDeleted(t *testing.T) {
 	ok := func(_ any, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	dir := t.TempDir()
 	store, err := pki.New(pki.Config{Dir: dir})

@@ -61,27 +61,16 @@ func TestATakeInARestoredStoreHasAnUnknownAnswer(t *testing.T) {
 func TestRecorderWritesEveryCall(t *testing.T) {
 	l, tail := recorded(t, silent{&leasetest.Memory{}})
 	ctx := t.Context()
-	rec, err := l.Read(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
-	h, err := l.Take(ctx, rec, lease.Claim{ID: "x", Holder: "m1", TTL: time.Second})
-	if err != nil {
-		t.Fatal(err)
-	}
+	rec := must.Get(l.Read(ctx))(t)
+	h := must.Get(l.Take(ctx, rec, lease.Claim{ID: "x", Holder: "m1", TTL: time.Second}))(t)
 	if _, err := l.Take(ctx, rec, lease.Claim{ID: "y", Holder: "m1", TTL: time.Second}); !errors.Is(err, lease.ErrChanged) {
 		t.Fatalf("take on an old record: %v", err)
 	}
 	if err := h.Renewal(0)(ctx); !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("renew: %v", err)
 	}
-	if err := h.Release(ctx, lease.Release{}); err != nil {
-		t.Fatal(err)
-	}
-	ops, err := tail.Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.Release(ctx, lease.Release{}))
+	ops := must.Get(tail.Next())(t)
 	want := []history.Op{
 		{Kind: history.Read, Answer: history.OK},
 		{Kind: history.Take, Answer: history.OK, ID: "x", Token: h.Token()},
@@ -113,14 +102,9 @@ func TestTail(t *testing.T) {
 	}
 	add := func(text string) {
 		t.Helper()
-		f, err := history.Open(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		f := must.Get(history.Open(file))(t)
 		defer f.Close()
-		if _, err := f.WriteString(text); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(f.WriteString(text))(t)
 	}
 	call := history.Op{Who: "m1", Run: "r", N: 1, Kind: history.Renew, Call: 11 * time.Second, Return: 12 * time.Second, Token: 5, Answer: history.OK}
 	killed := history.Op{Who: "m1", Run: "r", N: 2, Kind: history.Renew, Call: 13 * time.Second, Token: 5}

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/leasetest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -108,9 +109,7 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	s := &childTest{candidacy: candidacy{t: t}, out: filepath.Join(t.TempDir(), "out")}
 	var err error
 	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", Once: true, TTL: shortTTL, RenewEvery: 400 * time.Millisecond})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	cfg := ChildConfig{
 		Command: []string{"sh", "-c", script}, Env: []string{"OUT=" + s.out}, Key: "k", Holder: "m1",
 		Supervisor: []string{os.Args[0], SupervisorArg}, StopGrace: 10 * time.Second,
@@ -185,10 +184,7 @@ func awaitDeath(t *testing.T, pid int) {
 
 func atoi(t *testing.T, s string) int {
 	t.Helper()
-	n, err := strconv.Atoi(s)
-	if err != nil {
-		t.Fatal(err)
-	}
+	n := must.Get(strconv.Atoi(s))(t)
 	return n
 }
 
@@ -289,9 +285,7 @@ func TestSuspendedCommand(t *testing.T) {
 		Path: "sh", Args: []string{"-c", `trap 'echo bye >>$OUT; exit' TERM; while :; do echo x >>$OUT; sleep 0.01 & wait; done`},
 		Env: []string{"OUT=" + out, "PATH=" + os.Getenv("PATH")}, Slack: time.Minute, Suspend: time.Minute,
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	text := func() string {
 		b, err := os.ReadFile(out)
 		if err != nil {
@@ -321,9 +315,7 @@ func TestSuspendedCommand(t *testing.T) {
 	suspended()
 	// Somebody continues it. The next order, which comes all the time, suspends it again.
 	idle := text()
-	if err := syscall.Kill(-g.pid, syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(-g.pid, syscall.SIGCONT))
 	testwait.For(t, "it to continue, because there is no order", time.Minute, func() error {
 		if text() == idle {
 			return errors.New("it writes nothing")
@@ -369,9 +361,7 @@ func TestSuspendedCommandOfAFrozenPodmaster(t *testing.T) {
 		Deadline: lease.Boottime{}.Now() + shortTTL,
 		Command:  &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ(), Slack: time.Minute, Suspend: 100 * time.Millisecond},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if r, ok := <-g.ended; !ok || len(g.suspended) == 0 || !r.Expired || r.Signal != syscall.SIGKILL {
 		t.Errorf("ended: %+v, %v", r, ok)
 	}
@@ -400,9 +390,7 @@ func TestKilledGuardTakesTheChildAlong(t *testing.T) {
 			daemon = pid
 		}
 	}
-	if err := syscall.Kill(supervisor, syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(supervisor, syscall.SIGKILL))
 	awaitDeath(t, daemon)
 	s.lines(4) // the command is restarted
 }
@@ -411,9 +399,7 @@ func TestStopWorksWithAStoppedGuard(t *testing.T) {
 	s := startChild(t, `echo $PPID >>$OUT; echo $$ >>$OUT; `+forever, func(c *ChildConfig) { c.StopGrace = 100 * time.Millisecond })
 	got := s.lines(2)
 	s.pid()
-	if err := syscall.Kill(atoi(t, got[0]), syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, syscall.Kill(atoi(t, got[0]), syscall.SIGSTOP))
 	s.cancel()
 	<-s.res
 	awaitDeath(t, atoi(t, got[1]))
@@ -430,10 +416,7 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 		}
 	}))
 	defer srv.Close()
-	h, err := NewHealth(HealthConfig{URL: srv.URL, Every: 10 * time.Millisecond, Fails: 2})
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := must.Get(NewHealth(HealthConfig{URL: srv.URL, Every: 10 * time.Millisecond, Fails: 2}))(t)
 	var probed atomic.Int32
 	s := startChild(t, `echo $$ >>$OUT; `+forever, func(c *ChildConfig) {
 		c.Health = h
@@ -464,15 +447,9 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 func TestOrphanedGuardKillsTheCommandAndCallsOrphan(t *testing.T) {
 	// The end of the pipe tells the supervisor that podmaster has died.
 	file := filepath.Join(t.TempDir(), "will")
-	cleanup, err := json.Marshal(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	cleanup := must.Get(json.Marshal(file))(t)
 	start := &supervisedCommand{Path: "sleep", Args: []string{"1000"}, Env: os.Environ()}
-	g, err := supervise(t, supervisorJob{Command: start, Orphan: cleanup, Deadline: lease.Boottime{}.Now() + time.Hour})
-	if err != nil {
-		t.Fatal(err)
-	}
+	g := must.Get(supervise(t, supervisorJob{Command: start, Orphan: cleanup, Deadline: lease.Boottime{}.Now() + time.Hour}))(t)
 	g.close()
 	g.supervisor.Wait()
 	awaitDeath(t, g.pid)
@@ -495,9 +472,7 @@ func TestGuardKeepsTheDeadline(t *testing.T) {
 		job.Deadline = deadline
 		g, err = supervise(t, job)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	r, ok := <-g.ended
 	if !ok || !r.Expired || r.Signal != syscall.SIGKILL {
 		t.Errorf("report %+v, %v", r, ok)
@@ -594,9 +569,7 @@ func stopSupervisor(t *testing.T, suspend, patience time.Duration, mistake func(
 			return false
 		}
 		deadline = lease.Boottime{}.Now() + patience
-		if err := g.send(supervisorOrder{Deadline: deadline}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, g.send(supervisorOrder{Deadline: deadline}))
 		testwait.For(t, "the command to continue", time.Minute+patience, func() error {
 			stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", work))
 			if err == nil && strings.Contains(string(stat), ") T ") && !gone() {
@@ -698,9 +671,7 @@ func TestProbe(t *testing.T) {
 			timeout = 200 * time.Millisecond
 		}
 		h, err := NewHealth(HealthConfig{URL: srv.URL + path, Timeout: timeout})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		err = h.Probe(t.Context())
 		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
 			t.Errorf("%s: %v", path, err)

@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/leasetest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -40,10 +41,7 @@ func (frozenHeld) Renewal(time.Duration) func(context.Context) error {
 // echoServer sends back each line.
 func echoServer(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -72,10 +70,7 @@ func mustBeOver(t *testing.T, term *lease.Term) {
 // openGate returns a gate that is closed at the end of the test.
 func openGate(t *testing.T) *Gate {
 	t.Helper()
-	g, err := NewGate("127.0.0.1:0", echoServer(t), gateMargin, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	g := must.Get(NewGate("127.0.0.1:0", echoServer(t), gateMargin, nil))(t)
 	t.Cleanup(func() {
 		if err := g.Close(); err != nil {
 			t.Error(err)
@@ -88,9 +83,7 @@ func openGate(t *testing.T) *Gate {
 func during(t *testing.T, ttl time.Duration, f func(term *lease.Term)) {
 	t.Helper()
 	e, err := lease.New(lease.Config{Lock: frozenLock{&leasetest.Memory{}}, Holder: "m1", TTL: ttl, Once: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	led := make(chan struct{}) // Run does not wait for a lead that is stuck
@@ -234,9 +227,7 @@ func TestGateComesBack(t *testing.T) {
 func TestGateThatCannotStart(t *testing.T) {
 	g := openGate(t)
 	program := filepath.Join(t.TempDir(), "no-program")
-	if err := os.WriteFile(program, []byte("\x00"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(program, []byte("\x00"), 0o755))
 	good := g.self
 	var said membertest.LockedBuffer
 	g.log = slog.New(slog.NewTextHandler(&said, nil))
@@ -268,15 +259,9 @@ func TestGateTakesBackWhatIsUnderWay(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer ln.Close()
-	g, err := NewGate("127.0.0.1:0", ln.Addr().String(), gateMargin, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	g := must.Get(NewGate("127.0.0.1:0", ln.Addr().String(), gateMargin, nil))(t)
 	defer g.Close()
 	const sent = 300 << 10 // more than the target's buffer takes, and little enough for the gate to take the rest
 	var got int64
@@ -331,10 +316,7 @@ func gateProcess(t *testing.T) int {
 // gates lists the live gate processes of this test.
 func gates(t *testing.T) []int {
 	t.Helper()
-	children, err := filepath.Glob("/proc/self/task/*/children")
-	if err != nil {
-		t.Fatal(err)
-	}
+	children := must.Get(filepath.Glob("/proc/self/task/*/children"))(t)
 	var pids []int
 	for _, file := range children {
 		data, _ := os.ReadFile(file)

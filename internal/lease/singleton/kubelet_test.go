@@ -13,6 +13,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // kubeletServer answers like kubelet, over TLS, with answers of a kubelet 1.36 reduced to a few
@@ -61,9 +63,7 @@ func newKubeletServer(t *testing.T) *kubeletServer {
 	t.Cleanup(k.Close)
 	k.ca = filepath.Join(t.TempDir(), "ca.crt")
 	block := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: k.Certificate().Raw})
-	if err := os.WriteFile(k.ca, block, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(k.ca, block, 0o600))
 	return k
 }
 
@@ -86,18 +86,13 @@ const schedulerPod = "apiVersion: v1\nkind: Pod\nmetadata: {name: kube-scheduler
 func manifestFile(t *testing.T, text string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "pod.yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
 	return file
 }
 
 func TestKubeletConfirms(t *testing.T) {
 	server := newKubeletServer(t)
-	k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifestFile(t, schedulerPod), Settle: time.Millisecond, Timeout: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	k := must.Get(NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifestFile(t, schedulerPod), Settle: time.Millisecond, Timeout: time.Minute}))(t)
 	const mine, other = "kube-system/kube-scheduler-m1", "kube-system/kube-apiserver-m1"
 	for name, c := range map[string]struct {
 		pods, running []string
@@ -159,9 +154,7 @@ func TestKubeletsListsAreOld(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			k, err := NewKubelet(KubeletConfig{URL: server.URL, CAFile: server.ca, Manifest: manifest, Settle: c.settle, Timeout: time.Minute})
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 			server.script(func(n int) []string {
 				if n > len(c.runs) || c.runs[n-1] == "" {
 					return nil
@@ -198,9 +191,7 @@ func TestNewKubeletRefuses(t *testing.T) {
 		}
 	}
 	k, err := NewKubelet(KubeletConfig{URL: server.URL, Manifest: good, Timeout: time.Minute}) // reading the system's CAs can take a second
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if err := k.Stopped(t.Context()); err == nil || !strings.Contains(err.Error(), "certificate") {
 		t.Errorf("an unknown CA: %v", err)
 	}

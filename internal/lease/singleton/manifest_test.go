@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -44,23 +45,15 @@ func newManifestTest(t *testing.T, edit func(*ManifestConfig)) *manifestTest {
 	if edit != nil {
 		edit(&cfg)
 	}
-	m, err := NewManifest(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	s.e, err = lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, LockDelay: time.Minute})
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := must.Get(NewManifest(cfg))(t)
+	s.e = must.Get(lease.New(lease.Config{Lock: &s.mem, Holder: "m1", TTL: shortTTL, RenewEvery: time.Second, LockDelay: time.Minute}))(t)
 	s.campaign(m)
 	return s
 }
 
 func (s *manifestTest) write(text string) {
 	s.t.Helper()
-	if err := os.WriteFile(s.src, []byte(text), 0o600); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, os.WriteFile(s.src, []byte(text), 0o600))
 }
 
 // want waits until the destination contains text; empty: until it does not exist.
@@ -83,9 +76,7 @@ func TestManifestComesAndGoes(t *testing.T) {
 	}
 	s.write("two")
 	s.want("two")
-	if err := os.Remove(s.dst); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(s.dst))
 	s.want("two")
 	if err := os.Remove(s.src); err != nil { // the pod continues
 		t.Fatal(err)
@@ -107,9 +98,7 @@ func TestUnreadableManifestIsAnError(t *testing.T) {
 	if err := os.Symlink(filepath.Base(s.dst), loop); err != nil { // a link to itself
 		t.Fatal(err)
 	}
-	if err := os.Rename(loop, s.dst); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(loop, s.dst))
 	testwait.For(t, "three attempts to read it", 20*time.Second, func() error {
 		if n := strings.Count(said.String(), "read installed manifest"); n < 3 {
 			return fmt.Errorf("%d", n)
@@ -176,18 +165,13 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if err := os.WriteFile(dst, []byte("x"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(dst, []byte("x"), 0o600))
 			wait := time.Hour
 			if name == "deadline" {
 				wait = 200 * time.Millisecond
 			}
 			deadline := lease.Boottime{}.Now() + wait
-			g, err := supervise(t, supervisorJob{File: supervisedFile(dst), Deadline: deadline})
-			if err != nil {
-				t.Fatal(err)
-			}
+			g := must.Get(supervise(t, supervisorJob{File: supervisedFile(dst), Deadline: deadline}))(t)
 			// The clock is read after the file was: on a busy machine the deadline may have
 			// passed in between.
 			if _, err := os.Stat(dst); err != nil && (lease.Boottime{}).Now() < deadline {
@@ -207,13 +191,8 @@ func TestGuardRemovesTheManifest(t *testing.T) {
 func TestManifestIsNotInstalledLate(t *testing.T) {
 	dir := t.TempDir()
 	src, dst := filepath.Join(dir, "src"), filepath.Join(dir, "dst")
-	if err := os.WriteFile(src, []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	m, err := NewManifest(ManifestConfig{Source: src, Dest: dst})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(src, []byte("x"), 0o600))
+	m := must.Get(NewManifest(ManifestConfig{Source: src, Dest: dst}))(t)
 	now := lease.Boottime{}.Now()
 	if err := m.install(now); err == nil {
 		t.Error("installed after the end")
@@ -239,14 +218,9 @@ func TestCleanAtTheStart(t *testing.T) {
 	dir := t.TempDir()
 	src, dst := filepath.Join(dir, "src"), filepath.Join(dir, "dst")
 	for _, f := range []string{src, dst} {
-		if err := os.WriteFile(f, []byte("x"), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(f, []byte("x"), 0o600))
 	}
-	m, err := NewManifest(ManifestConfig{Source: src, Dest: dst})
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := must.Get(NewManifest(ManifestConfig{Source: src, Dest: dst}))(t)
 	if err := m.Clean(t.Context()); !errors.Is(err, lease.ErrUnconfirmed) {
 		t.Errorf("clean: %v", err)
 	}
@@ -258,9 +232,7 @@ func TestCleanAtTheStart(t *testing.T) {
 func TestNewManifestRefuses(t *testing.T) {
 	dir := t.TempDir()
 	src, empty := filepath.Join(dir, "src"), filepath.Join(dir, "empty")
-	if err := errors.Join(os.WriteFile(src, []byte("x"), 0o600), os.WriteFile(empty, []byte(" \n"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(src, []byte("x"), 0o600), os.WriteFile(empty, []byte(" \n"), 0o600)))
 	for name, tc := range map[string]struct{ src, dst, want string }{
 		"no source":          {"", dir + "/d", "both"},
 		"no destination":     {src, "", "both"},
@@ -286,14 +258,9 @@ func TestManifestIsNeverIncomplete(t *testing.T) {
 		text := strings.Repeat(fmt.Sprintf("%08d\n", i), 100_000)
 		whole[text] = true
 		next := s.src + ".next" // replace the source atomically, too
-		if err := errors.Join(os.WriteFile(next, []byte(text), 0o600), os.Rename(next, s.src)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.WriteFile(next, []byte(text), 0o600), os.Rename(next, s.src)))
 		for seen := ""; seen != text; {
-			got, err := os.ReadFile(s.dst)
-			if err != nil {
-				t.Fatal(err)
-			}
+			got := must.Get(os.ReadFile(s.dst))(t)
 			if seen = string(got); !whole[seen] {
 				t.Fatalf("%d bytes that nobody wrote", len(seen))
 			}

@@ -13,15 +13,13 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/leasetest"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func notifier(t *testing.T) *Notifier {
 	t.Helper()
-	e, err := lease.New(lease.Config{Lock: &leasetest.Memory{}, Holder: "m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	e := must.Get(lease.New(lease.Config{Lock: &leasetest.Memory{}, Holder: "m1"}))(t)
 	return &Notifier{Elector: e, Watchdog: 2500 * time.Millisecond}
 }
 

@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each run has a new podmaster, as after systemd's watchdog.
@@ -26,9 +28,7 @@ func TestStrainOutlivesPodmaster(t *testing.T) {
 		"now and then":          {40 * time.Minute, true, func(*OverloadHistory) {}, false},
 	} {
 		file, clock := filepath.Join(t.TempDir(), "strain.json"), &setClock{}
-		if err := os.WriteFile(file, []byte(`{"Runn`), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, []byte(`{"Runn`), 0o600))
 		start := func() *OverloadHistory { return NewOverloadHistory(file, clock, func() bool { return c.overloaded }) }
 		for range overloadKills {
 			s := start()
@@ -63,10 +63,7 @@ func TestSlowWorkGetsMoreProbes(t *testing.T) {
 		"never healthy":            {true, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }, 2 * slowProbeFactor},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(c.answer))
-		h, err := NewHealth(HealthConfig{URL: server.URL, Every: 1, Timeout: 5 * time.Millisecond, Grace: 1, Fails: 2, Slow: func() bool { return c.slow }})
-		if err != nil {
-			t.Fatal(err)
-		}
+		h := must.Get(NewHealth(HealthConfig{URL: server.URL, Every: 1, Timeout: 5 * time.Millisecond, Grace: 1, Fails: 2, Slow: func() bool { return c.slow }}))(t)
 		probes := 0
 		h.watch(context.Background(), make(chan error, 1), func(error) { probes++ }, nil)
 		if server.Close(); probes != c.probes {
@@ -84,10 +81,7 @@ func TestOverloadExcusesNoBadAnswer(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	h, err := NewHealth(HealthConfig{URL: server.URL, Every: 1, Timeout: time.Hour, Slow: func() bool { return true }})
-	if err != nil {
-		t.Fatal(err)
-	}
+	h := must.Get(NewHealth(HealthConfig{URL: server.URL, Every: 1, Timeout: time.Hour, Slow: func() bool { return true }}))(t)
 	if h.watch(t.Context(), make(chan error, 1), nil, nil); asked.Load() != 1+DefaultHealthFails {
 		t.Errorf("unhealthy after %d probes", asked.Load())
 	}

@@ -11,15 +11,13 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func dialEtcd(t *testing.T, cluster *etcdtest.Cluster) *etcdlock.Client {
 	t.Helper()
-	c, err := etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: cluster.Endpoints()}))(t)
 	t.Cleanup(func() { _ = c.Close() })
 	return c
 }
@@ -47,16 +45,10 @@ func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others
 	var wg sync.WaitGroup
 	t.Cleanup(func() { stop(); wg.Wait() })
 	for k := range c.locks {
-		lock, err := client.Lock(fmt.Sprintf("%s-%d", id, k))
-		if err != nil {
-			t.Fatal(err)
-		}
+		lock := must.Get(client.Lock(fmt.Sprintf("%s-%d", id, k)))(t)
 		c.locks[k] = lock
 		for _, name := range append(others, holder) {
-			p, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			p := must.Get(lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil))(t)
 			wg.Go(func() {
 				_ = p.Run(ctx)
 				_ = p.Withdraw(context.Background())
@@ -65,10 +57,7 @@ func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others
 		for _, name := range others {
 			spread := NewSpread(client, lock, name)
 			spread.step = time.Minute // the others take nothing, however slow the machine is
-			e, err := lease.New(lease.Config{Lock: lock, Holder: name, Delay: spread.Delay})
-			if err != nil {
-				t.Fatal(err)
-			}
+			e := must.Get(lease.New(lease.Config{Lock: lock, Holder: name, Delay: spread.Delay}))(t)
 			es := c.electors[name]
 			es[k] = e
 			c.electors[name] = es
@@ -76,9 +65,7 @@ func newContest(t *testing.T, client *etcdlock.Client, id, holder string, others
 	}
 	for k, lock := range c.locks {
 		seen, err := lock.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if c.held[k], err = lock.Take(t.Context(), seen, lease.Claim{ID: id, Holder: holder, TTL: ttl}); err != nil {
 			t.Fatal(err)
 		}
@@ -172,15 +159,9 @@ func TestTwoSingletonsOfOneHolderGoToTwoMasters(t *testing.T) {
 
 // If the list cannot be read after the death of a holder, there is no delay.
 func TestSpreadWithoutAList(t *testing.T) {
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: []string{"http://127.0.0.1:1"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: []string{"http://127.0.0.1:1"}}))(t)
 	defer client.Close()
-	lock, err := client.Lock("k")
-	if err != nil {
-		t.Fatal(err)
-	}
+	lock := must.Get(client.Lock("k"))(t)
 	s := NewSpread(client, lock, "m1")
 	s.held = 2
 	dead := lease.Record{Token: 5, Claim: lease.Claim{TTL: time.Second}}
@@ -206,21 +187,13 @@ func TestHeldIsListed(t *testing.T) {
 	defer func() { stop(); wg.Wait() }()
 	run := func(key, name string) *lease.Elector {
 		t.Helper()
-		lock, err := client.Lock(key)
-		if err != nil {
-			t.Fatal(err)
-		}
+		lock := must.Get(client.Lock(key))(t)
 		spread := NewSpread(client, lock, name)
-		e, err := lease.New(lease.Config{Lock: lock, Holder: name, Delay: spread.Delay})
-		if err != nil {
-			t.Fatal(err)
-		}
+		e := must.Get(lease.New(lease.Config{Lock: lock, Holder: name, Delay: spread.Delay}))(t)
 		r, err := New(Config{
 			Client: client, Lock: lock, Elector: e, Work: idle{}, Spread: spread, Candidate: etcdlock.Candidate{Name: name, ID: key + name},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		wg.Go(func() {
 			if err := r.Run(ctx); err != nil {
 				t.Errorf("%s of %s: %v", name, key, err)

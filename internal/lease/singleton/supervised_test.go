@@ -4,15 +4,15 @@ import (
 	"errors"
 	"os"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // One order that fails is the last one, and the command is killed at the deadline before it. So only a full
 // pipe may fail it, and not a pause of podmaster, for which a limit in the past stands here.
 func TestAnOrderOnlyFailsIfThePipeIsFull(t *testing.T) {
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer r.Close()
 	defer w.Close()
 	written := 0

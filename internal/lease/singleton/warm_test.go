@@ -50,9 +50,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	defer func() { cancel(); <-ended; w.StopStandby() }()
 	line := func(n int) int { return atoi(t, s.lines(n)[n-1]) }
 	kill := func(pid int) {
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, syscall.Kill(pid, syscall.SIGKILL))
 	}
 	// The command may write its line before its start has returned, and a lease that begins then starts another.
 	standby := func(n int) int {
@@ -110,9 +108,7 @@ func startStandby(t *testing.T, slack time.Duration) (*childTest, *supervised) {
 	g, err := supervise(t, supervisorJob{Command: &supervisedCommand{
 		Path: "sh", Args: []string{"-c", standsBy}, Env: append(os.Environ(), "OUT="+s.out), Slack: slack, Standby: true,
 	}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() { _ = g.kill() })
 	s.lines(1)
 	return s, g
@@ -124,9 +120,7 @@ func TestAStandbyOfAKilledPodmaster(t *testing.T) {
 		released, want := filepath.Join(t.TempDir(), "released"), 1
 		if holds {
 			orphan, _ := json.Marshal(released)
-			if err := g.send(supervisorOrder{Begin: true, Deadline: lease.Boottime{}.Now() + time.Hour, Orphan: orphan}); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, g.send(supervisorOrder{Begin: true, Deadline: lease.Boottime{}.Now() + time.Hour, Orphan: orphan}))
 			want = len(s.lines(2))
 		}
 		g.close()
@@ -141,9 +135,7 @@ func TestAStandbyOfAKilledPodmaster(t *testing.T) {
 // podmaster sends nothing after the beginning of the lease.
 func TestAStandbyOfAFrozenPodmasterEndsAtTheDeadline(t *testing.T) {
 	_, g := startStandby(t, time.Minute)
-	if err := g.send(supervisorOrder{Begin: true, Deadline: lease.Boottime{}.Now() + 100*time.Millisecond}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, g.send(supervisorOrder{Begin: true, Deadline: lease.Boottime{}.Now() + 100*time.Millisecond}))
 	if r := <-g.ended; !r.Expired || r.Signal != syscall.SIGKILL {
 		t.Errorf("ended: %+v", r)
 	}
@@ -158,9 +150,7 @@ func (c lateClock) Now() time.Duration { return c.Boottime.Now() - time.Hour }
 func TestALateBeginningIsNone(t *testing.T) {
 	told := func(clock lease.Clock, deadline time.Duration) bool {
 		r, w, err := os.Pipe()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer r.Close()
 		(&runningCommand{beginW: w}).begin(clock, deadline)
 		_ = w.Close()

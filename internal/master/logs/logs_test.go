@@ -7,13 +7,12 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestFilesAreMergedByTime(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	start := time.Now().Add(-time.Hour).Truncate(time.Second)
 	first := "time=" + start.Format(time.RFC3339) + " msg=first\n"
 	second := "I" + start.Add(time.Minute).Format("0102 15:04:05.000000") + " second\n"
@@ -23,9 +22,7 @@ func TestFilesAreMergedByTime(t *testing.T) {
 		l.LogFile("hactl-etcd"):     first + third,
 		l.LogFile("kube-apiserver"): second + "\tcontinued\n",
 	} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	later := "kube-apiserver | " + second + "kube-apiserver | \tcontinued\nhactl-etcd | " + third
 	for _, k := range []struct {
@@ -72,9 +69,7 @@ func TestTailFollows(t *testing.T) {
 		{"n\n", "n\n"}, // rotated
 	} {
 		if step.content != "" {
-			if err := os.WriteFile(path, []byte(step.content), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(path, []byte(step.content), 0o600))
 		}
 		var b strings.Builder
 		if err := printNew(&b, tails, Options{}); err != nil || b.String() != step.want {

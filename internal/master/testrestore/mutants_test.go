@@ -3,6 +3,8 @@ package testrestore
 import (
 	"errors"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKeyMutants(t *testing.T) {
@@ -18,10 +20,7 @@ func TestKeyMutants(t *testing.T) {
 			encryption("secrets", right): true, encryption("secrets", wrong): false, encryption("secrets", wrong, right): true,
 			encryption("secrets", wrong) + encryption("configmaps", right): false,
 		} {
-			k, err := parseKeyring([]byte("resources:\n" + resources))
-			if err != nil {
-				t.Fatal(err)
-			}
+			k := must.Get(parseKeyring([]byte("resources:\n" + resources)))(t)
 			if (f(k, []byte(sealed(t, "aescbc", "key1", 0))) == nil) != readable {
 				return resources
 			}

@@ -38,19 +38,13 @@ func encryption(resource string, providers ...string) string {
 func sealed(t *testing.T, kind, name string, fill byte) string {
 	t.Helper()
 	object := []byte(protobufMagic + "an object")
-	block, err := aes.NewCipher(keyOf(fill))
-	if err != nil {
-		t.Fatal(err)
-	}
+	block := must.Get(aes.NewCipher(keyOf(fill)))(t)
 	var data []byte
 	switch kind {
 	case "secretbox":
 		data = secretbox.Seal(make([]byte, 24), object, new([24]byte), (*[32]byte)(keyOf(fill)))
 	case "aesgcm":
-		gcm, err := cipher.NewGCMWithRandomNonce(block)
-		if err != nil {
-			t.Fatal(err)
-		}
+		gcm := must.Get(cipher.NewGCMWithRandomNonce(block))(t)
 		data = gcm.Seal(nil, nil, object, []byte(secretKey))
 	case "aescbc":
 		data = slices.Concat(make([]byte, aes.BlockSize), object, []byte{3, 3, 3})
@@ -64,9 +58,7 @@ func TestKeysAreTried(t *testing.T) {
 	reads := func(resources, value string) error {
 		t.Helper()
 		k, err := parseKeyring([]byte("resources:\n" + resources))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		_, err = k.open("secrets/default/s", []byte(secretKey), []byte(value))
 		return err
 	}
@@ -126,10 +118,7 @@ status: {capacity: {memory: 4Gi}, conditions: [{type: Ready, status: "True"}], n
 }
 
 func TestWhatKeepsAClusterFromServing(t *testing.T) {
-	secrets, err := master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, cluster())
-	if err != nil {
-		t.Fatal(err)
-	}
+	secrets := must.Get(master.EnsureSecrets(layout.Layout{Root: t.TempDir()}, cluster()))(t)
 	const node, outside = "/registry/minions/w1", `{"kind": "Node", "spec": {"podCIDRs": ["10.233.64.0/24"]}}`
 	const service, elsewhere = "/registry/services/specs/default/kubernetes", `{"kind": "Service", "spec": {"clusterIP": "10.233.0.1"}}`
 	manager := func(flag, value string) func(*Config) {

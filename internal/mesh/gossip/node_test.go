@@ -18,6 +18,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,9 +35,7 @@ func TestMain(m *testing.M) {
 func value(tb testing.TB, m prometheus.Metric) float64 {
 	tb.Helper()
 	var out dto.Metric
-	if err := m.Write(&out); err != nil {
-		tb.Fatal(err)
-	}
+	must.Do(tb, m.Write(&out))
 	return out.GetCounter().GetValue() + out.GetGauge().GetValue()
 }
 
@@ -81,10 +80,7 @@ func newNode(tb testing.TB, self Seed, seeds []Seed, w *meshtest.Wire) *testNode
 
 func (t *testNode) start() {
 	t.tb.Helper()
-	node, err := New(t.cfg.withRegistry())
-	if err != nil {
-		t.tb.Fatal(err)
-	}
+	node := must.Get(New(t.cfg.withRegistry()))(t.tb)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- node.Run(ctx) }()
@@ -144,10 +140,7 @@ func meet(nodes []*testNode) {
 func TestThreeNodes(t *testing.T) {
 	nodes := newNodes(t, 3, nil)
 	m1, m2, m3 := nodes[0], nodes[1], nodes[2]
-	fresh, err := New(m1.cfg.withRegistry())
-	if err != nil {
-		t.Fatal(err)
-	}
+	fresh := must.Get(New(m1.cfg.withRegistry()))(t)
 	m1.node = fresh
 	if p := m1.peer("m3"); p.State != Unseen || p.Address != m3.cfg.Bind {
 		t.Errorf("before it started m3 is %+v", p)
@@ -163,9 +156,7 @@ func TestThreeNodes(t *testing.T) {
 	// A change reaches the others, and closes the channel that came with the old list.
 	_, changed := m1.node.Peers()
 	update := Meta{Version: "v2", Ready: true}
-	if err := m2.node.SetMeta(update); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m2.node.SetMeta(update))
 	select {
 	case <-changed:
 	case <-time.After(patience):
@@ -261,20 +252,14 @@ func TestStrangersAreIgnored(t *testing.T) {
 	// A node with the right label and no key, and random bytes.
 	plain := memberlist.DefaultLANConfig()
 	host, _, err := net.SplitHostPort(meshtest.FreeAddress(t, 7946))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	plain.Name, plain.Label, plain.BindAddr, plain.BindPort, plain.AdvertisePort = "x3", "prod", host, 7946, 7946
 	plain.LogOutput = &meshtest.Log{}
 	ml, err := memberlist.Create(plain)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer func() { _ = ml.Shutdown() }()
 	conn, err := net.Dial("udp", nodes[0].cfg.Bind)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer conn.Close()
 
 	testwait.For(t, "the strangers' messages to be refused", patience, func() error {
@@ -308,9 +293,7 @@ func TestPortTaken(t *testing.T) {
 	nodes := newNodes(t, 1, nil)
 	startAll(nodes)
 	other, err := New(nodes[0].cfg.withRegistry())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	err = other.Run(t.Context())
 	if err == nil || !strings.Contains(err.Error(), nodes[0].cfg.Bind) || !strings.Contains(err.Error(), "address already in use") {
 		t.Errorf("got %v, want that %s is in use", err, nodes[0].cfg.Bind)
@@ -324,9 +307,7 @@ func (c Config) withRegistry() Config {
 
 func TestConfigIsChecked(t *testing.T) {
 	good := Config{Name: "m1", Cluster: "prod", Bind: "127.0.0.1:7946", Key: key}
-	if _, err := New(good); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(New(good))(t)
 	for want, f := range map[string]func(*Config){
 		"Name is missing":              func(c *Config) { c.Name = "" },
 		`Cluster ""`:                   func(c *Config) { c.Cluster = "" },

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var node1 = nodeName{"m1", "0123", "4567"}
@@ -27,10 +29,7 @@ func TestMessages(t *testing.T) {
 		{Kind: answer, From: node1.String(), ID: id, Body: make([]byte, maxBody)},
 	}
 	for _, m := range good {
-		text, err := m.encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(m.encode())(t)
 		if got, err := decode(text); err != nil || !reflect.DeepEqual(got, m) {
 			t.Errorf("%s was read back as %+v, %v", m.Kind, got, err)
 		}
@@ -54,10 +53,7 @@ func TestMessages(t *testing.T) {
 	} {
 		m := message{Kind: askConfig, From: node1.String(), ID: id}
 		spoil(&m)
-		text, err := m.encode()
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(m.encode())(t)
 		if _, err := decode(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
@@ -78,10 +74,7 @@ func FuzzDecode(f *testing.F) {
 		{Kind: askSecrets, From: node1.String(), ID: strings.Repeat("a", idSize), Public: make([]byte, publicSize)},
 		{Kind: answer, From: node1.String(), ID: strings.Repeat("a", idSize), Code: codeRefused, Error: "why\x1b"},
 	} {
-		text, err := m.encode()
-		if err != nil {
-			f.Fatal(err)
-		}
+		text := must.Get(m.encode())(f)
 		f.Add(text)
 	}
 	f.Add([]byte(`{"kind":"card","from":"//","card":{}}`))
@@ -89,9 +82,7 @@ func FuzzDecode(f *testing.F) {
 		Name: "m1", Cluster: "prod", Bind: "10.0.0.1:7947", Key: key,
 		Card: goodCard, Config: func() ([]byte, error) { return nil, nil }, Secrets: func() (Secrets, error) { return secrets, nil },
 	})
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.Do(f, err)
 	f.Fuzz(func(t *testing.T, text []byte) {
 		n.receive(text)
 		m, err := decode(text)
@@ -114,14 +105,9 @@ func FuzzDecode(f *testing.F) {
 }
 
 func FuzzOpen(f *testing.F) {
-	own, err := ecdh.X25519().GenerateKey(rand.Reader)
-	if err != nil {
-		f.Fatal(err)
-	}
+	own := must.Get(ecdh.X25519().GenerateKey(rand.Reader))(f)
 	public, sealed, err := seal(secrets, own.PublicKey().Bytes(), key, "id")
-	if err != nil {
-		f.Fatal(err)
-	}
+	must.Do(f, err)
 	f.Add(public, sealed)
 	f.Add([]byte{}, []byte{})
 	f.Add(make([]byte, publicSize), sealed)
@@ -134,14 +120,9 @@ func FuzzOpen(f *testing.F) {
 }
 
 func TestOnlyTheAskerOpensItsAnswer(t *testing.T) {
-	own, err := ecdh.X25519().GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	own := must.Get(ecdh.X25519().GenerateKey(rand.Reader))(t)
 	public, sealed, err := seal(secrets, own.PublicKey().Bytes(), key, "id")
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if got, err := open(own, public, sealed, key, "id"); err != nil || !reflect.DeepEqual(got, secrets) {
 		t.Fatalf("%d files, %v", len(got), err)
 	}
@@ -150,10 +131,7 @@ func TestOnlyTheAskerOpensItsAnswer(t *testing.T) {
 	}
 	// Somebody who recorded the answer, and gets the token later, has everything except the
 	// asker's own key.
-	other, err := ecdh.X25519().GenerateKey(rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	other := must.Get(ecdh.X25519().GenerateKey(rand.Reader))(t)
 	if _, err := open(other, public, sealed, key, "id"); err == nil {
 		t.Error("opened without the asker's key")
 	}

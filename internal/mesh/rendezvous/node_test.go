@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/meshtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -124,10 +125,7 @@ func (m *machine) become(p Phase, s Secrets) {
 func (m *machine) start() {
 	m.tb.Helper()
 	m.cfg.Registerer = prometheus.NewRegistry()
-	node, err := New(m.cfg)
-	if err != nil {
-		m.tb.Fatal(err)
-	}
+	node := must.Get(New(m.cfg))(m.tb)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- node.Run(ctx) }()
@@ -508,9 +506,7 @@ func TestPortTaken(t *testing.T) {
 
 func TestConfigIsChecked(t *testing.T) {
 	good := machines(t, 1, nil)[0].cfg
-	if _, err := New(good); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(New(good))(t)
 	for want, f := range map[string]func(*Config){
 		"Name is missing":  func(c *Config) { c.Name = "" },
 		`Cluster ""`:       func(c *Config) { c.Cluster = "" },

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const web = `apiVersion: apps/v1
@@ -50,10 +51,7 @@ type cluster struct {
 }
 
 func newCluster(t *testing.T) *cluster {
-	store, err := addons.NewStore(etcdtest.Start(t, 1, etcdtest.Options{}).Client(), make([]byte, 32))
-	if err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(addons.NewStore(etcdtest.Start(t, 1, etcdtest.Options{}).Client(), make([]byte, 32)))(t)
 	return &cluster{T: t, store: store}
 }
 
@@ -132,9 +130,7 @@ func TestNothingIsStoredUnlessReviewedAndConfirmed(t *testing.T) {
 	c.wantGeneration(2, "changed during the question")
 
 	c.answer = func() bool { return true }
-	if _, err := c.do(disabled, "", Options{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.do(disabled, "", Options{}))(t)
 	if a := c.wantGeneration(3, "disabled"); a.Enabled || a.Removed || a.Policy != addons.CreateOnce || a.Objects != 1 {
 		t.Errorf("disabled: %+v", a)
 	}
@@ -187,10 +183,7 @@ func TestDisablingABuiltInSaysWhatItMeans(t *testing.T) {
 }
 
 func TestRefusalsFindTheirLines(t *testing.T) {
-	set, err := manifest.Read([]string{"-"}, strings.NewReader(web))
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := must.Get(manifest.Read([]string{"-"}, strings.NewReader(web)))(t)
 	for reason, want := range map[string]string{
 		`Deployment.apps "web" is invalid: [spec.replicas: Invalid value: -1: must be positive, spec.template.spec.containers[0].image: Required value]`: "" +
 			"6 spec.replicas: Invalid value: -1: must be positive|10 spec.template.spec.containers[0].image: Required value",
@@ -299,10 +292,7 @@ func TestUsersKeepTheNamesThatWereTheirs(t *testing.T) {
 			t.Fatalf("step %d: %+v, %v", i, a, err)
 		}
 	}
-	set, err := manifest.Read([]string{"-"}, strings.NewReader(web))
-	if err != nil {
-		t.Fatal(err)
-	}
+	set := must.Get(manifest.Read([]string{"-"}, strings.NewReader(web)))(t)
 	if _, err := c.store.Update(t.Context(), config.AddonStorage, set.Unstructured(), func(spec *addons.Spec) error {
 		spec.BuiltIn, spec.Enabled = true, true
 		return nil

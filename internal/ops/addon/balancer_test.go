@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKubeadmsNodesKeepTheirWayToTheAPI(t *testing.T) {
@@ -30,14 +31,8 @@ func TestKubeadmsNodesKeepTheirWayToTheAPI(t *testing.T) {
 		"not kubeadm's":       {addon: config.AddonKubeProxy},
 		"nodes with balancer": {addon: config.AddonKubeProxy, kubeconfig: "server: https://127.0.0.1:6443"},
 	} {
-		cluster, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]"+c.more+"}"))
-		if err != nil {
-			t.Fatal(err)
-		}
-		objects, err := builtin.Render(c.addon, cluster)
-		if err != nil {
-			t.Fatal(err)
-		}
+		cluster := must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]"+c.more+"}")))(t)
+		objects := must.Get(builtin.Render(c.addon, cluster))(t)
 		s := session{kubeadmsProxy: func(context.Context, layout.Layout) (string, error) { return c.kubeconfig, c.err }}
 		if err := s.checkBalancers(t.Context(), objects); exitcode.Of(err) != c.code {
 			t.Errorf("%s: %v, want exit code %d", name, err, c.code)

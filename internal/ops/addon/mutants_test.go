@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
+	"github.com/hactl/hactl/test/must"
 )
 
 // forbidden returns the first change that was stored although it must not be; empty: none.
@@ -80,9 +81,7 @@ func TestReviewMutants(t *testing.T) {
 		"nothing changes during a question": {func(s *session) { s.store = &frozen{store: s.store} }, "what was not reviewed"},
 	} {
 		c.changes, c.mutate = nil, nil
-		if _, err := c.do(enabled, web, Options{Policy: addons.Managed}); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.do(enabled, web, Options{Policy: addons.Managed}))(t)
 		c.mutate = m.mutate
 		if got := c.forbidden(); got != m.stores {
 			t.Errorf("mutant %q stores %q, want %q", name, got, m.stores)

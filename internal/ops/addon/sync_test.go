@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // chart renders a Secret with a generated password for each name.
@@ -156,9 +157,7 @@ func TestTheFileLeavesADisabledAddonAlone(t *testing.T) {
 	d := &desk{cluster: newCluster(t), name: "shop"}
 	d.answer = func() bool { return true }
 	d.apply(Request{Renderings: chart("a")})
-	if _, err := d.do(disabled, "", Options{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(d.do(disabled, "", Options{}))(t)
 	if a := d.apply(Request{Renderings: chart("a", "b")}); a.Enabled || a.Objects != 1 {
 		t.Errorf("%+v", a)
 	}

@@ -21,6 +21,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/local"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/test/must"
 )
 
 // withKeys gives a session the files of a master.
@@ -35,9 +36,7 @@ func serveAPI(t *testing.T, s *session, address string, h http.HandlerFunc) stri
 	t.Helper()
 	pair, err1 := tls.LoadX509KeyPair(filepath.Join(s.layout.PKI(), "apiserver.crt"), filepath.Join(s.layout.PKI(), "apiserver.key"))
 	listener, err2 := net.Listen("tcp", address)
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2))
 	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: h}, TLS: &tls.Config{Certificates: []tls.Certificate{pair}}}
 	server.StartTLS()
 	t.Cleanup(server.Close)
@@ -80,13 +79,8 @@ func TestClientsAreTriedBeforeTheNextTurn(t *testing.T) {
 	for _, at := range []stage{turning, adopted} {
 		cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 		b := before{Master: "m1", Stage: at, Config: "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}"}
-		if err := b.write(cfg.Layout); err != nil {
-			t.Fatal(err)
-		}
-		r, err := Apply(t.Context(), cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, b.write(cfg.Layout))
+		r := must.Get(Apply(t.Context(), cfg))(t)
 		if n := len(r.Steps); n < 2 || r.Steps[n-2].Name != "clients" || r.Steps[n-1].Name != "others" {
 			t.Errorf("%s: %v", at, r.Steps)
 		}
@@ -97,21 +91,13 @@ func TestNodesAreTriedBeforeTheFirstTurn(t *testing.T) {
 	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 	cfg.File = cfg.Layout.ConfigFile()
 	put(t, cfg.File, "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}")
-	given, err := local.LoadConfig(cfg.File, cfg.Layout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	given := must.Get(local.LoadConfig(cfg.File, cfg.Layout))(t)
 	b := before{Master: "m1", Stage: untouched}
 	b.Elections.Join(given)
 	text, err := config.Marshal(given)
 	b.Config = string(text)
-	if err := errors.Join(err, b.write(cfg.Layout)); err != nil {
-		t.Fatal(err)
-	}
-	r, err := Apply(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, b.write(cfg.Layout)))
+	r := must.Get(Apply(t.Context(), cfg))(t)
 	var names []string
 	for _, step := range r.Steps {
 		names = append(names, step.Name)

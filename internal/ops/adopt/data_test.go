@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/adopt/plan"
 	"github.com/hactl/hactl/test/mountstest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each case places the directories of kubeadm's etcd and of hactl as an administrator might. An undo must spare
@@ -45,15 +46,11 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
-			if err := errors.Join(os.MkdirAll(l.Under("/var/lib"), 0o700), os.MkdirAll(l.Under(c.bind+c.link), 0o700)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(os.MkdirAll(l.Under("/var/lib"), 0o700), os.MkdirAll(l.Under(c.bind+c.link), 0o700)))
 			if c.bind != "" {
 				bind(t, l.Under(c.bind), l.Under(c.at))
 			} else if c.link != "" {
-				if err := os.Symlink(l.Under(c.link), l.Under(c.at)); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, os.Symlink(l.Under(c.link), l.Under(c.at)))
 			}
 			log := filepath.Join(l.Under(c.data), "member/wal/0")
 			put(t, log, "log")
@@ -80,9 +77,7 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 			put(t, backup, "the user's")
 			put(t, l.EventsFile(), "{}")
 			put(t, l.BackendsFile(), "{}")
-			if err := b.removeAdded(l); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, b.removeAdded(l))
 			for file, stays := range map[string]bool{log: true, backup: true, l.EventsFile(): false, filepath.Dir(l.BackendsFile()): false} {
 				if exists(file) != stays {
 					t.Errorf("after the undo, %s exists: %v", file, !stays)
@@ -94,9 +89,7 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 
 func bind(t *testing.T, source, at string) {
 	t.Helper()
-	if err := errors.Join(os.MkdirAll(source, 0o700), os.MkdirAll(at, 0o700), unix.Mount(source, at, "", unix.MS_BIND, "")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.MkdirAll(source, 0o700), os.MkdirAll(at, 0o700), unix.Mount(source, at, "", unix.MS_BIND, "")))
 	t.Cleanup(func() { _ = unix.Unmount(at, unix.MNT_DETACH) })
 }
 
@@ -145,9 +138,7 @@ func TestTheLinkReplacesNothing(t *testing.T) {
 	if b.linkState(l) == nil || b.removeAdded(l) != nil || !exists(notes) {
 		t.Error("the user's directory was replaced")
 	}
-	if err := errors.Join(os.Rename(l.State(), l.Under("/own")), os.Symlink(l.Under("/own"), l.State())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Rename(l.State(), l.Under("/own")), os.Symlink(l.Under("/own"), l.State())))
 	if b.linkState(l) == nil || b.removeAdded(l) != nil || !exists(notes) {
 		t.Error("the user's link was replaced")
 	}
@@ -163,9 +154,7 @@ func TestDataOfAnotherUserIsRefused(t *testing.T) {
 func TestAClosedDirectoryAboveTheDataIsRefused(t *testing.T) {
 	shared := t.TempDir()
 	disk := filepath.Join(shared, "disk")
-	if err := errors.Join(os.Mkdir(disk, 0o700), os.Chmod(disk, 0o711), os.Chmod(shared, 0o750)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(disk, 0o700), os.Chmod(disk, 0o711), os.Chmod(shared, 0o750)))
 	var own, foreign plan.Plan
 	refuseClosed(&own, disk, os.Geteuid())
 	refuseClosed(&foreign, disk, os.Geteuid()+1)

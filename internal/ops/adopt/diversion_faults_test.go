@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // An API server that listens on all addresses calls itself at ::1, or without that at 127.0.0.1. If those calls went
@@ -27,9 +29,7 @@ func TestKubeadmsServerReachesItselfDuringAnUndo(t *testing.T) {
 		return ready(ctx, s.layout, address) == nil && bridged.Load() > before
 	}
 	diverted := s.diversions(localAddresses())
-	if err := divert(diverted); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, divert(diverted))
 	addresses := []string{"192.0.2.1:6443", "127.0.0.1:6443"}
 	if slices.Contains(localAddresses(), loopback6) {
 		addresses = append(addresses, "[::1]:6443")
@@ -40,9 +40,7 @@ func TestKubeadmsServerReachesItselfDuringAnUndo(t *testing.T) {
 		}
 	}
 	serveAPI(t, s, ":6443", func(http.ResponseWriter, *http.Request) {})
-	if err := s.awaitKubeadmsServer(ctx, diverted); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.awaitKubeadmsServer(ctx, diverted))
 	for i, address := range addresses {
 		if itself := i == len(addresses)-1; isBridged(address) == itself {
 			t.Errorf("%s is diverted: %t", address, itself)

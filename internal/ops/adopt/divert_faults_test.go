@@ -11,6 +11,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // inOwnNetwork reports whether the test runs in a network namespace of its own. If not, it runs the test in a
@@ -39,23 +41,23 @@ func TestOnlyNewConnectionsChangeTheirWay(t *testing.T) {
 	}
 	for _, host := range []string{"127.0.0.1", "[::1]"} {
 		from, to, other := serve(t, host), serve(t, host), serve(t, host)
-		must(t, divert(nil))
+		must.Do(t, divert(nil))
 		old := dial(t, from)
 		reaches(t, old, from)
 		for range 2 {
-			must(t, divert(routes{from: to}))
+			must.Do(t, divert(routes{from: to}))
 		}
 		diverted := dial(t, from)
 		reaches(t, diverted, to)
 		reaches(t, old, from)
 		reaches(t, dial(t, other), other)
 
-		must(t, divert(nil))
+		must.Do(t, divert(nil))
 		reaches(t, diverted, to)
 		reaches(t, dial(t, from), from)
 
-		must(t, divert(routes{from: to}))
-		must(t, undivert())
+		must.Do(t, divert(routes{from: to}))
+		must.Do(t, undivert())
 		reaches(t, dial(t, from), from)
 	}
 }
@@ -65,28 +67,21 @@ func TestOneFamilyIsLiftedBeforeTheOther(t *testing.T) {
 		return
 	}
 	from4, to4, from6, to6 := serve(t, "127.0.0.1"), serve(t, "127.0.0.1"), serve(t, "[::1]"), serve(t, "[::1]")
-	must(t, divert(routes{from4: to4, from6: to6}))
+	must.Do(t, divert(routes{from4: to4, from6: to6}))
 	diverted := dial(t, from6)
 	reaches(t, diverted, to6)
-	must(t, divert(routes{from4: to4}))
+	must.Do(t, divert(routes{from4: to4}))
 	reaches(t, diverted, to6)
 	reaches(t, dial(t, from6), from6)
 	reaches(t, dial(t, from4), to4)
-	must(t, undivert())
+	must.Do(t, undivert())
 	reaches(t, dial(t, from4), from4)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // serve answers every line with its own address.
 func serve(t *testing.T, host string) netip.AddrPort {
 	l, err := net.Listen("tcp", host+":0")
-	must(t, err)
+	must.Do(t, err)
 	t.Cleanup(func() { l.Close() })
 	go func() {
 		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
@@ -104,9 +99,9 @@ func serve(t *testing.T, host string) netip.AddrPort {
 func dial(t *testing.T, address netip.AddrPort) net.Conn {
 	t.Helper()
 	c, err := net.DialTimeout("tcp", address.String(), time.Minute)
-	must(t, err)
+	must.Do(t, err)
 	t.Cleanup(func() { c.Close() })
-	must(t, c.SetDeadline(time.Now().Add(time.Minute)))
+	must.Do(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	return c
 }
 

@@ -28,13 +28,12 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade/control"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 func put(t *testing.T, path, text string) {
 	t.Helper()
-	if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 }
 
 func TestTheDataIsInOnePlace(t *testing.T) {
@@ -103,15 +102,10 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 // installed writes the files of a master.
 func installed(t *testing.T, l layout.Layout, more string) {
 	t.Helper()
-	c, err := config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]"+more+"}"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]"+more+"}")))(t)
 	_, err1 := master.EnsureSecrets(l, c)
 	host, err2 := master.New(c, "m1", l, master.Binaries{})
-	if err := errors.Join(err1, err2, host.WriteFiles()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err1, err2, host.WriteFiles()))
 }
 
 func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
@@ -120,16 +114,12 @@ func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
 	put(t, named, "the user's")
 	put(t, unnamed, "the user's")
 	var b before
-	if err := b.capture(l, nil); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, b.capture(l, nil))
 	installed(t, l, fmt.Sprintf(", apiServer: {extraArgs: {audit-policy-file: %q}}", named))
 	if text, _ := os.ReadFile(named); string(text) != "the user's" {
 		t.Errorf("the audit policy is now %q", text)
 	}
-	if err := b.removeAdded(l); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, b.removeAdded(l))
 	err := filepath.WalkDir(l.Kubernetes(), func(path string, entry fs.DirEntry, err error) error {
 		if text, _ := os.ReadFile(path); err == nil && !entry.IsDir() && string(text) != "the user's" {
 			t.Errorf("an undo overlooks %s", path)
@@ -145,9 +135,7 @@ func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
 func TestAnUndoGivesBackWhatTheUnitsHaveWritten(t *testing.T) {
 	bin := t.TempDir()
 	find := "#!/bin/sh\nfor p; do test \"$p\" != -type || exit 1; echo \"<${p##*/}>\"; done"
-	if err := os.WriteFile(filepath.Join(bin, "find"), []byte(find), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(bin, "find"), []byte(find), 0o700))
 	t.Setenv("PATH", bin)
 	var said strings.Builder
 	l := layout.Layout{Root: t.TempDir()}
@@ -179,18 +167,10 @@ func TestTheElectionsAreInADropIn(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	put(t, l.ConfigFile(), `{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}],
   singletons: [{name: kube-scheduler}, {name: kube-controller-manager, extraArgs: {v: "2"}}, {name: own, command: [/bin/own], ttl: 9s}]}`)
-	c, err := config.Load(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Load(l))(t)
 	plan.Elections{plan.Scheduler: {"leader-elect": "true"}, plan.ControllerManager: {"leader-elect": "true"}}.Join(c)
-	if err := errors.Join(writeElections(l, c), checkElections(l, c)); err != nil {
-		t.Fatal(err)
-	}
-	loaded, err := config.Load(l)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(writeElections(l, c), checkElections(l, c)))
+	loaded := must.Get(config.Load(l))(t)
 	want, _ := config.Marshal(c)
 	if got, _ := config.Marshal(loaded); string(got) != string(want) { // or an interrupted apply could not continue
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
@@ -261,16 +241,12 @@ func TestEveryUndoKeepsItsRecoveryKey(t *testing.T) {
 	undone := s.layout.AdoptionUndone()
 	for undos := 1; undos <= 3; undos++ {
 		key, err := backup.NewRecoveryKey("prod")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		put(t, s.layout.AdoptionFile(), "{}")
 		put(t, filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile), string(key))
 		// It is interrupted, and runs again, after each of its removals.
 		err = errors.Join(s.keepRecoveryKeys(), os.RemoveAll(s.layout.PKI()), s.keepRecoveryKeys(), os.RemoveAll(undone), s.keepRecoveryKeys(), s.finish(undone))
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if ids, err := backup.ReadIdentities(filepath.Join(undone, "recovery.key")); len(ids) != undos {
 			t.Fatalf("%d keys after %d undos: %v", len(ids), undos, err)
 		}

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/mountstest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // starter is a machine that only notes which units it is asked to start and to stop.
@@ -59,15 +60,9 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 		put(t, s.before.Pods[name].File, "a manifest")
 	}
 	put(t, l.Under("/var/lib/etcd/member/wal/0"), "log")
-	if _, err := master.EnsureSecrets(l, m.Cluster); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.converge(t.Context(), converge.Written()); err != nil {
-		t.Fatal(err)
-	}
-	if err := h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(master.EnsureSecrets(l, m.Cluster))(t)
+	must.Do(t, s.converge(t.Context(), converge.Written()))
+	must.Do(t, h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}))
 	serveAPI(t, s, m.Cluster.APIServerAddress(s.self), func(http.ResponseWriter, *http.Request) {}) // the bridge
 	return s, h
 }
@@ -95,9 +90,7 @@ func untouchedBy(t *testing.T, step string, s *session, h *starter) {
 // fill puts a disk without room at dir.
 func fill(t *testing.T, dir string) {
 	t.Helper()
-	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4k,mode=0700"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4k,mode=0700"))
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
 	put(t, filepath.Join(dir, "filler"), "takes the only page")
 }
@@ -130,9 +123,7 @@ func TestUndoStopsNothingUntilTheManifestsHaveRoom(t *testing.T) {
 		t.Errorf("it has stopped %v: %v (%s)", h.stopped, err, exitcode.HintOf(err))
 	}
 
-	if err := unix.Mount("", dir, "", unix.MS_REMOUNT, "size=1m"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, unix.Mount("", dir, "", unix.MS_REMOUNT, "size=1m"))
 	if _, err := s.stop(t.Context()); err != nil || len(h.stopped) == 0 {
 		t.Errorf("with room, it has stopped %v: %v", h.stopped, err)
 	}
@@ -144,10 +135,7 @@ func TestUndoStopsNothingUntilTheManifestsHaveRoom(t *testing.T) {
 func TestNothingStopsWhileAnotherCommandRuns(t *testing.T) {
 	for name, take := range handOvers {
 		s, h := inItsTurn(t)
-		unlock, err := steps.Lock(s.layout.State())
-		if err != nil {
-			t.Fatal(err)
-		}
+		unlock := must.Get(steps.Lock(s.layout.State()))(t)
 		t.Cleanup(unlock)
 		ctx, progress := hosttest.CancelAt(t.Context(), "waiting")
 		s.cfg.Progress = progress
@@ -161,9 +149,7 @@ func TestNothingStopsWhileAnotherCommandRuns(t *testing.T) {
 func TestThePortIsTakenAfterAStartThatFailed(t *testing.T) {
 	s, h := inItsTurn(t)
 	h.fails = 1
-	if _, err := s.takePort(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.takePort(t.Context()))(t)
 	if _, err := os.Stat(s.before.Pods[plan.APIServer].File); err == nil {
 		t.Error("kubeadm's API server was not stopped")
 	}

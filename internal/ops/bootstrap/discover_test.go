@@ -73,9 +73,7 @@ func TestDiscoveryCreatesOneCluster(t *testing.T) {
 		t.Errorf("the clusters %v, want one", clusters)
 	}
 
-	if err := os.Remove(config.DiscoveredFile(ms[1].Layout)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(config.DiscoveredFile(ms[1].Layout)))
 	if _, err := ms[1].run(ctx, reqs[1], ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "keys or data of a cluster") {
 		t.Errorf("a member without its list: %v", err)
 	}
@@ -101,9 +99,7 @@ func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 	t.Parallel()
 	ms, reqs := newSearchers(t, 5)
 	old := ms[0].Cluster.Masters[:3]
-	if err := config.RecordDiscovered(ms[1].Layout, old); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, config.RecordDiscovered(ms[1].Layout, old))
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	var wg, all sync.WaitGroup
 	defer all.Wait()

@@ -26,9 +26,7 @@ func withKeys(t *testing.T, n int) []*machine {
 	for _, m := range ms {
 		err = errors.Join(err, master.WriteSecrets(m.Layout, m.Cluster, secrets))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return ms
 }
 
@@ -48,9 +46,7 @@ func TestRejoinMeetsNobody(t *testing.T) {
 	ms, voted := withKeys(t, 3), journal.StepVote+":"+steps.Done
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
-	if err := os.Remove(ms[1].Layout.TokenFile()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(ms[1].Layout.TokenFile()))
 	must.Get(ms[0].run(ctx, membership.Request{Without: []string{m2, m3}}, voted))(t)
 	_, err := ms[1].interrupt(ctx, Rejoin, voted)
 	first, err1 := etcddata.ReadIntent(ms[0].Layout.State())
@@ -67,9 +63,7 @@ func TestRejoinMeetsNobody(t *testing.T) {
 
 func TestInstallStartsNothing(t *testing.T) {
 	m := withKeys(t, 3)[0]
-	if err := Install(t.Context(), m.Config(nil)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Install(t.Context(), m.Config(nil)))
 	installed, _ := m.Rendered()
 	if !slices.Contains(installed, converge.Target) || len(m.Running()) > 0 {
 		t.Errorf("installed: %v; running: %v", installed, m.Running())

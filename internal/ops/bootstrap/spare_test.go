@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The same command runs on three masters and a spare. The spare only runs its agent. It replaces
@@ -57,9 +58,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	}
 
 	// Again, with an expired token: nothing changes.
-	if err := os.Remove(m4.Layout.TokenFile()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(m4.Layout.TokenFile()))
 	if r, err := m4.run(ctx, membership.Request{JoinOnly: true}, ""); err != nil || !r.Spare {
 		t.Fatalf("once more: %+v, %v", r, err)
 	}
@@ -67,9 +66,7 @@ func TestSpareReplacesALostMaster(t *testing.T) {
 	if _, err := m4.run(ctx, inPlace, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "not lost") {
 		t.Fatalf("in the place of one that answers: %v", err)
 	}
-	if err := ms[1].Stop(ctx, systemd.FileName(master.Etcd)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, ms[1].Stop(ctx, systemd.FileName(master.Etcd)))
 	m4.says(ctx, inPlace, "it is lost, and m4 replaces it") // without --lost-for, it needs no witness
 	missed := api.Missing{For: map[string]status.Seconds{m2: 3000}}
 	inPlace.LostFor = time.Hour

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestABrokenPatchIsReportedWithItsFileAndLine(t *testing.T) {
@@ -14,9 +16,7 @@ func TestABrokenPatchIsReportedWithItsFileAndLine(t *testing.T) {
 		"apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\n",
 		"addons:\n  dns:\n    patches:\n      - target: {kind: Deployment, name: coredns}\n        patch: 'spec: {replica: 3}'\n",
 	} {
-		if err := os.WriteFile(files[i], []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(files[i], []byte(text), 0o600))
 	}
 	v, err := Validate(ValidateOptions{Files: files, Member: true})
 	if want := files[1] + ":5: addons.dns.patches[0].patch: "; err != nil || len(v.Faults) != 1 || !strings.HasPrefix(v.Faults[0].Error(), want) {
@@ -28,9 +28,7 @@ func TestABrokenPatchIsReportedWithItsFileAndLine(t *testing.T) {
 func TestAnAddressThatCannotWorkHoldsUpNoUpgrade(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cluster.yaml")
 	const text = "{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], proxy: {url: 'http://p.test:3128', noProxy: [10.0.x.x]}}"
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
 	for _, member := range []bool{false, true} {
 		v, err := Validate(ValidateOptions{Files: []string{file}, Member: member})
 		said := ""

@@ -19,9 +19,7 @@ func TestOtherMastersCards(t *testing.T) {
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: m1, Address: "127.203.8.1"}, {Name: m2, Address: "127.203.8.2"}, {Name: m3, Address: "127.203.8.3"}}
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	card := func(name, machine string, alive bool, skew time.Duration) rendezvous.Seen {
 		m, _ := c.MasterByName(name)
 		return rendezvous.Seen{Card: rendezvous.Card{Name: name, Address: m.Address, Machine: machine}, Alive: alive, Skew: skew}

@@ -48,9 +48,7 @@ func TestAnAPIServerIsNotRestartedWithoutItsProxy(t *testing.T) {
 		sd := &fakeHost{have: c.have}
 		r := duringBootstrap(t, sd, 1)
 		r.Cluster.APIServer.Egress.Mode = config.EgressTunnel
-		if err := r.renderAPIServer(t.Context(), []string{apiServerUnit}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.renderAPIServer(t.Context(), []string{apiServerUnit}))
 		want := append(slices.Clone(c.added), apiServerUnit)
 		if !slices.Equal(r.order, want) || len(sd.installed) != len(want) || !slices.Equal(sd.enabled, c.added) {
 			t.Errorf("with %v: restarted %v, installed %v, enabled %v", c.have, r.order, sd.installed, sd.enabled)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAReplacedConfigurationIsKept(t *testing.T) {
@@ -14,12 +15,8 @@ func TestAReplacedConfigurationIsKept(t *testing.T) {
 	r, dir := New(Config{Progress: &said}), t.TempDir()
 	from, to := filepath.Join(dir, "given.yaml"), filepath.Join(dir, "cluster.yaml")
 	for _, text := range []string{"first", "first", "second"} {
-		if err := os.WriteFile(from, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if err := r.installFile(from, to); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(from, []byte(text), 0o600))
+		must.Do(t, r.installFile(from, to))
 	}
 	copies := atomicfile.Copies(dir)
 	if len(copies) != 1 || strings.Count(said.String(), copies[0]) != 1 {

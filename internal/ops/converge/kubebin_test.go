@@ -11,15 +11,14 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // putKubernetes writes programs that report this version.
 func putKubernetes(t *testing.T, dir, version string) {
 	t.Helper()
 	for _, name := range binaries.Names() {
-		if err := errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755)))
 	}
 }
 
@@ -40,9 +39,7 @@ func TestAMasterRunsFromItsVersionsDirectory(t *testing.T) {
 	} {
 		putKubernetes(t, step.in, step.put)
 		r.Cluster.Kubernetes.Version, r.Journal.Restart = step.configured, nil
-		if err := r.pinKubernetes(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.pinKubernetes(t.Context()))
 		if !binaries.Uses(dir, step.runs, "kube-apiserver") || binaries.Look(t.Context(), dir).Version() != step.runs || slices.Contains(r.Journal.Restart, apiServerUnit) != step.restarts {
 			t.Errorf("%+v: it has %+v, and restarts %v", step, binaries.Look(t.Context(), dir), r.Journal.Restart)
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/staticpod"
+	"github.com/hactl/hactl/test/must"
 )
 
 func withKubelet(c *config.Cluster) {
@@ -60,9 +61,7 @@ func (h withAPIServer) State(context.Context, string) (units.State, error) {
 func TestAKilledTrialLeavesNoPod(t *testing.T) {
 	c := New(Config{Layout: layout.Layout{Root: t.TempDir()}})
 	file := filepath.Join(staticpod.Manifests(c.Layout), "hactl-"+trialPod+".json")
-	if err := errors.Join(atomicfile.MkdirWrite(file, nil, 0o600, 0o700), c.sweepPods()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(atomicfile.MkdirWrite(file, nil, 0o600, 0o700), c.sweepPods()))
 	if _, err := os.Stat(file); err == nil {
 		t.Error("its manifest stays")
 	}

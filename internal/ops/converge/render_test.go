@@ -59,9 +59,7 @@ func TestSELinuxLeavesPluginsTheirSockets(t *testing.T) {
 			cluster.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": file}
 		}
 		text := "resources: [{resources: [configmaps], providers: [identity: {}]}, {resources: [secrets], providers: [identity: {}, kms: {endpoint: '" + c.endpoint + "'}]}]"
-		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(text), 0o600)))
 		files := must.Get(RenderUnits(cluster, "m1", l, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{SELinux: true}))(t)
 		for _, unit := range []string{apiServerUnit, vipUnit, "hactl-etcd.service"} {
 			if empty := strings.Contains(string(units.ByName(files)[unit]), "TemporaryFileSystem=/run:ro"); empty == (unit == c.open) {

@@ -30,9 +30,7 @@ func TestRestartOfNamedUnits(t *testing.T) {
 			sd.calls = append(sd.calls, "turn of "+unit)
 			return func() { sd.calls = append(sd.calls, "end of turn") }, nil
 		}
-		if err := r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.restartLater([]string{"podmaster@a.service", "podmaster@b.service"}))
 		must.Get(r.start(t.Context()))(t)
 		want := []string{
 			"turn of podmaster@a.service", "restart podmaster@a.service", "end of turn",
@@ -50,18 +48,14 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 		l := layout.Layout{Root: t.TempDir()}
 		r := New(Config{Layout: l})
 		other, _, err := journal.Open(l, journal.CommandLeave)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		short, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := r.awaitJournal(short); !errors.Is(err, steps.ErrLocked) {
 			t.Errorf("after a minute: %v", err)
 		}
 		time.AfterFunc(time.Minute, other.Close)
-		if err := r.awaitJournal(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.awaitJournal(t.Context()))
 		r.Journal.Close()
 	})
 }
@@ -70,13 +64,9 @@ func TestRestartWaitsForOtherCommands(t *testing.T) {
 func installedMaster(t *testing.T) layout.Layout {
 	l := layout.Layout{Root: t.TempDir()}
 	text := must.Get(config.Marshal(testCluster()))(t)
-	if err := errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o600)))
 	in := etcddata.NewIntent("test", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})
-	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), in); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.WriteIntent(l.State(), l.EtcdData(), in))
 	return l
 }
 
@@ -102,9 +92,7 @@ func TestNoRestartAfterLeave(t *testing.T) {
 	if err := local.CheckMaster(l, testCluster()); err != nil {
 		t.Errorf("a master: %v", err)
 	}
-	if err := etcddata.MarkRemoved(l.State()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.MarkRemoved(l.State()))
 	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: sd}, Restarted("podmaster@a.service"))
 	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) || len(sd.calls) > 0 {
 		t.Errorf("%v; the journal: %v; %q", err, begun, sd.calls)
@@ -114,9 +102,7 @@ func TestNoRestartAfterLeave(t *testing.T) {
 // An upgrade may have waited for a restore that has failed.
 func TestNoRestartDuringARestore(t *testing.T) {
 	l := installedMaster(t)
-	if err := checkpoint.Begin(l, "", "prod-1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, checkpoint.Begin(l, "", "prod-1"))
 	err := Run(t.Context(), Config{Layout: l, Name: m1, AllowEven: true, Host: &fakeHost{}}, func(*Master) []steps.Step { return nil })
 	if _, begun := journal.Read(l); exitcode.Of(err) != exitcode.Refused || !errors.Is(begun, fs.ErrNotExist) {
 		t.Errorf("%v; the journal: %v", err, begun)

@@ -155,9 +155,7 @@ func TestAUnitChangesWithTheFilesThatItReads(t *testing.T) {
 			if name == change {
 				text = "new"
 			}
-			if err := atomicfile.MkdirWrite(file(name), []byte(text), 0o600, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, atomicfile.MkdirWrite(file(name), []byte(text), 0o600, 0o700))
 		}
 		return fingerprint(config.Default(), l, config.Master{}, units.Unit{Name: master.APIServer, Exec: []string{
 			"/opt/kube/kube-apiserver", "--token-auth-file=" + file("tokens.csv"), "--kubeconfig=" + file("scheduler.conf"), "--audit-log-path=" + file("audit.log"),
@@ -197,12 +195,8 @@ func TestBalancersAreUpgradedInPlace(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			sd := &fakeHost{stubborn: c.stubborn}
 			r := duringBootstrap(t, sd, c.masters)
-			if err := r.Journal.MustRestart(c.unit, c.inPlace); err != nil {
-				t.Fatal(err)
-			}
-			if err := r.BringUp(t.Context(), c.unit); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, r.Journal.MustRestart(c.unit, c.inPlace))
+			must.Do(t, r.BringUp(t.Context(), c.unit))
 			if got := strings.Join(sd.calls, ", "); got != c.want || len(r.Journal.Restart) > 0 {
 				t.Errorf("%s: %s, want %s; to be restarted still: %v", c.what, got, c.want, r.Journal.Restart)
 			}

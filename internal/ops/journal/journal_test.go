@@ -16,9 +16,7 @@ import (
 func open(t *testing.T, l layout.Layout, command string) (*Journal, Record) {
 	t.Helper()
 	j, last, err := Open(l, command)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return j, last
 }
 
@@ -35,9 +33,7 @@ func TestOnlyAStickyStateDirectoryIsClosed(t *testing.T) {
 			dir = t.TempDir()
 			err = errors.Join(err, os.Remove(l.State()), os.Symlink(dir, l.State()))
 		}
-		if err := errors.Join(err, os.Chmod(dir, c.mode)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, os.Chmod(dir, c.mode)))
 		j, _ := open(t, l, CommandBootstrap)
 		j.Close()
 		info := must.Get(os.Stat(dir))(t)
@@ -54,9 +50,7 @@ func TestJournalShowsWhereItWasInterrupted(t *testing.T) {
 	}
 	j, _ := open(t, l, CommandBootstrap)
 	for _, err := range []error{j.Begin(StepConfig), j.Done("fine"), j.MustRestart("a.service", false), j.MustRestart("b.service", true), j.Begin(StepIntent)} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	j.Close() // interrupted
 
@@ -68,9 +62,7 @@ func TestJournalShowsWhereItWasInterrupted(t *testing.T) {
 		t.Errorf("to be restarted: %v; what a run before left must not be forgotten", j.Restart)
 	}
 	for _, err := range []error{j.Begin(StepConfig), j.Restarted("a.service"), j.Finish()} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	j.Close()
 	_, last = open(t, l, CommandBootstrap)
@@ -112,9 +104,7 @@ func TestWhichCommandMayFollowAnInterruptedOne(t *testing.T) {
 	} {
 		l := layout.Layout{Root: t.TempDir()}
 		j, _ := open(t, l, c.cut)
-		if err := j.Begin("some step"); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, j.Begin("some step"))
 		j.Close()
 		j, _, err := Open(l, c.next)
 		if (err == nil) != c.ok || (err != nil && exitcode.Of(err) != exitcode.Refused) {
@@ -130,9 +120,7 @@ func TestWhichCommandMayFollowAnInterruptedOne(t *testing.T) {
 func TestARefusedLeaveDoesNotBlockOtherCommands(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	j, _ := open(t, l, CommandLeave)
-	if err := j.Begin(StepCheck); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, j.Begin(StepCheck))
 	j.Close()
 	j, _ = open(t, l, CommandBootstrap)
 	j.Close()
@@ -140,13 +128,9 @@ func TestARefusedLeaveDoesNotBlockOtherCommands(t *testing.T) {
 
 func TestABrokenJournalIsReported(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	if err := os.MkdirAll(l.State(), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.State(), 0o700))
 	for _, text := range []string{"", "{", `{"version": 9}`} {
-		if err := os.WriteFile(File(l), []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(File(l), []byte(text), 0o600))
 		if _, _, err := Open(l, CommandBootstrap); err == nil {
 			t.Errorf("%q was taken", text)
 		}
@@ -162,9 +146,7 @@ func TestUnitsThatMustRestartAreNotOnlyReloaded(t *testing.T) {
 		l := layout.Layout{Root: t.TempDir()}
 		for _, inPlace := range c.changes { // each by a separate command that was interrupted before it acted
 			j, _ := open(t, l, CommandBootstrap)
-			if err := j.MustRestart("a.service", inPlace); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, j.MustRestart("a.service", inPlace))
 			j.Close()
 		}
 		j, _ := open(t, l, CommandBootstrap)

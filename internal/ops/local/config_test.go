@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAFileWithoutAVersionTakesTheInstalledOne(t *testing.T) {
@@ -42,9 +43,7 @@ func TestAFileWithoutAVersionTakesTheInstalledOne(t *testing.T) {
 			in := etcddata.NewIntent("prod", m1, []etcddata.Peer{{Name: m1, URL: "https://10.0.0.1:2380"}})
 			err = errors.Join(err, etcddata.WriteIntent(l.State(), l.EtcdData(), in))
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if got, err := LoadConfig(l.ConfigFile(), l); err != nil || got.Kubernetes.Version != c.want {
 			t.Errorf("%s: %+v, %v; want %s", name, got, err, c.want)
 		}

@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/hosttest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -81,9 +82,7 @@ type world struct {
 }
 
 func newWorld(t *testing.T, etcd *clientv3.Client) *world {
-	if _, err := etcd.Delete(t.Context(), layout.KeyRoot, clientv3.WithPrefix()); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Delete(t.Context(), layout.KeyRoot, clientv3.WithPrefix()))(t)
 	w := &world{T: t, etcd: etcd, nodes: []drain.Node{node("w1"), node("w2")}, pods: map[string][]drain.Pod{
 		"w1": {pod("web", "ReplicaSet"), pod("db", "StatefulSet"), pod("network", "DaemonSet")}, "w2": {pod("dns", "ReplicaSet")},
 	}}

@@ -70,9 +70,7 @@ func (f fakeRendezvous) Conflicts() error {
 func TestSecretsAreOnlySharedWhileTheClusterIsCreated(t *testing.T) {
 	c := testCluster()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	must.Get(master.EnsureSecrets(l, c))(t)
 	seen := func(p rendezvous.Phase) fakeRendezvous {
 		return fakeRendezvous{seen: []rendezvous.Seen{{Card: rendezvous.Card{Name: m2, Phase: p}}}}

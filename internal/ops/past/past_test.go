@@ -27,6 +27,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/stored"
+	"github.com/hactl/hactl/test/must"
 )
 
 // write is a revision: a key and its value, which is empty for a deletion.
@@ -84,9 +85,7 @@ var shop = story{
 func (s story) database(t testing.TB, compacted, revision int64) string {
 	file := filepath.Join(t.TempDir(), "db")
 	db, err := bolt.Open(file, 0o600, &bolt.Options{NoSync: true})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	at := func(main, sub int64) []byte {
 		return mvcc.RevToBytes(mvcc.Revision{Main: main, Sub: sub}, mvcc.NewRevBytes())
 	}
@@ -111,9 +110,7 @@ func (s story) database(t testing.TB, compacted, revision int64) string {
 		}
 		return errors.Join(errs...)
 	})
-	if err := errors.Join(err, db.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, db.Close()))
 	return file
 }
 
@@ -147,10 +144,7 @@ type part struct {
 
 func (s story) archive(t testing.TB, parts ...part) (*Archive, *strings.Builder) {
 	said, dir := &strings.Builder{}, t.TempDir()
-	values, err := newScratch(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	values := must.Get(newScratch(dir))(t)
 	a := &Archive{cfg: Config{Scratch: dir, Progress: said}, values: values, keyed: map[string]bool{}}
 	t.Cleanup(func() {
 		if left, _ := os.ReadDir(dir); len(left) > 0 {
@@ -231,9 +225,7 @@ func TestSecretsArePrintedOnlyOnRequest(t *testing.T) {
 	for _, show := range []bool{false, true} {
 		a, _ := shop.archive(t, part{compacted: 1, revision: 14})
 		got, _, err := a.Get(t.Context(), db, chain.Moment{Revision: 7}, show)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		diffs := history(t, a, Query{Selector: db, Diff: true, ShowSecrets: show})
 		for _, text := range []string{fmt.Sprint(got), diffs} {
 			for _, value := range []string{"second-password", base64.StdEncoding.EncodeToString([]byte("second-password")), "c2FtZQ=="} {
@@ -258,9 +250,7 @@ func colourIn(t *testing.T, s State) any {
 		return "none"
 	}
 	content, _, err := o.Content()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return content.Object["data"].(map[string]any)["colour"]
 }
 

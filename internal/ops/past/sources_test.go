@@ -54,9 +54,7 @@ func (s shelf) save(cluster, id, database string, revision int64) string {
 		}
 		return hex.EncodeToString(hash.Sum(nil)), err
 	}})
-	if err := errors.Join(err, in.Close(), out.Close()); err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, errors.Join(err, in.Close(), out.Close()))
 	return path
 }
 

@@ -29,10 +29,7 @@ import (
 
 func portOn(t *testing.T, addr net.Addr) config.Port {
 	t.Helper()
-	ap, err := netip.ParseAddrPort(addr.String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	ap := must.Get(netip.ParseAddrPort(addr.String()))(t)
 	return config.Port{Address: "127.0.0.1", Port: int(ap.Port()), User: "the test"}
 }
 
@@ -50,15 +47,9 @@ func use(t *testing.T, network string, p config.Port) PortUse {
 }
 
 func TestARealTakenPort(t *testing.T) {
-	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := must.Get(os.Executable())(t)
 	for _, listen := range []string{"127.0.0.1:0", "0.0.0.0:0", "[::]:0"} {
-		l, err := net.Listen("tcp", listen)
-		if err != nil {
-			t.Fatal(err)
-		}
+		l := must.Get(net.Listen("tcp", listen))(t)
 		u := use(t, "tcp", portOn(t, l.Addr()))
 		if !u.Taken || u.Holder.PID != os.Getpid() || u.Holder.Name != filepath.Base(self) {
 			t.Errorf("%s: %+v, want taken by this test (pid %d)", listen, u, os.Getpid())
@@ -75,10 +66,7 @@ func TestARealTakenPort(t *testing.T) {
 
 func TestARealTakenUDPPort(t *testing.T) {
 	// On a separate address, because connections from 127.0.0.1 use random ports.
-	c, err := net.ListenPacket("udp", fmt.Sprintf("127.91.%d.%d:0", os.Getpid()>>8&255, os.Getpid()&255))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(net.ListenPacket("udp", fmt.Sprintf("127.91.%d.%d:0", os.Getpid()>>8&255, os.Getpid()&255)))(t)
 	defer c.Close()
 	p := portOn(t, c.LocalAddr())
 	p.Address, _, _ = net.SplitHostPort(c.LocalAddr().String())
@@ -92,19 +80,10 @@ func TestARealTakenUDPPort(t *testing.T) {
 
 // A stopped server leaves connections behind, which must not count.
 func TestAPortWithOldConnectionsIsFree(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	client, err := net.Dial("tcp", l.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
+	client := must.Get(net.Dial("tcp", l.Addr().String()))(t)
 	defer client.Close()
-	server, err := l.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	server := must.Get(l.Accept())(t)
 	server.Close() // first, so that its side lingers
 	l.Close()
 	if u := use(t, "tcp", portOn(t, l.Addr())); u.Taken {
@@ -208,9 +187,7 @@ func TestVolumesAreCountedOnce(t *testing.T) {
 	if want := uint64(200<<20 + walNeed + logsNeed); vs[0].Need != want {
 		t.Errorf("need %d, want %d", vs[0].Need, want)
 	}
-	if err := atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), "member", "db"), make([]byte, 1<<20), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), "member", "db"), make([]byte, 1<<20), 0o600, 0o700))
 	if vs = lookVolumes(l, c); vs[0].Own < 1<<20 {
 		t.Errorf("a database of 1 MiB counts as %d bytes", vs[0].Own)
 	}
@@ -219,9 +196,7 @@ func TestVolumesAreCountedOnce(t *testing.T) {
 func TestPrograms(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string, mode os.FileMode) {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), mode); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), mode))
 	}
 	write("hactl", "#!/bin/sh\necho hactl version v9 go1\n", 0o755)
 	write("podmaster", "#!/bin/sh\necho podmaster v9 go1\n", 0o755)
@@ -231,9 +206,7 @@ func TestPrograms(t *testing.T) {
 	c := config.Default()
 	c.Kubernetes.BinDir = dir
 	link := filepath.Join(t.TempDir(), "hactl")
-	if err := os.Symlink(filepath.Join(dir, "hactl"), link); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Symlink(filepath.Join(dir, "hactl"), link))
 	got, _ := lookPrograms(t.Context(), Config{Cluster: c, Hactl: link})
 	var words []string
 	for _, p := range got {
@@ -257,9 +230,7 @@ func TestPrograms(t *testing.T) {
 // A program that did not respond in time is not reported as broken.
 func TestProgramsThatDoNotAnswerInTime(t *testing.T) {
 	hung := filepath.Join(t.TempDir(), "kube-apiserver")
-	if err := os.WriteFile(hung, []byte("#!/bin/sh\nexec sleep 600\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(hung, []byte("#!/bin/sh\nexec sleep 600\n"), 0o755))
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if p := lookProgram(ctx, hung, true); !errors.Is(p.Err, context.DeadlineExceeded) {
@@ -296,9 +267,7 @@ func TestOldInstallation(t *testing.T) {
 	if len(o.Manifests) != 1 || o.EtcdData != l.Under("/var/lib/etcd") || o.CAOrg != "test" || o.IntentErr == nil {
 		t.Errorf("%+v", o)
 	}
-	if err := os.WriteFile(filepath.Join(l.PKI(), "ca.crt"), []byte("x"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(l.PKI(), "ca.crt"), []byte("x"), 0o600))
 	if o := lookOld(l); o.CAErr == nil {
 		t.Error("a broken CA is not seen")
 	}
@@ -308,19 +277,12 @@ func TestOldInstallation(t *testing.T) {
 // somebody else has started is.
 func TestWhatPreflightAsksIsNotFound(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "kube-apiserver")
-	sleep, err := os.ReadFile("/bin/sleep")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(program, sleep, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	sleep := must.Get(os.ReadFile("/bin/sleep"))(t)
+	must.Do(t, os.WriteFile(program, sleep, 0o700))
 	asked, theirs := exec.Command(program, "1000"), exec.Command("sh", "-c", program+" 1000 & wait")
 	theirs.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	for _, c := range []*exec.Cmd{asked, theirs} {
-		if err := c.Start(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, c.Start())
 	}
 	t.Cleanup(func() {
 		_ = errors.Join(asked.Process.Kill(), syscall.Kill(-theirs.Process.Pid, syscall.SIGKILL))
@@ -652,24 +614,16 @@ func insideOldCluster() (any, error) {
 // If a process releases a port while preflight looks for it, like an agent that restarts, the
 // port counts as free.
 func TestAReleasedPortIsFree(t *testing.T) {
-	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	fd := must.Get(unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
 	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil { // bound but not listening, so no table contains it
 		t.Fatal(err)
 	}
-	local, err := unix.Getsockname(fd)
-	if err != nil {
-		t.Fatal(err)
-	}
+	local := must.Get(unix.Getsockname(fd))(t)
 	ports := []PortUse{{Port: config.Port{Address: "127.0.0.1", Port: local.(*unix.SockaddrInet4).Port}, Net: "tcp"}}
 	if unknown := lookAtPorts(t.Context(), ports); !unknown || !ports[0].Taken {
 		t.Fatalf("a bound port: %+v", ports[0])
 	}
-	if err := unix.Close(fd); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, unix.Close(fd))
 	if unknown := lookAtPorts(t.Context(), ports); unknown || ports[0].Taken {
 		t.Errorf("a port that was let go: %+v", ports[0])
 	}

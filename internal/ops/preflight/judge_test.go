@@ -28,9 +28,7 @@ func good(t *testing.T) Facts {
 	c := config.Default()
 	c.Name = "prod"
 	c.Masters = []config.Master{{Name: "m1", Address: "10.245.1.11"}, {Name: "m2", Address: "10.245.1.12"}, {Name: "m3", Address: "10.245.1.13"}}
-	if err := c.Validate(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, c.Validate())
 	f := Facts{
 		Cluster: c, Master: c.Masters[0], Hostname: "m1",
 		Addresses: []netip.Addr{netip.MustParseAddr("127.0.0.1"), netip.MustParseAddr("10.245.1.11")},

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -30,14 +31,9 @@ func golden(t *testing.T, name, got string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		if err := os.WriteFile(path, []byte(got), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(got), 0o644))
 	}
-	want, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	want := must.Get(os.ReadFile(path))(t)
 	if got != string(want) {
 		t.Errorf("%s differs (-update rewrites it after a look):\n%s", path, got)
 	}
@@ -52,15 +48,11 @@ func TestReportsAreAsDocumented(t *testing.T) {
 	}
 	for name, r := range reports {
 		var table, js strings.Builder
-		if err := r.Table(&table); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, r.Table(&table))
 		enc := json.NewEncoder(&js)
 		enc.SetIndent("", "  ")
 		enc.SetEscapeHTML(false)
-		if err := enc.Encode(r); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, enc.Encode(r))
 		golden(t, name+".table", table.String())
 		golden(t, name+".json", js.String())
 	}
@@ -95,9 +87,7 @@ func TestExitCode(t *testing.T) {
 // A program's output can neither forge a line of the table nor control the terminal.
 func TestTableIsPlainText(t *testing.T) {
 	var b strings.Builder
-	if err := NewReport(faulty(t), nil).Table(&b); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, NewReport(faulty(t), nil).Table(&b))
 	if strings.Contains(b.String(), "\x1b") || !strings.Contains(b.String(), "v1.30.0 [2J error") {
 		t.Errorf("table:\n%q", b.String())
 	}

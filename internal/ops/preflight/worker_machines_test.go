@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // tree maps paths to their text. "-> TARGET" is a link, and "-" leaves the file out.
@@ -47,9 +48,7 @@ func plant(t *testing.T, trees ...tree) (root string) {
 			} else if err == nil && text != "-" {
 				err = os.WriteFile(path, []byte(text), 0o644)
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, err)
 		}
 	}
 	return root
@@ -140,9 +139,7 @@ func TestMachinesAsPeopleHaveThem(t *testing.T) {
 				Layout: layout.Layout{Root: plant(t, append([]tree{server}, c.files...)...)}, Joined: joined, Kubelet: "kubelet",
 				Prepares: true, Network: true, Cluster: config.DefaultV1(), Addresses: []string{"10.0.0.21"},
 			}
-			if err := yaml.Unmarshal([]byte(c.settings), &cfg.Settings); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, yaml.Unmarshal([]byte(c.settings), &cfg.Settings))
 			w, f := lookWorker(cfg), Facts{Systemd: Systemd{Booted: true}, Memory: 4 << 30, Addresses: []netip.Addr{netip.MustParseAddr("10.0.0.21")}}
 			w.kubelet.Version, w.containerd = "v1.37.3", "2.2.0"
 			for i := range w.disks {

@@ -150,9 +150,7 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 		return err
 	})
 	warnsOfCronJobs(t, cfg, func(o Options) error { _, err := Merge(t.Context(), o, "m2"); return err })
-	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)))
 	haveKept(t, c, hosts, seen)
 }
 
@@ -167,9 +165,7 @@ func TestKeepRecoversFromOneMaster(t *testing.T) {
 	cfg.Locals = localsOf(hosts)
 	ms := must.Get(Survey(t.Context(), c, cfg.Layout, cfg.Locals))(t)
 	ms[2].Diverged = "missing on m1" // etcdcluster's tests show how a member finds that out
-	if err := Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m3"))(t)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m3"))(t)))
 	haveKept(t, c, hosts, seen)
 }
 
@@ -193,9 +189,7 @@ func TestBumpPassesTheDataThatWasUndone(t *testing.T) {
 	mistake := must.Get(Run(t.Context(), Config{Cluster: c, Layout: h.l, Self: h.name, Manager: h, Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
 	h.end(syscall.SIGTERM)
 	must.Get(etcdrestore.PutBack(must.Get(etcdconf.FromConfig(c, h.l, h.name))(t), mistake.Aside))(t)
-	if err := Bump(patient(t), withAgents(t, c, hosts)[0]); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Bump(patient(t), withAgents(t, c, hosts)[0]))
 	listsAgain(t, client(t, c, h), mistake.Raised)
 }
 
@@ -243,9 +237,7 @@ func TestBumpAfterFailures(t *testing.T) {
 	fails(ctx, at(stepStop, interrupt), "it was interrupted")
 
 	fails(patient(t), at(stepPrepare, func() {
-		if err := errors.Join(on[1].Manager.Start(t.Context(), master.Etcd), on[2].Manager.Start(t.Context(), master.Etcd)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(on[1].Manager.Start(t.Context(), master.Etcd), on[2].Manager.Start(t.Context(), master.Etcd)))
 		put(t, client(t, c, hosts[1]), "without m1")
 	}), "the others have returned, and accepted a write")
 }
@@ -256,9 +248,7 @@ func TestBumpWithoutAMaster(t *testing.T) {
 	hosts, c := startHosts(t, 3)
 	seen := put(t, client(t, c, hosts...), "written")
 	kill(hosts)
-	if err := Bump(patient(t), withAgents(t, c, hosts[:2])[0]); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Bump(patient(t), withAgents(t, c, hosts[:2])[0]))
 	startAgent(t, c, hosts[2])
 	testwait.For(t, "m3 to join", patience, func() error {
 		if g, err := etcddata.ReadGeneration(hosts[2].l.State()); g.Continues == "" {
@@ -276,9 +266,7 @@ func killBump(t *testing.T, cfg Config, step string) {
 		cfg.Reached = hook
 		return Bump(patient(t), cfg)
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func TestAKilledBumpIsFinished(t *testing.T) {
@@ -286,9 +274,7 @@ func TestAKilledBumpIsFinished(t *testing.T) {
 	hosts, c := startHosts(t, 2)
 	c.Etcd.Disable = []config.Addition{config.AutoRebuild} // m2 only joins if it is told to
 	for _, h := range hosts {
-		if err := os.WriteFile(h.l.ConfigFile(), must.Get(config.Marshal(c))(t), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(h.l.ConfigFile(), must.Get(config.Marshal(c))(t), 0o600))
 	}
 	cfg := withAgents(t, c, hosts)[0]
 	cfg.Locals = localsOf(hosts)
@@ -318,9 +304,7 @@ func TestAResumedBumpDiscardsNoWrite(t *testing.T) {
 	hosts, c := startHosts(t, 3)
 	r := must.Get(newRun(Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Locals: localsOf(hosts), Manager: hosts[0], Say: t.Logf, chosen: true}))(t)
 	r.continues = must.Get(etcddata.ReadGeneration(r.Layout.State()))(t).ClusterID
-	if err := r.begin(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.begin(t.Context()))
 	put(t, client(t, c, hosts[1]), "without m1")
 	if err := Bump(patient(t), r.Config); err == nil || !strings.Contains(err.Error(), "has gone on") || Begun(r.Layout) {
 		t.Errorf("want a refusal that leaves the choice to --keep: %v", err)

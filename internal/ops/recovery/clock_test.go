@@ -40,19 +40,13 @@ func TestTheClockFellBack(t *testing.T) {
 // emptyDatabase creates an etcd database without any writes.
 func emptyDatabase(t *testing.T, file string) {
 	t.Helper()
-	if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Dir(file), 0o700))
 	db, err := bolt.Open(file, 0o600, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	err = db.Update(func(tx *bolt.Tx) error {
 		_, keys := tx.CreateBucket(schema.Key.Name())
 		_, meta := tx.CreateBucket(schema.Meta.Name())
 		return errors.Join(keys, meta)
 	})
-	if err := errors.Join(err, db.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, db.Close()))
 }

@@ -123,9 +123,7 @@ func (h *host) end(sig syscall.Signal) {
 
 func (h *host) start() {
 	h.tb.Helper()
-	if err := h.Start(h.tb.Context(), master.Etcd); err != nil {
-		h.tb.Fatal(err)
-	}
+	must.Do(h.tb, h.Start(h.tb.Context(), master.Etcd))
 }
 
 func kill(hosts []*host) {
@@ -141,9 +139,7 @@ func (h *host) data() etcddata.DataStatus {
 // lose kills the host's member and deletes its data, like a lost disk.
 func (h *host) lose() {
 	h.end(syscall.SIGKILL)
-	if err := os.RemoveAll(h.l.EtcdData()); err != nil {
-		h.tb.Fatal(err)
-	}
+	must.Do(h.tb, os.RemoveAll(h.l.EtcdData()))
 }
 
 // startHosts creates a cluster of n masters with their real certificates, and waits until each has
@@ -159,25 +155,16 @@ func startHosts(t testing.TB, n int, places ...string) ([]*host, *config.Cluster
 		c.Masters = append(c.Masters, config.Master{Name: name, Address: etcdtest.Address(t)})
 		hosts = append(hosts, &host{tb: t, name: name, l: layout.Layout{Root: filepath.Join(dir, name)}})
 	}
-	text, err := config.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.Marshal(c))(t)
 	for i, h := range hosts {
-		if err := errors.Join(h.l.MkdirAll(), atomicfile.Write(h.l.ConfigFile(), text, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(h.l.MkdirAll(), atomicfile.Write(h.l.ConfigFile(), text, 0o600)))
 		secrets := must.Get(master.EnsureSecrets(hosts[0].l, c))(t)
 		if i > 0 {
-			if err := master.WriteSecrets(h.l, c, secrets); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, master.WriteSecrets(h.l, c, secrets))
 		}
 		m := must.Get(master.New(c, h.name, h.l, master.Binaries{}))(t)
 		must.Get(m.EnsureCertificates(false))(t)
-		if err := etcddata.WriteIntent(h.l.State(), h.l.EtcdData(), etcddata.NewIntent(c.Name, h.name, etcdconf.Peers(c))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, etcddata.WriteIntent(h.l.State(), h.l.EtcdData(), etcddata.NewIntent(c.Name, h.name, etcdconf.Peers(c))))
 		h.start()
 		t.Cleanup(func() { h.end(syscall.SIGKILL) })
 	}
@@ -222,9 +209,7 @@ func store(t testing.TB, c *config.Cluster, h *host) {
 		_, err = io.Copy(io.Discard, snapshot)
 		err = errors.Join(err, snapshot.Close())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 // storeKey is store, once the member has the key.
@@ -271,9 +256,7 @@ func logged(t testing.TB, h *host) map[string]bool {
 	w := must.Get(wal.OpenForRead(zap.NewNop(), datadir.ToWALDir(h.l.EtcdData()), &walpb.Snapshot{}))(t)
 	defer w.Close()
 	_, _, entries, err := w.ReadAll()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	keys := map[string]bool{}
 	for _, e := range entries {
 		var r etcdserverpb.InternalRaftRequest
@@ -398,9 +381,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	})
 	kill(hosts)
 	away := m4.l.EtcdData() + ".unmounted"
-	if err := os.Rename(m4.l.EtcdData(), away); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Rename(m4.l.EtcdData(), away))
 	before := m5.data()
 	_, err := Run(t.Context(), Config{
 		Cluster: c, Layout: m5.l, Self: m5.name, Locals: localsOf(hosts[3:]),
@@ -486,9 +467,7 @@ func endedByItsUser(t *testing.T, cfg Config) {
 func TestOneCommandAtATime(t *testing.T) {
 	c, l := config.Default(), layout.Layout{Root: t.TempDir()}
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.0.1"}}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	unlock := must.Get(steps.Lock(l.State()))(t)
 	defer unlock()
 	if _, err := Run(t.Context(), Config{Cluster: c, Layout: l, Self: "m1", Manager: nobody{}, Say: t.Logf}); err == nil || !strings.Contains(err.Error(), "another hactl") {
@@ -547,9 +526,7 @@ func outlived(t *testing.T, cfg Config) {
 	t.Helper()
 	now := etcddata.ReadDataStatus(cfg.Layout.State(), cfg.Layout.EtcdData())
 	leave := func(j journal) {
-		if err := j.write(cfg.Layout); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, j.write(cfg.Layout))
 	}
 	leave(journal{From: now.ClusterID, To: "1"})
 	if Begun(cfg.Layout) {
@@ -590,7 +567,5 @@ func cutWhileMoving(t *testing.T, h *host) {
 	if err == nil {
 		err = os.Rename(h.l.EtcdData(), h.l.EtcdData()+".before-restore-20260101-000000.000")
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }

@@ -203,9 +203,7 @@ func TestShareWithoutEtcd(t *testing.T) {
 	var b localBudget
 	now := time.Unix(1_800_000_000, 0)
 	for i := range 3 {
-		if err := b.spend(now.Add(time.Duration(i)*time.Second), time.Minute, 3); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, b.spend(now.Add(time.Duration(i)*time.Second), time.Minute, 3))
 	}
 	if err := b.spend(now.Add(59*time.Second), time.Minute, 3); !errors.Is(err, errBudget) {
 		t.Errorf("the fourth: %v", err)

@@ -94,9 +94,7 @@ func TestRoleCountsWithSpace(t *testing.T) {
 	}
 	// Renewing replaces the role by a younger one.
 	before := lockRoles(t, client)
-	if err := held.role.renew(t.Context(), time.Now().Add(roleRenewal)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, held.role.renew(t.Context(), time.Now().Add(roleRenewal)))
 	if after := lockRoles(t, client); len(after) != 1 || after[0] <= before[0] {
 		t.Errorf("%v was renewed by %v", before, after)
 	}

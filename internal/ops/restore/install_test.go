@@ -32,9 +32,7 @@ func TestInterruptedWhileReplacingTheKeys(t *testing.T) {
 	if _, err := Run(t.Context(), blocked); err == nil || contentOf(l.Under(own)) != "" {
 		t.Fatalf("it did not end with the keys moved aside: %v", err)
 	}
-	if err := os.Remove(l.Under("/etc/new")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(l.Under("/etc/new")))
 	result := must.Get(Run(t.Context(), o))(t)
 	if got := contentOf(l.Under(own)); got != "only here" || contentOf(l.Under("/etc/new/audit.yaml")) != "restored" || len(result.Rotated) != 1 {
 		t.Errorf("its own file has %q; rotated keys: %v", got, result.Rotated)
@@ -54,9 +52,7 @@ func TestInterruptedWhileMovingTheKeysAside(t *testing.T) {
 	o, key, clusterID := rotatedMaster(t, databaseOf(t, 1))
 	l := o.Machine.Layout
 	stray := filepath.Join(l.PKI(), layout.EncryptionName)
-	if err := errors.Join(checkpoint.Begin(l, clusterID, o.Source.ID), os.Rename(kube.EncryptionFile(l), stray)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(checkpoint.Begin(l, clusterID, o.Source.ID), os.Rename(kube.EncryptionFile(l), stray)))
 	result := must.Get(Run(t.Context(), o))(t)
 	if len(result.Rotated) != 1 || contentOf(stray) != "" {
 		t.Errorf("rotated keys: %v; the old key is among the new ones: %t", result.Rotated, contentOf(stray) != "")

@@ -35,9 +35,7 @@ func catches[T any](t *testing.T, rules map[string]T, judge func(*testing.T, T) 
 
 func put(t *testing.T, path, text string) {
 	t.Helper()
-	if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 }
 
 func contentOf(path string) string {
@@ -79,9 +77,7 @@ func TestNamedFilesMutants(t *testing.T) {
 			"etc/admission.yaml": []byte("plugins: [{path: /etc/cron.d/extra}]"), "etc/audit.yaml": []byte("named"),
 			"etc/cron.d/extra": []byte("a job"), "etc/kubernetes/manifests/pod.yaml": []byte("a pod"),
 		})
-		if err := errors.Join(err, p.Write()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, p.Write()))
 		for path, want := range map[string]string{"/etc/admission.yaml": "plugins: []", "/etc/audit.yaml": "named", "/etc/cron.d/extra": "", "/etc/kubernetes/manifests/pod.yaml": ""} {
 			if got := contentOf(l.Under(path)); got != want {
 				return fmt.Sprintf("%s has %q, want %q", path, got, want)

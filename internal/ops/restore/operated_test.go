@@ -127,9 +127,7 @@ func TestAnOperatorKeepsItsStatus(t *testing.T) {
 			snapshot := must.Get(m.Client().Snapshot(t.Context()))(t)
 			database := must.Get(io.ReadAll(etcdrestore.StripHash(snapshot)))(t)
 			write("now")
-			if err := cmp.Or(snapshot.Close(), m.Stop(), os.MkdirAll(filepath.Dir(l.State()), 0o700), os.Symlink(m.Cfg.StateDir, l.State())); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, cmp.Or(snapshot.Close(), m.Stop(), os.MkdirAll(filepath.Dir(l.State()), 0o700), os.Symlink(m.Cfg.StateDir, l.State())))
 
 			var said strings.Builder
 			r := &run{session: session{layout: l}, src: &Source{progress: &said}, cluster: config.Default()}

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A destination has a newer backup soon after a restore. The same command must not go back to that one.
@@ -29,9 +30,7 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 	for _, file := range []string{"member/wal/0000000000000000-0000000000000000.wal", "member/snap/db"} {
 		err = errors.Join(err, atomicfile.MkdirWrite(filepath.Join(l.EtcdData(), file), nil, 0o600, 0o700))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for _, tt := range []struct {
 		arg, madeBy string
 		refused     bool
@@ -58,13 +57,9 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 	}
 	long := restored
 	long.Began = time.Now().Add(-2 * repeatWindow)
-	if err := long.Save(l.State()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, long.Save(l.State()))
 	meant("long after the restore")
-	if err := errors.Join(restored.Save(l.State()), os.RemoveAll(l.EtcdData())); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(restored.Save(l.State()), os.RemoveAll(l.EtcdData())))
 	meant("if the data are lost")
 }
 
@@ -85,9 +80,7 @@ func TestAnAdoptionsSettingsAreNotRestored(t *testing.T) {
 		zero.AdoptionDropIn()[1:]:              []byte("singletons: []\n"),
 	}}}
 	defer r.src.Close()
-	if err := r.chooseConfig(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.chooseConfig())
 	if got, err := os.ReadDir(r.configFile + ".d"); err != nil || len(got) != 1 || got[0].Name() != "own.yaml" {
 		t.Errorf("drop-ins: %v, %v; want own.yaml", got, err)
 	}

@@ -32,9 +32,7 @@ func TestARestoreOfAnOlderReleaseContinues(t *testing.T) {
 			return err
 		})
 	}
-	if err := restore(false, ""); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, restore(false, ""))
 	for release, files := range map[string]map[string]string{
 		"0.2.0": {"bootstrap.json": head + `"restore": {"backup": "prod-1", "replaces": "$OLD"}}`},
 		"0.3.0": {"bootstrap.json": head + `"restore": {"backup": "prod-1", "replaces": "$OLD"}}`, "restore.json": change},
@@ -42,9 +40,7 @@ func TestARestoreOfAnOlderReleaseContinues(t *testing.T) {
 	} {
 		for step, replaced := range map[string]bool{"secrets": false, "intent": true} {
 			old, aside := must.Get(local.Generation(l))(t).ClusterID, len(etcdrestore.ListAside(l.EtcdData()))
-			if err := errors.Join(restore(true, step+":done"), checkpoint.Finish(l)); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, errors.Join(restore(true, step+":done"), checkpoint.Finish(l)))
 			for name, text := range files {
 				put(t, filepath.Join(l.State(), name), strings.NewReplacer("$STEP", step, "$OLD", old).Replace(text))
 			}

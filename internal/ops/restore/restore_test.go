@@ -248,16 +248,12 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 	host := must.Get(master.New(m.Cluster, m.Name, m.Layout, master.Binaries{}))(t)
 	must.Get(host.EnsureCertificates(false))(t)
 	data := filepath.Join(m.Layout.EtcdData(), "member")
-	if err := os.MkdirAll(data, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(data, 0o700))
 	ctx, progress := hosttest.CancelAt(t.Context(), "waiting")
 	cfg := m.Config(nil)
 	cfg.Progress = progress
 	o := (&run{session: newSession(Options{Machine: cfg}), src: &Source{}, cluster: m.Cluster, self: m.Cluster.Masters[0]}).newOnline()
-	if err := o.master.Identify(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, o.master.Identify())
 	if _, err := o.join(ctx); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
@@ -270,19 +266,13 @@ func TestTheOldDataStayUntilTheRestoredClusterAnswers(t *testing.T) {
 // nothing, unless --again is given.
 func TestWhichRestoreContinues(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	member := func(clusterID, from string) {
 		t.Helper()
 		in := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://127.0.0.1:2380"}})
 		in.State, in.MemberID, in.ClusterID = etcddata.Pending, "1", clusterID
-		if err := errors.Join(os.RemoveAll(l.State()), os.MkdirAll(l.State(), 0o700), etcddata.WriteIntent(l.State(), l.EtcdData(), in)); err != nil {
-			t.Fatal(err)
-		}
-		if err := (etcddata.Generation{Number: 2, ClusterID: clusterID, Cause: etcddata.Restoring, From: from}).Save(l.State()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.RemoveAll(l.State()), os.MkdirAll(l.State(), 0o700), etcddata.WriteIntent(l.State(), l.EtcdData(), in)))
+		must.Do(t, (etcddata.Generation{Number: 2, ClusterID: clusterID, Cause: etcddata.Restoring, From: from}).Save(l.State()))
 	}
 	cut := func(r journal.RestoreRecord) journal.Record {
 		return journal.Record{Command: journal.CommandRestore, Restore: &r, Steps: []journal.StepRecord{{Name: stepQuiet, State: steps.Begun}}}
@@ -305,9 +295,7 @@ func TestWhichRestoreContinues(t *testing.T) {
 	} {
 		member(c.id, c.from)
 		c.last.Version = 1
-		if err := jsonfile.Compact.Write(journal.File(l), c.last); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, jsonfile.Compact.Write(journal.File(l), c.last))
 		if p, err := readProgress(l, "b1", c.again); err != nil || p.Backup != "b1" || p.Replaces != c.replaces || p.restored != c.there {
 			t.Errorf("%s: %+v, %v; want that it replaces %q, and restored: %v", c.what, p, err, c.replaces, c.there)
 		}
@@ -321,9 +309,7 @@ func TestAnOldMemberElsewhereStopsTheRestore(t *testing.T) {
 	r.src.Manifest.Members = []backup.Member{{Name: "m2", PeerURLs: []string{"https://" + old + ":2380"}}, {Name: "m3", PeerURLs: []string{"https://" + named + ":2380"}}}
 	for _, address := range []string{named, old} {
 		l, err := net.Listen("tcp", address+":2379")
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		defer l.Close()
 		err = r.refuseOldMembers(t.Context())
 		if refused := exitcode.Of(err) == exitcode.Refused; refused != (address == old) {
@@ -370,8 +356,6 @@ func TestADeclinedRestoreLeavesTheJournal(t *testing.T) {
 		}
 	}
 	decline()
-	if err := m.restore(t.Context(), sourceOf("prod-0", database, secrets), stepBackup+":"+steps.Begun); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m.restore(t.Context(), sourceOf("prod-0", database, secrets), stepBackup+":"+steps.Begun))
 	decline()
 }

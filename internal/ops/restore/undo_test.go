@@ -102,9 +102,7 @@ func TestAnEarlierRestoreIsNotUndoneByMistake(t *testing.T) {
 	}
 	refused := func(when string, err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if _, err := planUndo(m.Layout, ""); exitcode.Of(err) != exitcode.Refused || !strings.Contains(exitcode.HintOf(err), "--put-back") {
 			t.Errorf("%s: %v", when, err)
 		}

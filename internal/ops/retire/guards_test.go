@@ -33,18 +33,14 @@ func testCluster() *config.Cluster {
 
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 }
 
 // newLayout returns a machine with hactl's directories and this configuration.
 func newLayout(t *testing.T, c *config.Cluster) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	write(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
 	return l
 }
@@ -98,15 +94,11 @@ func TestResetKeepsDataThatMayBeNeeded(t *testing.T) {
 	if err := reset(false); err != nil {
 		t.Errorf("a machine with nothing: %v", err)
 	}
-	if err := etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent("guards", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent("guards", m1, []etcddata.Peer{{Name: m1, URL: "https://127.0.0.1:2380"}})))
 	if err := reset(false); err != nil {
 		t.Errorf("a member that never ran: %v", err)
 	}
-	if err := os.MkdirAll(filepath.Join(l.EtcdData(), "member", "wal"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(l.EtcdData(), "member", "wal"), 0o700))
 	if err := reset(false); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("a member, and no other member answers: %v", err)
 	}
@@ -145,9 +137,7 @@ func TestACopyDoesNotLeaveForTheOriginal(t *testing.T) {
 	if _, err := r.Resume(t.Context(), own); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "copy") {
 		t.Errorf("bootstrap: %v", err)
 	}
-	if err := os.MkdirAll(filepath.Join(cfg.Layout.EtcdData(), "member", "wal"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(filepath.Join(cfg.Layout.EtcdData(), "member", "wal"), 0o700))
 	x := &resetting{converge.New(cfg)}
 	if err := x.mayReset(t.Context(), false); err != nil {
 		t.Errorf("reset of a copy: %v", err)

@@ -82,9 +82,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 func identified(t *testing.T, cfg converge.Config) *leaving {
 	t.Helper()
 	r := &leaving{Master: converge.New(cfg)}
-	if err := r.identify(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, r.identify())
 	return r
 }
 

@@ -43,9 +43,7 @@ func TestResetLeavesNoKey(t *testing.T) {
 		{"an expired token", pki.NewToken(time.Now().Add(-time.Hour)), false},
 	} {
 		l := layout.Layout{Root: t.TempDir()}
-		if err := l.MkdirAll(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, l.MkdirAll())
 		const secret = "PRIVATE KEY"
 		write(t, l.TokenFile(), c.token)
 		for _, path := range []string{
@@ -116,9 +114,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 		_, kubeconfigs := store.EnsureKubeconfigs(l.Kubernetes(), "https://127.0.0.1:6443")
 		_, encryption := kube.EnsureEncryption(l)
 		request := pki.WriteSecret(filepath.Join(l.PKI(), pki.RequestsDir, "admin.key"), nil) // as for a CA that is kept elsewhere
-		if err := errors.Join(cas, leaves, kubeconfigs, encryption, request); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(cas, leaves, kubeconfigs, encryption, request))
 	}
 	issue()
 	aside := must.Get(master.MoveSecretsAside(l))(t)
@@ -147,9 +143,7 @@ func TestResetKeepsAMembersDataWithoutItsConfiguration(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	wal := filepath.Join(l.EtcdData(), etcddata.MemberDir, "wal", "0.wal")
 	intent := etcddata.NewIntent("prod", "m1", []etcddata.Peer{{Name: "m1", URL: "https://192.0.2.1:2380"}})
-	if err := errors.Join(atomicfile.MkdirWrite(wal, nil, 0o600, 0o700), intent.Advance(l.State(), etcddata.Used, 1, 2)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(atomicfile.MkdirWrite(wal, nil, 0o600, 0o700), intent.Advance(l.State(), etcddata.Used, 1, 2)))
 	reset := func() (kept bool, err error) {
 		_, err = ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}}, false)
 		_, missing := os.Stat(wal)
@@ -158,9 +152,7 @@ func TestResetKeepsAMembersDataWithoutItsConfiguration(t *testing.T) {
 	if kept, err := reset(); exitcode.Of(err) != exitcode.Refused || !kept {
 		t.Errorf("a member: %v, and its data is kept: %v", err, kept)
 	}
-	if err := etcddata.MarkRemoved(l.State()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, etcddata.MarkRemoved(l.State()))
 	if kept, err := reset(); err != nil || kept {
 		t.Errorf("a removed member: %v, and its data is kept: %v", err, kept)
 	}

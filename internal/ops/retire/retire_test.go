@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/worker"
+	"github.com/hactl/hactl/test/must"
 )
 
 var commands = map[string]func(context.Context, Options) (Result, error){"leave": Leave, "reset": Reset}
@@ -19,9 +20,7 @@ var commands = map[string]func(context.Context, Options) (Result, error){"leave"
 func node(t *testing.T, alsoMaster bool) layout.Layout {
 	l := layout.Layout{Root: t.TempDir()}
 	record := fmt.Appendf(nil, `{"version": 1, "cluster": "prod", "node": "w1", "master": %t}`, alsoMaster)
-	if err := errors.Join(l.MkdirAll(), os.WriteFile(filepath.Join(l.State(), layout.WorkerJournalName), record, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(l.MkdirAll(), os.WriteFile(filepath.Join(l.State(), layout.WorkerJournalName), record, 0o600)))
 	return l
 }
 

@@ -55,9 +55,7 @@ func TestAKeyInAKMSStaysThere(t *testing.T) {
 	_, _, inKMS, err := kube.ChangeEncryption(must.Get(os.ReadFile(file))(t), "unix:///run/kms.sock")
 	begin := r.keyOf(t.Context(), master.EncryptionRotation, nil).begin
 	must.Get(begin(r))(t)
-	if err := errors.Join(err, atomicfile.Write(file, inKMS, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, atomicfile.Write(file, inKMS, 0o600)))
 	if _, err := begin(r); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("the key moves to a file: %v", err)
 	}

@@ -11,6 +11,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const prefix = "/registry/secrets/"
@@ -47,14 +48,10 @@ func secrets(t *testing.T, a *apiServer, n int) *rewriter {
 	t.Helper()
 	a.etcd = etcdtest.Start(t, 1, etcdtest.Options{}).Client()
 	for i := range n {
-		if _, err := a.etcd.Put(t.Context(), fmt.Sprintf("%sdefault/s%03d", prefix, i), "old:"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(a.etcd.Put(t.Context(), fmt.Sprintf("%sdefault/s%03d", prefix, i), "old:"))(t)
 	}
 	for key, value := range map[string]string{prefix + "kube-system/gone": "old:", prefix + "kube-system/right": "new:", "/registry/configmaps/default/x": "plain"} {
-		if _, err := a.etcd.Put(t.Context(), key, value); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(a.etcd.Put(t.Context(), key, value))(t)
 	}
 	s := httptest.NewTLSServer(a)
 	t.Cleanup(s.Close)
@@ -87,9 +84,7 @@ func TestEverySecretIsRewritten(t *testing.T) {
 		to   int64
 		want bool
 	}{{revision - 1, false}, {revision, true}} {
-		if _, err := a.etcd.Compact(t.Context(), c.to); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(a.etcd.Compact(t.Context(), c.to))(t)
 		if yes, err := s.Forgotten(t.Context(), revision); yes != c.want || err != nil {
 			t.Errorf("without what was before %d, of %d: forgotten %v, %v", c.to, revision, yes, err)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki/rotation"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A master that is not yet in this machine's configuration also has the old key.
@@ -21,9 +22,7 @@ func TestEveryMemberConfirmsANewKey(t *testing.T) {
 	l, c := layout.Layout{Root: t.TempDir()}, config.Default()
 	c.Name, c.Masters = "prod", []config.Master{{Name: "m7", Address: "10.0.0.7"}}
 	text, err := config.Marshal(c)
-	if err := errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, l.MkdirAll(), os.WriteFile(l.ConfigFile(), text, 0o644)))
 	r := &session{Options: Options{Layout: l}, etcd: etcdtest.Start(t, 1, etcdtest.Options{}).Client()} // its member is m1
 	if names, err := r.participants(); err != nil || !slices.Equal(names, []string{"m7", "m1"}) {
 		t.Errorf("%v, %v: want m7 and the member m1", names, err)

@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
+	"github.com/hactl/hactl/test/must"
 )
 
 const retained = "spec: {persistentVolumeReclaimPolicy: Retain, local: {path: /data}, claimRef: {namespace: shop, name: data, uid: data}}"
@@ -90,9 +91,7 @@ const (
 
 func (c *cluster) put(t *testing.T, at, content string) {
 	o := &unstructured.Unstructured{}
-	if err := yaml.Unmarshal([]byte("{apiVersion: v1, kind: Any, "+content+"}"), o); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal([]byte("{apiVersion: v1, kind: Any, "+content+"}"), o))
 	o.SetName(path.Base(at))
 	o.SetResourceVersion(fmt.Sprint("put", len(content)))
 	c.objects[at] = o
@@ -260,9 +259,7 @@ func TestAnInterruptedRunIsFinished(t *testing.T) {
 
 func finishesAfterFailures(t *testing.T, before string) {
 	whole := afterDeletion(t)
-	if _, err := whole.undelete(t, before, "ns/shop"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(whole.undelete(t, before, "ns/shop"))(t)
 	for n := 1; n < len(whole.writes); n++ {
 		c := afterDeletion(t)
 		if before == operated {
@@ -315,10 +312,7 @@ func TestWhichVolumeAClaimGets(t *testing.T) {
 		if k.other != "" {
 			c.put(t, pv+"2", k.other)
 		}
-		p, err := c.undelete(t, strings.Replace(before, retained, k.old, 1), "pvc/data")
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := must.Get(c.undelete(t, strings.Replace(before, retained, k.old, 1), "pvc/data"))(t)
 		got, empty := p.Steps[len(p.Steps)-1].Note, strings.HasPrefix(k.note, "EMPTY")
 		if lost := p.Steps[len(p.Steps)-2]; lost.Action == Lost && strings.Contains(got, "EMPTY") {
 			got = "EMPTY: " + lost.Note

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -23,10 +25,7 @@ var friday = time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
 
 func begun(t *testing.T, from, to string, masters ...string) Record {
 	t.Helper()
-	r, err := New(from, to, masters)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(New(from, to, masters))(t)
 	r.Began, r.Canary = friday, In(canary)
 	return r
 }
@@ -54,9 +53,7 @@ func TestOrder(t *testing.T) {
 	// On the way back from the middle, only those masters change that had changed.
 	half := begun(t, old, young, "m1", "m2", "m3")
 	for range 4 { // all binaries, one API server
-		if _, err := half.Begin(Decide(half, friday).Master, friday); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(half.Begin(Decide(half, friday).Master, friday))(t)
 		half.Finish(friday)
 	}
 	back, err := half.Rollback("somebody", friday)
@@ -67,9 +64,7 @@ func TestOrder(t *testing.T) {
 	if back, err := unchanged.Rollback("somebody", friday); err != nil || back.UnderWay() {
 		t.Errorf("back from the beginning: %v, %+v", err, back)
 	}
-	if _, err := half.Begin("m2", friday.Add(canary)); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(half.Begin("m2", friday.Add(canary)))(t)
 	if _, err := half.Rollback("somebody", friday); !errors.Is(err, ErrPartInProgress) {
 		t.Errorf("back while m2 is at work: %v", err)
 	}
@@ -243,10 +238,7 @@ func TestMistakesAreNoticed(t *testing.T) {
 
 func TestWindow(t *testing.T) {
 	at := func(text string) time.Time {
-		when, err := time.Parse("Mon 2006-01-02 15:04", text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		when := must.Get(time.Parse("Mon 2006-01-02 15:04", text))(t)
 		return when
 	}
 	for _, c := range []struct{ window, now, opens string }{

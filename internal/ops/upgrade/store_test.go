@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -19,9 +20,7 @@ func TestStore(t *testing.T) {
 	if _, err := s.Read(t.Context()); !errors.Is(err, ErrNone) {
 		t.Errorf("an empty store: %v", err)
 	}
-	if _, err := s.Change(t.Context(), func(r *Record) error { *r = begun(t, old, young, "m1", "m2"); return nil }); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Change(t.Context(), func(r *Record) error { *r = begun(t, old, young, "m1", "m2"); return nil }))(t)
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
@@ -39,9 +38,7 @@ func TestStore(t *testing.T) {
 	if r, err := s.Peek(t.Context()); err != nil || r.Canary != In(canary)+8 || len(r.Masters) != 2 || r.To != young {
 		t.Errorf("%v, %+v", err, r)
 	}
-	if _, err := etcd.Client().Put(t.Context(), Key, `{"format": 4}`); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Client().Put(t.Context(), Key, `{"format": 4}`))(t)
 	if _, err := s.Read(t.Context()); err == nil || errors.Is(err, ErrNone) {
 		t.Errorf("a later format: %v", err)
 	}
@@ -52,9 +49,7 @@ func TestARestorePausesTheUpgrade(t *testing.T) {
 	s := Store{Client: etcdtest.Start(t, 1, etcdtest.Options{}).Client()}
 	restore := func(id string) {
 		t.Helper()
-		if _, err := s.Client.Put(ctx, layout.KeyGenerations+id, `{"cause": "restored"}`); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.Client.Put(ctx, layout.KeyGenerations+id, `{"cause": "restored"}`))(t)
 	}
 	want := func(when string, do Do, steps int) {
 		t.Helper()
@@ -64,9 +59,7 @@ func TestARestorePausesTheUpgrade(t *testing.T) {
 	}
 	change := func(how func(*Record)) {
 		t.Helper()
-		if _, err := s.Change(ctx, func(r *Record) error { how(r); return nil }); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.Change(ctx, func(r *Record) error { how(r); return nil }))(t)
 	}
 	restore("a")
 	change(func(r *Record) {

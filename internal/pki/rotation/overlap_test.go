@@ -5,6 +5,8 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Others get a pause to learn a new CA, and another to replace their certificates. A later command
@@ -28,9 +30,7 @@ func TestOverlapPausesBeforeAndAfterIssue(t *testing.T) {
 			t.Fatalf("%v, %v, at %+v; want a pause at %s", err, getErr, now.Value, stage)
 		}
 		now.Value.Used = now.Value.Used.Add(-time.Hour)
-		if _, err := r.Store.put(ctx, *now.Value, now.Revision); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(r.Store.put(ctx, *now.Value, now.Revision))(t)
 	}
 	if err := r.Run(ctx); err != nil {
 		t.Errorf("after both pauses: %v", err)

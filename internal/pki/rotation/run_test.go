@@ -15,6 +15,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -51,10 +52,7 @@ func (c *cluster) store() *Store { return c.storeOf(c.client) }
 
 func (c *cluster) storeOf(client *clientv3.Client) *Store {
 	c.t.Helper()
-	s, err := NewStore(client, bytes.Repeat([]byte{7}, 32), "prod", c.what)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	s := must.Get(NewStore(client, bytes.Repeat([]byte{7}, 32), "prod", c.what))(c.t)
 	return s
 }
 

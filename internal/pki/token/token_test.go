@@ -27,10 +27,7 @@ var gossipKey = bytes.Repeat([]byte{7}, 32)
 func TestSeal(t *testing.T) {
 	s := must.Get(newSealer(gossipKey, "prod"))(t)
 	o := Spec{Token: pki.NewToken(time.Time{}), At: time.Unix(1800000000, 0).UTC(), By: "the-first-master"}
-	value, err := s.seal(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	value := must.Get(s.seal(o))(t)
 	if got, err := s.open(value); err != nil || got != o {
 		t.Errorf("read back %+v, %v", got, err)
 	}
@@ -78,10 +75,7 @@ func FuzzOpen(f *testing.F) {
 
 func TestGood(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
-	s, err := New(etcd.Client(), gossipKey, "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(etcd.Client(), gossipKey, "prod"))(t)
 	ctx := t.Context()
 	if o, err := s.Get(ctx); err != nil || o != nil {
 		t.Errorf("before any order: %+v, %v", o, err)
@@ -101,9 +95,7 @@ func TestGood(t *testing.T) {
 	good(nil, b, "the new one")
 	put(t, s, Spec{At: time.Now(), By: "m1"})
 	good(ErrInvalid, b, "revoked")
-	if _, err := etcd.Client().Put(ctx, Key, "rubbish"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Client().Put(ctx, Key, "rubbish"))(t)
 	good(ErrSealed, b, "rubbish in etcd")
 	etcd.Members[0].Stop()
 	short, cancel := context.WithTimeout(ctx, time.Second)
@@ -115,9 +107,7 @@ func TestGood(t *testing.T) {
 
 func put(t *testing.T, s *Store, o Spec) {
 	t.Helper()
-	if err := s.Put(t.Context(), o); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Put(t.Context(), o))
 }
 
 // watched collects the results of Watch.
@@ -148,10 +138,7 @@ func (w *watched) waitLast(t *testing.T, by string) {
 
 func TestWatch(t *testing.T) {
 	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
-	s, err := New(etcd.Client(), gossipKey, "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(etcd.Client(), gossipKey, "prod"))(t)
 	put(t, s, Spec{By: "before"})
 	w := &watched{}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -162,12 +149,8 @@ func TestWatch(t *testing.T) {
 	put(t, s, Spec{By: "while"})
 	w.waitLast(t, "while")
 	// A spec that cannot be decrypted is reported, and the next one is still processed.
-	if _, err := etcd.Client().Put(t.Context(), Key, "rubbish"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := etcd.Client().Delete(t.Context(), Key); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(etcd.Client().Put(t.Context(), Key, "rubbish"))(t)
+	must.Get(etcd.Client().Delete(t.Context(), Key))(t)
 	put(t, s, Spec{By: "after rubbish"})
 	w.waitLast(t, "after rubbish")
 	w.mu.Lock()

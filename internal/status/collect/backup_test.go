@@ -7,6 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/ledger"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Information about the last backup is needed most when the quorum is lost.
@@ -19,10 +20,7 @@ func TestBackupsWithoutAQuorum(t *testing.T) {
 	}
 	conf := col.cfg.Cluster
 	conf.Etcd.Backup.To, conf.Etcd.Backup.Every = []string{"dir:///b", "s3://b"}, time.Hour
-	book, err := ledger.New(c.Client(), make([]byte, 32), "prod")
-	if err != nil {
-		t.Fatal(err)
-	}
+	book := must.Get(ledger.New(c.Client(), make([]byte, 32), "prod"))(t)
 	made := time.Date(2026, 12, 18, 1, 2, 3, 0, time.UTC)
 	for i := range 2 {
 		err := book.Update(t.Context(), func(s *ledger.State) {
@@ -30,9 +28,7 @@ func TestBackupsWithoutAQuorum(t *testing.T) {
 			s.Note(ledger.Destination{URL: "s3://b", Failed: &ledger.Failure{Since: made, Error: "away"}})
 			s.TestRestore = &ledger.TestRestore{At: made, Keys: 7}
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	survivor := c.Follower()
 	for _, m := range c.Members {

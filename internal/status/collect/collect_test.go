@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // world is a fake cluster with one API server port and one balancer port.
@@ -28,10 +29,7 @@ func world(t *testing.T) (Config, *config.Cluster) {
 
 func report(t *testing.T, cfg Config) *status.Report {
 	t.Helper()
-	col, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	col := must.Get(New(cfg))(t)
 	col.call, col.timeout = patience, patience // refused connections fail at once
 	return col.Report(t.Context())
 }
@@ -131,10 +129,7 @@ func TestReportInTime(t *testing.T) {
 		cfg.Etcd = func(ctx context.Context) (status.Etcd, []status.Singleton) { wait(ctx); return status.Etcd{}, nil }
 		cfg.Layout = layout.Layout{Root: "/none"} // no CA: nothing is dialled inside the bubble
 		began := time.Now()
-		col, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		col := must.Get(New(cfg))(t)
 		col.Report(t.Context())
 		if took := time.Since(began); took > Timeout {
 			t.Errorf("took %v", took) // the bubble's clock
@@ -152,10 +147,7 @@ func TestReportOnAnOverloadedMachine(t *testing.T) {
 			sleep.For(ctx, Timeout+time.Second)
 			return &status.Node{}, ctx.Err()
 		}
-		col, err := New(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
+		col := must.Get(New(cfg))(t)
 		for _, overloaded = range []bool{false, true, false} {
 			if agent := col.Report(t.Context()).Masters[0].Agent; agent.Reachable != overloaded {
 				t.Errorf("overloaded: %v; %+v", overloaded, agent)
@@ -196,10 +188,7 @@ func TestReportWhenAnOverloadBegins(t *testing.T) {
 					sleep.For(ctx, c.answerAfter+CallTimeout/5)
 					return status.Etcd{}, nil
 				}
-				col, err := New(cfg)
-				if err != nil {
-					t.Fatal(err)
-				}
+				col := must.Get(New(cfg))(t)
 				ctx, cancel := context.WithTimeout(t.Context(), c.callerWaits)
 				defer cancel()
 				if agent := col.Report(ctx).Masters[0].Agent; agent.Reachable != c.reachable || asked.Load() != c.asked {

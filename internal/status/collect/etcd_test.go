@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -70,9 +71,7 @@ func TestEtcd(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := client.MemberRemove(t.Context(), learner.Member.ID); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(client.MemberRemove(t.Context(), learner.Member.ID))(t)
 
 	raise(t, client, c.Members[1], etcdserverpb.AlarmRequest_ACTIVATE)
 	see("an alarm", func(e status.Etcd) error {
@@ -89,9 +88,7 @@ func TestEtcd(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := client.AlarmDisarm(t.Context(), &clientv3.AlarmMember{}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(client.AlarmDisarm(t.Context(), &clientv3.AlarmMember{}))(t)
 
 	leader := c.Leader()
 	leader.Pause()
@@ -137,22 +134,15 @@ func TestEtcd(t *testing.T) {
 func raise(t *testing.T, client *clientv3.Client, m *etcdtest.Member, what etcdserverpb.AlarmRequest_AlarmAction) {
 	t.Helper()
 	st, err := client.Status(t.Context(), m.Endpoint())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	_, err = etcdserverpb.NewMaintenanceClient(client.ActiveConnection()).Alarm(t.Context(), &etcdserverpb.AlarmRequest{
 		Action: what, MemberID: st.Header.MemberId, Alarm: etcdserverpb.AlarmType_NOSPACE,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 }
 
 func TestEtcdWithoutKeys(t *testing.T) {
-	col, err := New(Config{Cluster: cluster("127.0.0.1"), Layout: layout.Layout{Root: t.TempDir()}, Node: dead})
-	if err != nil {
-		t.Fatal(err)
-	}
+	col := must.Get(New(Config{Cluster: cluster("127.0.0.1"), Layout: layout.Layout{Root: t.TempDir()}, Node: dead}))(t)
 	e, singletons := col.etcd(t.Context())
 	if e.Quorum != status.Unclear || e.Membership != status.Unclear || !strings.Contains(e.Why, "no such file") || len(e.Members) != 1 {
 		t.Errorf("%+v", e)

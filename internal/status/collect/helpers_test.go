@@ -35,30 +35,17 @@ var errDown = errors.New("connection refused")
 func root(t *testing.T) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}); err != nil {
-		t.Fatal(err)
-	}
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	return l
 }
 
 // serve runs an HTTPS server on a free port of address, with the API server's certificate from l.
 func serve(t *testing.T, l layout.Layout, address string, h http.HandlerFunc) (port int) {
 	t.Helper()
-	cert, err := tls.LoadX509KeyPair(filepath.Join(l.PKI(), "apiserver.crt"), filepath.Join(l.PKI(), "apiserver.key"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ln, err := tls.Listen("tcp", net.JoinHostPort(address, "0"), &tls.Config{Certificates: []tls.Certificate{cert}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	cert := must.Get(tls.LoadX509KeyPair(filepath.Join(l.PKI(), "apiserver.crt"), filepath.Join(l.PKI(), "apiserver.key")))(t)
+	ln := must.Get(tls.Listen("tcp", net.JoinHostPort(address, "0"), &tls.Config{Certificates: []tls.Certificate{cert}}))(t)
 	srv := &http.Server{Handler: h}
 	done := make(chan error, 1)
 	go func() { done <- srv.Serve(ln) }()

@@ -31,10 +31,7 @@ func TestKubeNodesComeFromAReadyAPIServer(t *testing.T) {
 		_, _ = fmt.Fprint(w, `{"kind": "Table", "rows": [{"cells": ["w1", "NotReady", "<none>", "v1.36.3", "10.0.0.21", 7]}],
 			"columnDefinitions": [{"name": "Name"}, {"name": "Status"}, {"name": "Roles"}, {"name": "Version"}, {"name": "Internal-IP"}]}`)
 	})
-	c, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(New(cfg))(t)
 	r := &status.Report{APIServers: []status.APIServer{{Address: "127.0.0.1:1", Ready: status.No}}}
 	if _, err := c.KubeNodes(t.Context(), r); err == nil || err.Error() != "no API server is ready" {
 		t.Errorf("without a ready API server: %v", err)

@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/child"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -40,9 +41,7 @@ func TestLocalProcesses(t *testing.T) {
 		},
 		Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	background(t, s.Run)
 	testwait.For(t, "the processes' states", 30*time.Second, func() error {
 		ps, err := Local{Layout: l}.Processes(t.Context())
@@ -69,17 +68,11 @@ func TestLocalProcesses(t *testing.T) {
 func TestLocalBalancer(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	open := func() net.Listener {
-		ln, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 		t.Cleanup(func() { _ = ln.Close() })
 		return ln
 	}
-	front, err := open().(*net.TCPListener).File()
-	if err != nil {
-		t.Fatal(err)
-	}
+	front := must.Get(open().(*net.TCPListener).File())(t)
 	backends := []lb.Backend{
 		{Name: "m1", Address: open().Addr().String()},
 		{Name: "m2", Address: open().Addr().String()},
@@ -89,9 +82,7 @@ func TestLocalBalancer(t *testing.T) {
 		Listeners: []*os.File{front}, Source: lb.Static(backends),
 		Check: lb.Check{Kind: lb.CheckTCP, Every: 20 * time.Millisecond, Timeout: 400 * time.Millisecond}, AdminSocket: l.LBAdminSocket(), Name: "m1",
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	background(t, b.Run)
 	testwait.For(t, "the balancer to drain m2", 30*time.Second, func() error {
 		return lb.NewClient(l.LBAdminSocket()).Drain(t.Context(), "m2")

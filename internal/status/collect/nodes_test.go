@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 func dead(context.Context, config.Master) (*status.Node, error) { return nil, errDown }
@@ -129,10 +130,7 @@ func TestLocals(t *testing.T) {
 
 func TestLocalCertificates(t *testing.T) {
 	l := root(t)
-	certs, err := Local{Layout: l}.Certificates(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	certs := must.Get(Local{Layout: l}.Certificates(t.Context()))(t)
 	at := slices.IndexFunc(certs, func(c status.Certificate) bool { return c.File == "hactl/agent.crt" })
 	if at < 0 || certs[at].Subject != "m1" || certs[at].NotAfter.Before(time.Now()) || certs[at].Error != "" {
 		t.Errorf("certificates: %+v", certs)

@@ -13,15 +13,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestProbe(t *testing.T) {
 	l, other := root(t), root(t)
 	ca := filepath.Join(l.PKI(), "ca.crt")
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // the kernel accepts, but nobody answers
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() { _ = silent.Close() })
 	plain := httptest.NewServer(http.HandlerFunc(ready))
 	t.Cleanup(plain.Close)
@@ -95,9 +94,7 @@ func TestThrough(t *testing.T) {
 func TestProbeWithoutCA(t *testing.T) {
 	dir := t.TempDir()
 	empty := filepath.Join(dir, "empty.crt")
-	if err := os.WriteFile(empty, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(empty, nil, 0o600))
 	for file, why := range map[string]string{filepath.Join(dir, "none"): "no such file", empty: "no certificate in"} {
 		if got := newProber(file, patience).get(t.Context(), "127.0.0.1:1", "/readyz"); got.ok != status.Unclear || !strings.Contains(got.why, why) {
 			t.Errorf("%+v, want unknown because of %q", got, why)

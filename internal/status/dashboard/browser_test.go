@@ -24,6 +24,7 @@ import (
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // tab is a tab of a real Chromium without a window.
@@ -72,9 +73,7 @@ func open(chromium context.Context, t *testing.T, url string, width int64, schem
 
 func (b tab) do(steps ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
-	if err := chromedp.Do(b, steps...); err != nil {
-		b.t.Fatal(err)
-	}
+	must.Do(b.t, chromedp.Do(b, steps...))
 }
 
 // value evaluates an expression in the page.
@@ -110,9 +109,7 @@ func serve(t *testing.T, state prepared) string {
 		Report: func(context.Context) *status.Report { return state.report },
 		Events: func(context.Context) ([]event.Event, []string, error) { return nil, nil, nil },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	d.latest, d.asked = snapshot{report: state.report, events: state.events, silent: state.silent(), trends: state.trends(), nodes: nodeList{all: state.nodes}}, time.Now().Add(time.Hour)
 	server := httptest.NewServer(d.Handler())
 	t.Cleanup(server.Close)
@@ -250,9 +247,7 @@ func TestPageIsLive(t *testing.T) {
 		},
 		Events: func(context.Context) ([]event.Event, []string, error) { return night(time.Now()), nil, nil },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	var all atomic.Bool
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if all.Load() {
@@ -318,13 +313,9 @@ func TestScreenshots(t *testing.T) {
 			if err != nil || len(picture) < 10000 {
 				t.Fatalf("%s: %d bytes, %v", state.name, len(picture), err)
 			}
-			if err := os.WriteFile(filepath.Join(dir, state.name+"-"+l.name+".png"), picture, 0o600); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(filepath.Join(dir, state.name+"-"+l.name+".png"), picture, 0o600))
 		}
 		fmt.Fprintf(&answers, "%s: %s\n", state.name, state.broken)
 	}
-	if err := os.WriteFile(filepath.Join(dir, "answers.txt"), []byte(answers.String()), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, "answers.txt"), []byte(answers.String()), 0o600))
 }

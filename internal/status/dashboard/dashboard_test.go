@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 func get(t *testing.T, d *Dashboard, host, path string) (int, string) {
@@ -63,9 +64,7 @@ func TestAskedOncePerSecond(t *testing.T) {
 				return []event.Event{saved([]string{"", "the first", "the second"}[asked])}, []string{"m3"}, nil
 			},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		for range 5 {
 			get(t, d, "localhost:1", "/")
 		}
@@ -86,9 +85,7 @@ func TestOnlyByItsOwnName(t *testing.T) {
 		Report: func(context.Context) *status.Report { return report(t, "healthy") },
 		Events: func(context.Context) ([]event.Event, []string, error) { return nil, nil, errors.New("no rights") },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	for host, want := range map[string]int{
 		"127.0.0.1:9447": http.StatusOK, "127.1.2.3": http.StatusOK, "localhost:80": http.StatusOK, "[::1]:9447": http.StatusOK,
 		"evil.example:9447": http.StatusMisdirectedRequest, "127.0.0.1.evil.example": http.StatusMisdirectedRequest, "10.0.0.1:9447": http.StatusMisdirectedRequest, "": http.StatusMisdirectedRequest,
@@ -120,9 +117,7 @@ func hostile(t *testing.T) *Dashboard {
 		Report: func(context.Context) *status.Report { return r },
 		Events: func(context.Context) ([]event.Event, []string, error) { return nil, []string{evil}, nil },
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	d.latest, d.asked = snapshot{report: r, events: events, silent: []string{evil}}, time.Now().Add(time.Hour)
 	return d
 }

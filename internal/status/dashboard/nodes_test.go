@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 func workers(n int) (all []status.KubeNode) {
@@ -28,9 +29,7 @@ func TestNodesAreShown(t *testing.T) {
 			Events: func(context.Context) ([]event.Event, []string, error) { return nil, nil, nil },
 			Nodes:  func(context.Context, *status.Report) ([]status.KubeNode, error) { return nodes, fails },
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		after := func(wait time.Duration, wants ...string) {
 			t.Helper()
 			time.Sleep(wait)

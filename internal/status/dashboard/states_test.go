@@ -9,19 +9,15 @@ import (
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // report returns one of the reports with which `hactl status` is tested.
 func report(t testing.TB, name string) *status.Report {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "testdata", name+".json"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(filepath.Join("..", "testdata", name+".json")))(t)
 	r := &status.Report{}
-	if err := json.Unmarshal(text, r); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, json.Unmarshal(text, r))
 	return r
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -26,10 +27,7 @@ func at(n int) Event {
 
 func units(t *testing.T, path string, q Query) string {
 	t.Helper()
-	events, err := Read(path, q)
-	if err != nil {
-		t.Fatal(err)
-	}
+	events := must.Get(Read(path, q))(t)
 	var names []string
 	for _, e := range events {
 		names = append(names, e.Unit)
@@ -43,9 +41,7 @@ func TestReadWhatWasWritten(t *testing.T) {
 		t.Errorf("without a file: %q", got)
 	}
 	for i := range 4 {
-		if err := Append(path, at(i)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Append(path, at(i)))
 	}
 	for want, q := range map[string]Query{
 		"u0 u1 u2 u3": {}, "u2 u3": {After: at(1).Time}, "u1": {Unit: "u1"}, "u3": {Unit: "u*", Limit: 1}, "": {Unit: "v*"},
@@ -69,22 +65,13 @@ func TestReadWhatWasWritten(t *testing.T) {
 func TestAnIncompleteLineIsSkipped(t *testing.T) {
 	for cutOff := 1; cutOff < 60; cutOff += 7 {
 		path := filepath.Join(t.TempDir(), "events.jsonl")
-		if err := Append(path, at(1), at(2)); err != nil {
-			t.Fatal(err)
-		}
-		b, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, b[:len(b)-1-cutOff], 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Append(path, at(1), at(2)))
+		b := must.Get(os.ReadFile(path))(t)
+		must.Do(t, os.WriteFile(path, b[:len(b)-1-cutOff], 0o600))
 		if got := units(t, path, Query{}); got != "u1" {
 			t.Errorf("%d bytes cut off: %q, want u1", cutOff, got)
 		}
-		if err := Append(path, at(3)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, Append(path, at(3)))
 		if got := units(t, path, Query{}); got != "u1 u3" {
 			t.Errorf("%d bytes cut off, and one more: %q, want u1 u3", cutOff, got)
 		}
@@ -97,20 +84,12 @@ func TestTheFileIsBounded(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	const limit = 2000
 	for i := range 200 {
-		if err := appendTo(path, limit, []Event{at(i)}); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, appendTo(path, limit, []Event{at(i)}))
 	}
 	total := int64(0)
-	files, err := filepath.Glob(path + "*")
-	if err != nil {
-		t.Fatal(err)
-	}
+	files := must.Get(filepath.Glob(path + "*"))(t)
 	for _, f := range files {
-		fi, err := os.Stat(f)
-		if err != nil {
-			t.Fatal(err)
-		}
+		fi := must.Get(os.Stat(f))(t)
 		total += fi.Size()
 	}
 	if len(files) > 2 || total > 2*(limit+200) {
@@ -149,9 +128,7 @@ func TestAHugeEventIsShortened(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "events.jsonl")
 	e := at(1)
 	e.Detail = strings.Repeat("x", 1<<20)
-	if err := Append(path, e, at(2)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Append(path, e, at(2)))
 	if got := units(t, path, Query{}); got != "u1 u2" {
 		t.Errorf("got %q", got)
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestWhatLooksLikeASecret(t *testing.T) {
@@ -47,9 +48,7 @@ func TestCredentialsAreKnown(t *testing.T) {
 	h, _ := planted(t)
 	h.Cluster.Etcd.Backup.S3.CredentialsFile = "/etc/s3"
 	const file = "[default]\r\nregion = eu-west-1\r\naws_secret_access_key = \"minio/admin\"\r\nwrapped+rest\r\nproxy_password = tr0ub4dor\r\n"
-	if err := os.WriteFile(h.Layout.Under("/etc/s3"), []byte(file), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(h.Layout.Under("/etc/s3"), []byte(file), 0o600))
 	got := NewScrubber(h.Layout, h.Cluster).Clean([]byte("[default] eu-west-1 minio/admin wrapped+rest tr0ub4dor"))
 	if want := "[default] eu-west-1 " + Removed + " " + Removed + " " + Removed; string(got) != want {
 		t.Errorf("got %q, want %q", got, want)

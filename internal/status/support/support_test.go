@@ -25,22 +25,11 @@ import (
 func planted(t *testing.T) (h Host, secrets map[string]string) {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureCAs(); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := store.EnsureKubeconfigs(l.Kubernetes(), "https://10.0.0.1:6443"); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := kube.EnsureEncryption(l); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "prod"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureKubeconfigs(l.Kubernetes(), "https://10.0.0.1:6443"))(t)
+	must.Get(kube.EnsureEncryption(l))(t)
 	read := func(path string) string { return string(must.Get(os.ReadFile(path))(t)) }
 	after := func(text, mark string) string {
 		_, rest, found := strings.Cut(text, mark)
@@ -56,9 +45,7 @@ func planted(t *testing.T) (h Host, secrets map[string]string) {
 	c.Singletons = []config.Singleton{{Name: "mine", Command: []string{"/opt/mine", "--token=t0k3n-of-ada", "--password", "tr0ub4dor", "--pace", "5"}}}
 	token := pki.NewToken(time.Now().Add(time.Hour))
 	for path, text := range map[string]string{l.TokenFile(): token, l.Under(c.APIServer.TokenAuthFile): "short1,ada,7\n", l.UnitsFile(): "[]", l.TrendsFile(): `[{"dbSizeBytes":7}]`} {
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	pem := read(filepath.Join(l.PKI(), "ca.key"))
 	secrets = map[string]string{
@@ -84,9 +71,7 @@ func planted(t *testing.T) (h Host, secrets map[string]string) {
 		"\ntoken: " + secrets["a service account's token"] + "\nAuthorization: Basic " + secrets["a header"] +
 		"\nproxy http://ada:hunter22@proxy:3128/\npassword=correct-horse rest\n" + `{"msg":"{\"password\":\"battery-staple\"}"}` +
 		"\nholding, token 4001, pid 77\ntoken=4001\nno db-password yet\n[\"--password\",\"tr0ub4dor\"]\n"
-	if err := os.WriteFile(l.LogFile("hactl-etcd"), []byte(log), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(l.LogFile("hactl-etcd"), []byte(log), 0o600))
 	return Host{Cluster: c, Name: "m1", Layout: l, Units: []units.Unit{
 		{Name: "hactl-etcd", Exec: []string{"hactl", "etcd", "run", "--password=correct-horse"}},
 		{Name: "mine", Exec: []string{"/opt/mine", "--token=t0k3n-of-ada", "--password", "tr0ub4dor", "--pace", "5", "AWS_SECRET_ACCESS_KEY=wJalr/K7MDENG"}},
@@ -96,9 +81,7 @@ func planted(t *testing.T) (h Host, secrets map[string]string) {
 func TestSecretsAreRemoved(t *testing.T) {
 	h, secrets := planted(t)
 	var b bytes.Buffer
-	if err := h.Part(t.Context(), &b); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.Part(t.Context(), &b))
 	for what, secret := range secrets {
 		for _, s := range []string{secret, base64.StdEncoding.EncodeToString([]byte(secret))} {
 			if at := bytes.Index(b.Bytes(), []byte(s)); at >= 0 {
@@ -116,9 +99,7 @@ func TestSecretsAreRemoved(t *testing.T) {
 func TestTheArchiveBeginsWithAList(t *testing.T) {
 	h, _ := planted(t)
 	var part bytes.Buffer
-	if err := h.Part(t.Context(), &part); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, h.Part(t.Context(), &part))
 	files, err := ReadPart(&part)
 	if err != nil || len(files) < 5 {
 		t.Fatalf("%d files, %v", len(files), err)
@@ -126,22 +107,16 @@ func TestTheArchiveBeginsWithAList(t *testing.T) {
 	files = append(files, File{Name: "../../etc/passwd", What: "somebody's prank", Text: []byte("x")})
 	contents := Contents(files, []string{"m2: no answer"})
 	var b bytes.Buffer
-	if err := Archive(&b, "hactl-support", contents, files); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Archive(&b, "hactl-support", contents, files))
 	unpacked, err := gzip.NewReader(&b)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	in, names := tar.NewReader(unpacked), []string(nil)
 	for {
 		head, err := in.Next()
 		if errors.Is(err, io.EOF) {
 			break
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		if names = append(names, head.Name); len(names) == 1 {
 			text, _ := io.ReadAll(in)
 			for _, want := range []string{"m1/log/hactl-etcd.log", "the end of the log", "missing  m2: no answer"} {

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 var t0 = time.Date(2026, 11, 22, 12, 0, 0, 0, time.UTC)
@@ -51,15 +53,11 @@ func TestReadWhatWasWritten(t *testing.T) {
 		t.Errorf("without a file: %v, %v", got, err)
 	}
 	want := []Sample{{Time: t0, Size: 7, Backends: map[string]Backend{"m1": {}}}, {Time: t0.Add(Every), Commit: 0.002}}
-	if err := Write(path, want); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, Write(path, want))
 	if got, err := Read(path); !reflect.DeepEqual(got, want) || err != nil {
 		t.Errorf("%v, %v", got, err)
 	}
-	if err := os.WriteFile(path, []byte("[{"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(path, []byte("[{"), 0o600))
 	if _, err := Read(path); err == nil {
 		t.Error("half a file was read")
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/inject"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestNewRefuses(t *testing.T) {
@@ -66,10 +67,7 @@ func TestNewTellsAllFaultsAtOnce(t *testing.T) {
 
 func TestNewSetsDefaultsInItsOwnCopy(t *testing.T) {
 	units := []units.Unit{{Name: "a", Exec: []string{"/bin/true"}}}
-	s, err := New(Config{Socket: "/run/s", NotifySocket: "/run/n", Units: units})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Socket: "/run/s", NotifySocket: "/run/n", Units: units}))(t)
 	got := s.cfg.Units[0]
 	if got.AfterTimeout != 20*time.Second || got.StartTimeout != 90*time.Second || got.StopTimeout != 90*time.Second || s.cfg.MaxLog != 64<<20 {
 		t.Errorf("defaults: %+v, MaxLog %d", got, s.cfg.MaxLog)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/unitstest"
 )
@@ -28,9 +29,7 @@ func TestProcessesAndSignalByName(t *testing.T) {
 	awaitActive(t, s, "u", "other")
 	c := NewClient(cfg.Socket)
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	name := filepath.Base(exe)
 	var ps []Process
 	testwait.For(t, "three processes", unitstest.Limit, func() error {
@@ -90,9 +89,7 @@ func TestShutdownByClient(t *testing.T) {
 	awaitActive(t, s, "u")
 	pid := stateOf(t, s, "u").MainPID
 	c := NewClient(cfg.Socket)
-	if err := c.Shutdown(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, c.Shutdown(t.Context()))
 	if err := alive(pid); err != nil {
 		t.Error(err)
 	}
@@ -157,10 +154,7 @@ func TestClientOnStrangeAnswers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(shortDir(t), "s")
-			ln, err := net.Listen("unix", path)
-			if err != nil {
-				t.Fatal(err)
-			}
+			ln := must.Get(net.Listen("unix", path))(t)
 			srv := &http.Server{Handler: h, ReadHeaderTimeout: time.Second}
 			done := make(chan struct{})
 			go func() { defer close(done); _ = srv.Serve(ln) }()

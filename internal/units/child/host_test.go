@@ -9,15 +9,14 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/unitstest"
 )
 
 // Bootstrap installs all units, but starts etcd alone: the others may only run once it is a voter.
 func TestAHostStartsOnlyWhatItIsAskedTo(t *testing.T) {
 	ctx, l := t.Context(), layout.Layout{Root: shortDir(t)}
-	if err := os.MkdirAll(l.State(), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(l.State(), 0o700))
 	h := NewHost(l, func(context.Context) error {
 		running(t, Config{Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket()})
 		return nil
@@ -30,17 +29,12 @@ func TestAHostStartsOnlyWhatItIsAskedTo(t *testing.T) {
 		}
 		files, err := h.Render(ctx, plan)
 		outdated, err2 := h.Outdated(units.ByName(files))
-		if err := errors.Join(err, err2, h.Install(ctx, units.ByName(files))); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, err2, h.Install(ctx, units.ByName(files))))
 		return outdated
 	}
 	state := func(name string) units.State {
 		t.Helper()
-		s, err := h.State(ctx, name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := must.Get(h.State(ctx, name))(t)
 		return s
 	}
 	first, second := unitstest.Unit(t, "first"), unitstest.Unit(t, "second")
@@ -51,9 +45,7 @@ func TestAHostStartsOnlyWhatItIsAskedTo(t *testing.T) {
 	if _, err := h.State(ctx, "kubelet.service"); !errors.Is(err, units.ErrNoUnit) {
 		t.Errorf("a unit that is not installed: %v", err)
 	}
-	if err := errors.Join(h.Stop(ctx, "first"), h.Start(ctx, "first.service")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(h.Stop(ctx, "first"), h.Start(ctx, "first.service")))
 	before := state("first")
 	if before.Active != units.Active || state("second").Active != units.Inactive {
 		t.Errorf("after one start: %+v, %+v", before, state("second"))

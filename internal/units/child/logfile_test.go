@@ -4,20 +4,17 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOpenLog(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sub", "u.log")
 	write := func(s string, limit int64) {
 		t.Helper()
-		f, err := openLog(path, limit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		f := must.Get(openLog(path, limit))(t)
 		defer f.Close()
-		if _, err := f.WriteString(s); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(f.WriteString(s))(t)
 	}
 	want := func(path, content string) {
 		t.Helper()
@@ -48,9 +45,7 @@ func TestOpenLogRefusals(t *testing.T) {
 		t.Error("a folder was opened as a log")
 	}
 	file := filepath.Join(dir, "file")
-	if err := os.WriteFile(file, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(file, nil, 0o600))
 	if _, err := openLog(filepath.Join(file, "u.log"), 1); err == nil {
 		t.Error("a file was taken as a folder")
 	}

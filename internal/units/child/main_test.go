@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/unitstest"
 )
 
@@ -26,10 +27,7 @@ func TestMain(m *testing.M) {
 // shortDir is a temporary directory whose path fits into a socket's address.
 func shortDir(t *testing.T) string {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "child")
-	if err != nil {
-		t.Fatal(err)
-	}
+	dir := must.Get(os.MkdirTemp("", "child"))(t)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	return dir
 }
@@ -44,10 +42,7 @@ func configFor(t *testing.T, all ...units.Unit) Config {
 // Run's result.
 func running(t *testing.T, cfg Config) (*Supervisor, <-chan error) {
 	t.Helper()
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(cfg))(t)
 	ctx, cancel := context.WithCancel(context.Background())
 	result := make(chan error, 1)
 	ended := make(chan struct{})

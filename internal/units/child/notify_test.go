@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/unitstest"
 )
 
@@ -75,10 +76,7 @@ type heard struct {
 func listen(t *testing.T) (path string, got <-chan heard) {
 	t.Helper()
 	path = filepath.Join(shortDir(t), "n.sock")
-	conn, err := listenNotify(context.Background(), path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must.Get(listenNotify(context.Background(), path))(t)
 	c := make(chan heard, 16)
 	done := make(chan struct{})
 	go func() {
@@ -107,13 +105,9 @@ func TestNotifySocketIsPrivateAndKnowsTheSender(t *testing.T) {
 		t.Errorf("mode %v, %v; want 0600", info.Mode(), err)
 	}
 	c, err := net.Dial("unixgram", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer c.Close()
-	if _, err := c.Write([]byte("READY=1")); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(c.Write([]byte("READY=1")))(t)
 	if h := next(t, got); h.pid != os.Getpid() || !h.m.ready {
 		t.Errorf("heard %+v, want ready from %d", h, os.Getpid())
 	}
@@ -121,15 +115,10 @@ func TestNotifySocketIsPrivateAndKnowsTheSender(t *testing.T) {
 
 func TestNotifyDropsWhatIsTooLong(t *testing.T) {
 	path, got := listen(t)
-	c, err := net.Dial("unixgram", path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(net.Dial("unixgram", path))(t)
 	defer c.Close()
 	for _, s := range []string{"READY=1\nSTATUS=" + strings.Repeat("x", maxMessage), "STATUS=" + strings.Repeat("y", maxMessage-7)} {
-		if _, err := c.Write([]byte(s)); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(c.Write([]byte(s)))(t)
 	}
 	if h := next(t, got); h.m.ready || h.m.status == nil || len(*h.m.status) != maxMessage-7 {
 		t.Errorf("heard %+v first, want only the message that fits", h)
@@ -139,22 +128,14 @@ func TestNotifyDropsWhatIsTooLong(t *testing.T) {
 func TestNotifyClosesDescriptorsThatComeAlong(t *testing.T) {
 	path, got := listen(t)
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer r.Close()
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer unix.Close(fd)
-	if err := unix.Sendmsg(fd, []byte("FDSTORE=1"), unix.UnixRights(int(w.Fd())), &unix.SockaddrUnix{Name: path}, 0); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, unix.Sendmsg(fd, []byte("FDSTORE=1"), unix.UnixRights(int(w.Fd())), &unix.SockaddrUnix{Name: path}, 0))
 	next(t, got)
-	if err := w.Close(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, w.Close())
 	// The pipe only reports its end if the receiving side has closed its copy.
 	end := make(chan error, 1)
 	go func() { _, err := r.Read(make([]byte, 1)); end <- err }()

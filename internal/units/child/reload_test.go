@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/unitstest"
 )
 
@@ -18,9 +19,7 @@ func TestReload(t *testing.T) {
 	s, _ := running(t, configFor(t, same, gone, changed, stopped, changedStopped))
 	awaitActive(t, s, "same", "gone", "changed", "stopped", "changed-stopped")
 	for _, name := range []string{"stopped", "changed-stopped"} {
-		if err := s.Stop(t.Context(), name); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, s.Stop(t.Context(), name))
 	}
 	pid := map[string]int{}
 	for _, name := range []string{"same", "gone", "changed"} {
@@ -75,10 +74,7 @@ func TestReloadRefusesBadUnitsAndChangesNothing(t *testing.T) {
 }
 
 func TestReloadNeedsARunningSupervisor(t *testing.T) {
-	s, err := New(configFor(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(configFor(t)))(t)
 	if _, err := s.Reload(t.Context(), nil); !errors.Is(err, ErrStopping) {
 		t.Errorf("Reload = %v, want ErrStopping", err)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/backoff"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/unitstest"
 )
@@ -61,9 +62,7 @@ func TestStopsInReverseOrder(t *testing.T) {
 	lb.After = []string{"api"}
 	s, result := running(t, configFor(t, store, api, lb))
 	awaitActive(t, s, "store", "api", "lb")
-	if err := s.Shutdown(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Shutdown(t.Context()))
 	if err := <-result; err != nil {
 		t.Errorf("Run = %v, want nil", err)
 	}
@@ -101,9 +100,7 @@ func TestDoesNotWaitForAStoppedUnit(t *testing.T) {
 	s, _ := running(t, configFor(t, first, second))
 	awaitActive(t, s, "first", "second")
 	for _, name := range []string{"second", "first"} {
-		if err := s.Stop(t.Context(), name); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, s.Stop(t.Context(), name))
 	}
 	if err := s.Start(t.Context(), "second"); err != nil {
 		t.Error(err)
@@ -135,15 +132,11 @@ func TestStartTimeout(t *testing.T) {
 
 func TestStopDuringStartEndsIt(t *testing.T) {
 	s, _ := running(t, configFor(t, notifying(unitstest.Unit(t, "u"))))
-	if err := s.Stop(t.Context(), "u"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Stop(t.Context(), "u"))
 	result := make(chan error, 1)
 	go func() { result <- s.Start(context.Background(), "u") }()
 	awaitState(t, s, "u", "its process", func(st units.State) bool { return st.MainPID != 0 })
-	if err := s.Stop(t.Context(), "u"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Stop(t.Context(), "u"))
 	if err := <-result; err == nil {
 		t.Error("Start of a unit that was stopped meanwhile returned nil")
 	}
@@ -199,9 +192,7 @@ func TestLogsAndRotates(t *testing.T) {
 		})
 	}
 	want(u.LogFile)
-	if err := s.Restart(t.Context(), "u", false); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Restart(t.Context(), "u", false))
 	want(u.LogFile + ".1")
 	want(u.LogFile)
 }
@@ -209,10 +200,7 @@ func TestLogsAndRotates(t *testing.T) {
 func TestSecondSupervisorIsRefused(t *testing.T) {
 	cfg := configFor(t)
 	running(t, cfg)
-	s, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(cfg))(t)
 	if err := s.Run(t.Context()); !errors.Is(err, ErrInUse) {
 		t.Errorf("Run = %v, want ErrInUse", err)
 	}
@@ -221,15 +209,9 @@ func TestSecondSupervisorIsRefused(t *testing.T) {
 
 func TestStaleSocketsAreReplaced(t *testing.T) {
 	cfg := configFor(t, unitstest.Unit(t, "u"))
-	stream, err := net.ListenUnix("unix", &net.UnixAddr{Name: cfg.Socket, Net: "unix"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	stream := must.Get(net.ListenUnix("unix", &net.UnixAddr{Name: cfg.Socket, Net: "unix"}))(t)
 	stream.SetUnlinkOnClose(false)
-	datagram, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: cfg.NotifySocket, Net: "unixgram"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	datagram := must.Get(net.ListenUnixgram("unixgram", &net.UnixAddr{Name: cfg.NotifySocket, Net: "unixgram"}))(t)
 	stream.Close()
 	datagram.Close() // closing either does not remove its file
 	s, _ := running(t, cfg)
@@ -266,20 +248,12 @@ func supervisorProcess(args []string) (code int, ok bool) {
 // runElsewhere starts a supervisor of the units in a separate process.
 func runElsewhere(t *testing.T, all ...units.Unit) (cmd *exec.Cmd, socket string) {
 	t.Helper()
-	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
-	b, err := json.Marshal(all)
-	if err != nil {
-		t.Fatal(err)
-	}
+	exe := must.Get(os.Executable())(t)
+	b := must.Get(json.Marshal(all))(t)
 	socket = shortDir(t) + "/s"
 	cmd = exec.Command(exe, "supervisor-process", socket, string(b))
 	cmd.Stderr = os.Stderr
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	awaitOpen(t, socket)
 	return cmd, socket
@@ -292,21 +266,12 @@ func TestAStoppedSupervisorDoesNotKillItsUnits(t *testing.T) {
 	u.WatchdogSec = time.Second
 	cmd, socket := runElsewhere(t, u)
 	c := NewClient(socket)
-	if err := c.Start(t.Context(), "u"); err != nil {
-		t.Fatal(err)
-	}
-	before, err := c.Units(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, c.Start(t.Context(), "u"))
+	before := must.Get(c.Units(t.Context()))(t)
 	for range 3 {
-		if err := cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Process.Signal(syscall.SIGSTOP))
 		<-time.After(2 * u.WatchdogSec)
-		if err := cmd.Process.Signal(syscall.SIGCONT); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, cmd.Process.Signal(syscall.SIGCONT))
 		<-time.After(u.WatchdogSec / 2)
 	}
 	after, err := c.Units(t.Context())
@@ -326,18 +291,13 @@ func TestUnitsDieWithTheirSupervisor(t *testing.T) {
 		pid = ps[0].PID
 		return nil
 	})
-	if err := cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, cmd.Process.Kill())
 	testwait.For(t, "the end of its unit", unitstest.Limit, func() error { return alive(pid) })
 	if _, err := NewClient(socket).Units(t.Context()); !errors.Is(err, ErrUnreachable) {
 		t.Errorf("Units = %v, want ErrUnreachable", err)
 	}
 	// The next supervisor can start, whatever the killed one has left.
-	s, err := New(Config{Socket: socket, NotifySocket: socket + ".n"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(New(Config{Socket: socket, NotifySocket: socket + ".n"}))(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	result := make(chan error, 1)
 	go func() { result <- s.Run(ctx) }()

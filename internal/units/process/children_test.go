@@ -6,16 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // family starts a shell script, and waits until it has n descendants.
 func family(tb testing.TB, script string, n int) (pid int, below []int) {
 	tb.Helper()
-	p, err := Start(Config{Path: "sh", Args: []string{"-c", script}})
-	if err != nil {
-		tb.Fatal(err)
-	}
+	p := must.Get(Start(Config{Path: "sh", Args: []string{"-c", script}}))(tb)
 	tb.Cleanup(func() { _ = p.Kill(); p.Wait() })
 	testwait.For(tb, "the descendants", 5*time.Minute, func() error {
 		all, err := scan()
@@ -68,9 +66,7 @@ func BenchmarkScanAmong2000Processes(b *testing.B) {
 	for name, list := range map[string]func() ([]stat, error){"all": scan, "below": func() ([]stat, error) { return scanBelow(pid) }} {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
-				if _, err := list(); err != nil {
-					b.Fatal(err)
-				}
+				must.Get(list())(b)
 			}
 		})
 	}

@@ -18,6 +18,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -91,15 +92,11 @@ const daemonize = `p=$(setsid sh -c 'echo $$; exec sleep 1000 >/dev/null 2>&1' <
 func start(t *testing.T, cfg Config) (*Process, *bufio.Reader) {
 	t.Helper()
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	cfg.Stdout = w
 	p, err := Start(cfg)
 	_ = w.Close()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	t.Cleanup(func() {
 		_ = p.Kill()
 		p.Wait()
@@ -117,9 +114,7 @@ func readPID(t *testing.T, r *bufio.Reader) int {
 		t.Fatalf("read pid: %v (%q)", err, line)
 	}
 	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	return pid
 }
 
@@ -164,9 +159,7 @@ func TestExit(t *testing.T) {
 func TestStartRefuses(t *testing.T) {
 	dir := t.TempDir()
 	plain := dir + "/plain"
-	if err := os.WriteFile(plain, []byte("x"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(plain, []byte("x"), 0o644))
 	for name, tc := range map[string]struct {
 		cfg  Config
 		want error
@@ -193,12 +186,8 @@ func TestStartRefuses(t *testing.T) {
 func TestEnvDirAndFiles(t *testing.T) {
 	dir := t.TempDir()
 	in, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := w.WriteString("typed\n"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	must.Get(w.WriteString("typed\n"))(t)
 	_ = w.Close()
 	defer in.Close()
 	p, out := start(t, Config{
@@ -206,9 +195,7 @@ func TestEnvDirAndFiles(t *testing.T) {
 		Env: []string{"A=b", "PATH=" + os.Getenv("PATH"), MarkEnv + "=inherited"}, ExtraFiles: []*os.File{in},
 	})
 	got, err := io.ReadAll(out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	if want := "b typed " + dir + "\n"; string(got) != want || !p.Wait().OK() {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -222,9 +209,7 @@ func TestOutlivesTheCallersThread(t *testing.T) {
 	}
 	ch := make(chan started)
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer w.Close()
 	go func() {
 		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
@@ -255,9 +240,7 @@ func TestOutlivesTheCallersThread(t *testing.T) {
 func TestChildDiesWithItsParent(t *testing.T) {
 	parent, out := start(t, Config{Path: os.Args[0], Args: []string{"sleep", "1000"}, Env: role("parent")})
 	child := readPID(t, out)
-	if err := parent.Signal(syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, parent.Signal(syscall.SIGKILL))
 	parent.Wait()
 	waitDead(t, "the child of a killed parent", child)
 }
@@ -280,9 +263,7 @@ func TestKeepGroup(t *testing.T) {
 	if err != nil || !s.live() {
 		t.Fatalf("the grandchild is gone: %v", err)
 	}
-	if err := p.KillRemaining(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.KillRemaining(t.Context()))
 	waitDead(t, "the grandchild", grandchild)
 }
 
@@ -297,9 +278,7 @@ func TestDaemonIsFoundByItsMark(t *testing.T) {
 	if err != nil || len(rest) != 1 || rest[0] != daemon {
 		t.Fatalf("remaining %v, %v; want [%d]", rest, err, daemon)
 	}
-	if err := p.KillRemaining(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.KillRemaining(t.Context()))
 	waitDead(t, "the daemon", daemon)
 	if rest, err := p.Remaining(); err != nil || len(rest) != 0 {
 		t.Fatalf("remaining %v, %v; want none", rest, err)
@@ -322,9 +301,7 @@ func TestSubreaperKillsDaemons(t *testing.T) {
 func TestSignalTreeReachesDaemons(t *testing.T) {
 	p, out := start(t, Config{Path: "sh", Args: []string{"-c", daemonize + "; exec sleep 1000"}})
 	daemon := readPID(t, out)
-	if err := p.SignalTree(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.SignalTree(syscall.SIGSTOP))
 	for _, pid := range []int{p.PID(), daemon} {
 		testwait.For(t, "a stop", 10*time.Second, func() error {
 			if s, err := readStat(pid); err != nil || s.State != 'T' {
@@ -333,9 +310,7 @@ func TestSignalTreeReachesDaemons(t *testing.T) {
 			return nil
 		})
 	}
-	if err := p.KillRemaining(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.KillRemaining(t.Context()))
 	waitDead(t, "the daemon", daemon)
 }
 
@@ -353,9 +328,7 @@ func TestStop(t *testing.T) {
 			p, out := start(t, Config{Path: "sh", Args: []string{"-c", tc.script}})
 			readPID(t, out)
 			if tc.freeze {
-				if err := p.SignalGroup(syscall.SIGSTOP); err != nil {
-					t.Fatal(err)
-				}
+				must.Do(t, p.SignalGroup(syscall.SIGSTOP))
 			}
 			grace := 10 * time.Second
 			if strings.HasSuffix(name, "stubborn") {
@@ -390,17 +363,10 @@ func TestKillRemainingTellsWhatIsLeft(t *testing.T) {
 // No signal goes to a PID that now belongs to another process.
 func TestSignalComparesTheStart(t *testing.T) {
 	p, _ := start(t, Config{Path: "sleep", Args: []string{"1000"}})
-	s, err := readStat(p.PID())
-	if err != nil {
-		t.Fatal(err)
-	}
+	s := must.Get(readStat(p.PID()))(t)
 	s.Start++
-	if err := s.signal(syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.Signal(syscall.SIGTERM); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.signal(syscall.SIGKILL))
+	must.Do(t, p.Signal(syscall.SIGTERM))
 	if e := p.Wait(); e.Signal != syscall.SIGTERM {
 		t.Fatalf("ended with %v: another process' signal reached it", e)
 	}
@@ -438,10 +404,7 @@ func FuzzParseStat(f *testing.F) {
 }
 
 func TestIdentity(t *testing.T) {
-	self, err := Self()
-	if err != nil {
-		t.Fatal(err)
-	}
+	self := must.Get(Self())(t)
 	if !self.Alive() {
 		t.Error("the test itself is not alive")
 	}

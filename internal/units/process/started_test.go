@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -23,9 +24,7 @@ func TestStarted(t *testing.T) {
 
 func TestChildStarted(t *testing.T) {
 	r, w, err := os.Pipe()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	defer w.Close()
 	defer r.Close()
 	before := time.Now().Add(-tick)
@@ -33,9 +32,7 @@ func TestChildStarted(t *testing.T) {
 	if began, err := ChildStarted(p.PID()); err != nil || !began.IsZero() {
 		t.Errorf("without a child: %v, %v", began, err)
 	}
-	if _, err := w.WriteString("go on\n"); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(w.WriteString("go on\n"))(t)
 	testwait.For(t, "the child", 30*time.Second, func() error {
 		began, err := ChildStarted(p.PID())
 		if err == nil && (began.Before(before) || began.After(time.Now())) {

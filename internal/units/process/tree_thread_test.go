@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -37,10 +38,7 @@ func TestAProcessWithoutItsFirstThreadIsLive(t *testing.T) {
 		}
 		return nil
 	})
-	all, err := scan()
-	if err != nil {
-		t.Fatal(err)
-	}
+	all := must.Get(scan())(t)
 	if got := descendants(all, func(s stat) bool { return s.PID == p.PID() }); len(got) != 1 {
 		t.Errorf("live: %+v, want only %d", got, p.PID())
 	}

@@ -20,6 +20,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -219,9 +220,7 @@ func TestTheProgramDiesWithItsWrapper(t *testing.T) {
 
 func TestAWrapperThatEndsBeforeTheProgramStarts(t *testing.T) {
 	var pipe [2]int
-	if err := errors.Join(syscall.Pipe(pipe[:]), syscall.Close(pipe[1])); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(syscall.Pipe(pipe[:]), syscall.Close(pipe[1])))
 	defer syscall.Close(pipe[0])
 	if dieWith(pipe[0]) == nil {
 		t.Error("the program would start, and never be killed")

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestGroupOf(t *testing.T) {
@@ -72,9 +74,7 @@ func TestKillGroupOfNobody(t *testing.T) {
 
 func TestSystemdReadsThePermitCorrectly(t *testing.T) {
 	target := Target{Unit: "u", File: filepath.Join(t.TempDir(), "run", "u.service")}
-	if err := target.Permit([]string{"A=1", "B=a \"b\" $c `d` \\ =", "PODMASTER_TOKEN=7"}); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, target.Permit([]string{"A=1", "B=a \"b\" $c `d` \\ =", "PODMASTER_TOKEN=7"}))
 	// The shell reads such a file like systemd.
 	out, err := exec.Command("sh", "-c", `. "$0"; echo "$A|$B|$PODMASTER_TOKEN"`, target.File).Output()
 	if want := "1|a \"b\" $c `d` \\ =|7\n"; err != nil || string(out) != want {

@@ -7,6 +7,7 @@ import (
 	godbus "github.com/godbus/dbus/v5"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMemory(t *testing.T) {
@@ -70,10 +71,7 @@ func TestMemory(t *testing.T) {
 
 // After a signal from systemd itself, nothing that is remembered is reliable.
 func TestReloadForgetsAll(t *testing.T) {
-	m, err := New(Config{Units: []string{"u"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := must.Get(New(Config{Units: []string{"u"}}))(t)
 	m.following(true)
 	_, seen, _ := m.known.lookUp("u", time.Now())
 	m.known.keep(units.State{Name: "u", Active: units.Active}, seen, time.Now())
@@ -93,10 +91,7 @@ func TestReloadForgetsAll(t *testing.T) {
 }
 
 func TestOtherUnitsAreRememberedToo(t *testing.T) {
-	m, err := New(Config{Others: []string{"kubelet"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	m := must.Get(New(Config{Others: []string{"kubelet"}}))(t)
 	m.following(true)
 	_, seen, _ := m.known.lookUp("kubelet", time.Now())
 	m.known.keep(units.State{Name: "kubelet", Active: units.Active, MainPID: 7}, seen, time.Now())

@@ -17,6 +17,7 @@ import (
 	"github.com/coreos/go-systemd/v22/dbus"
 
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/unitstest"
 )
 
@@ -55,10 +56,7 @@ func TestManagerIsAManager(t *testing.T) {
 		for _, u := range units {
 			names = append(names, p.prefix+u.Name)
 		}
-		m, err := New(Config{Units: names, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))})
-		if err != nil {
-			t.Fatal(err)
-		}
+		m := must.Get(New(Config{Units: names, Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}))(t)
 		p.Manager = m
 		ctx, cancel := context.WithCancel(context.Background())
 		done := make(chan struct{})
@@ -72,10 +70,7 @@ func TestManagerIsAManager(t *testing.T) {
 // install writes and starts the units, and removes them at the end.
 func install(t *testing.T, m *Manager, prefix string, units []units.Unit) {
 	t.Helper()
-	conn, err := m.bus(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
+	conn := must.Get(m.bus(t.Context()))(t)
 	var files []string
 	target := "[Unit]\n"
 	for _, u := range units {
@@ -84,21 +79,14 @@ func install(t *testing.T, m *Manager, prefix string, units []units.Unit) {
 			u.After = append([]string(nil), u.After...)
 			u.After[i] = prefix + a
 		}
-		b, err := Render(u, Sandbox{ReadWrite: []string{filepath.Dir(u.LogFile)}}, Options{})
-		if err != nil {
-			t.Fatal(err)
-		}
+		b := must.Get(Render(u, Sandbox{ReadWrite: []string{filepath.Dir(u.LogFile)}}, Options{}))(t)
 		f := filepath.Join("/run/systemd/system", FileName(u.Name))
-		if err := os.WriteFile(f, b, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(f, b, 0o644))
 		files = append(files, f)
 		target += "Wants=" + FileName(u.Name) + "\n"
 	}
 	f := filepath.Join("/run/systemd/system", prefix+"all.target")
-	if err := os.WriteFile(f, []byte(target), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(f, []byte(target), 0o644))
 	files = append(files, f)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
@@ -117,7 +105,5 @@ func install(t *testing.T, m *Manager, prefix string, units []units.Unit) {
 	// reload happens between two processes of another test's unit, systemd counts that restart
 	// twice. All units start in one transaction, like at boot, because After only affects units
 	// that start together.
-	if _, err := conn.StartUnitContext(t.Context(), prefix+"all.target", "replace", nil); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(conn.StartUnitContext(t.Context(), prefix+"all.target", "replace", nil))(t)
 }

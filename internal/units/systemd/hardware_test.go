@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/test/must"
 )
 
 // board is a host with a watchdog device, and a systemd that arms it as the real one does.
@@ -26,9 +27,7 @@ func (b *board) use(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
 	write := func(path, text string) {
-		if err := atomicfile.MkdirWrite(filepath.Join(root, path), []byte(text), 0o644, 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, atomicfile.MkdirWrite(filepath.Join(root, path), []byte(text), 0o644, 0o755))
 	}
 	show := func() {
 		if b.sysfs == nil {
@@ -67,9 +66,7 @@ func (b *board) use(t *testing.T) string {
 			return nil
 		},
 	}.use()
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	text, _ := os.ReadFile(filepath.Join(root, hardwareWatchdogFile))
 	b.dropIn = string(text)
 	return said

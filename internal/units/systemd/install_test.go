@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Auditors want unit files that only root can read. An administrator who changes the mode does
@@ -12,13 +14,9 @@ func TestAClosedUnitFileStaysClosed(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "x.service")
 	for _, c := range []struct{ chmod, want os.FileMode }{{0, 0o644}, {0o600, 0o600}, {0o640, 0o640}, {0o777, 0o644}, {0o400, 0o600}} {
 		if c.chmod != 0 {
-			if err := os.Chmod(path, c.chmod); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.Chmod(path, c.chmod))
 		}
-		if err := WriteUnit(path, []byte("[Service]\n")); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteUnit(path, []byte("[Service]\n")))
 		if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != c.want {
 			t.Errorf("after chmod %o: %v, want %o", c.chmod, fi.Mode().Perm(), c.want)
 		}
@@ -30,9 +28,7 @@ func TestSomebodyElsesUnitIsKept(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "kube-apiserver.service")
 	for _, text := range []string{theirs, "# " + rendered + " 1", "# " + rendered + " 2"} {
-		if err := WriteUnit(path, []byte(text)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, WriteUnit(path, []byte(text)))
 	}
 	kept, err := os.ReadFile(path + ".before-hactl")
 	if all, _ := os.ReadDir(dir); err != nil || string(kept) != theirs || len(all) != 2 {

@@ -4,13 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestHasDevice(t *testing.T) {
 	plain := filepath.Join(t.TempDir(), "watchdog")
-	if err := os.WriteFile(plain, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(plain, nil, 0o600))
 	for path, want := range map[string]bool{"/dev/null": true, plain: false, "/dev/no-such-device": false} {
 		if got, err := hasDevice("/nowhere", path); err != nil || got != want {
 			t.Errorf("%s: %v, %v; want %v", path, got, err, want)
@@ -22,13 +22,9 @@ func TestNoUserNamespaces(t *testing.T) {
 	for most, want := range map[string]bool{"0\n": true, "95123\n": false, "": true} {
 		root := t.TempDir()
 		file := filepath.Join(root, "proc/sys/user/max_user_namespaces")
-		if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.MkdirAll(filepath.Dir(file), 0o755))
 		if most != "" { // otherwise the kernel has no user namespaces, and no such file
-			if err := os.WriteFile(file, []byte(most), 0o644); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, os.WriteFile(file, []byte(most), 0o644))
 		}
 		if got := NoUserNamespaces(root); got != want {
 			t.Errorf("%q: %v, want %v", most, got, want)

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestPriority(t *testing.T) {
@@ -34,9 +36,7 @@ func TestPriority(t *testing.T) {
 		}
 	}
 	own := filepath.Join(dir, both[0]+".d", "override.conf")
-	if err := os.WriteFile(own, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(own, nil, 0o644))
 	set(Priority{}, both...)
 	if left, _ := filepath.Glob(filepath.Join(dir, "*", "*")); !slices.Equal(left, []string{own}) {
 		t.Errorf("left: %v", left)

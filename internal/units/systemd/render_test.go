@@ -16,6 +16,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 var update = flag.Bool("update", false, "write the golden files")
@@ -58,10 +59,7 @@ func render(t *testing.T, u units.Unit) []byte {
 	if u.Name == "hactl-lb" {
 		box.SocketUnit = "hactl-lb.socket"
 	}
-	b, err := Render(u, box, Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must.Get(Render(u, box, Options{}))(t)
 	return b
 }
 
@@ -69,9 +67,7 @@ func golden(t *testing.T, name string, got []byte) {
 	t.Helper()
 	path := filepath.Join("testdata", name)
 	if *update {
-		if err := os.WriteFile(path, got, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(path, got, 0o644))
 	}
 	want, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, want) {
@@ -83,10 +79,7 @@ func TestGolden(t *testing.T) {
 	for _, u := range masterUnits() {
 		golden(t, FileName(u.Name), render(t, u))
 	}
-	b, err := RenderSocket("hactl-lb", "front door", "hactl.target", ":6443", "[::1]:7443")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must.Get(RenderSocket("hactl-lb", "front door", "hactl.target", ":6443", "[::1]:7443"))(t)
 	golden(t, "hactl-lb.socket", b)
 }
 
@@ -112,19 +105,12 @@ func write(t *testing.T) (dir string, files []string) {
 	for _, u := range masterUnits() {
 		u.Exec = append([]string{"/bin/true"}, u.Exec[1:]...)
 		f := filepath.Join(dir, FileName(u.Name))
-		if err := os.WriteFile(f, render(t, u), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(f, render(t, u), 0o644))
 		files = append(files, f)
 	}
-	b, err := RenderSocket("hactl-lb", "front door", "", ":6443")
-	if err != nil {
-		t.Fatal(err)
-	}
+	b := must.Get(RenderSocket("hactl-lb", "front door", "", ":6443"))(t)
 	f := filepath.Join(dir, "hactl-lb.socket")
-	if err := os.WriteFile(f, b, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(f, b, 0o644))
 	return dir, append(files, f)
 }
 
@@ -144,9 +130,7 @@ func TestSystemdAcceptsTheUnits(t *testing.T) {
 // systemd must detect an error, or the test above proves nothing.
 func TestSystemdNoticesAFault(t *testing.T) {
 	f := filepath.Join(t.TempDir(), "bad.service")
-	if err := os.WriteFile(f, []byte("[Service]\nExecStart=relative\nProtectSystm=strict\n"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(f, []byte("[Service]\nExecStart=relative\nProtectSystm=strict\n"), 0o644))
 	if _, errOut, err := analyze(t, "verify", "--man=no", "--recursive-errors=no", f); err == nil {
 		t.Errorf("verify is content with a bad unit: %s", errOut)
 	}
@@ -177,14 +161,9 @@ func TestExposureIsLow(t *testing.T) {
 // The unit for podmaster without hactl is well confined, although it allows a user's program what
 // most programs need.
 func TestShippedUnitIsTight(t *testing.T) {
-	text, err := os.ReadFile("../../../deploy/systemd/podmaster@.service")
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(os.ReadFile("../../../deploy/systemd/podmaster@.service"))(t)
 	f := filepath.Join(t.TempDir(), "podmaster@x.service")
-	if err := os.WriteFile(f, bytes.ReplaceAll(text, []byte("/usr/local/bin/podmaster"), []byte("/bin/true")), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(f, bytes.ReplaceAll(text, []byte("/usr/local/bin/podmaster"), []byte("/bin/true")), 0o644))
 	if _, errOut, err := analyze(t, "verify", "--man=no", "--recursive-errors=no", f); err != nil || strings.Contains(errOut, "podmaster@x") {
 		t.Errorf("verify: %v\n%s", err, errOut)
 	}

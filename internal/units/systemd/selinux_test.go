@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // setting returns the paths that a unit file lists for key, without their "-".
@@ -51,10 +52,7 @@ func TestUnitsUnderSELinux(t *testing.T) {
 			box.trust(layout.Layout{})
 		}
 		plain := render(t, u)
-		text, err := Render(u, box, Options{SELinux: true})
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(Render(u, box, Options{SELinux: true}))(t)
 		powerful := name == unitAgent || name == podmasters+"trusted"
 		if denied := deniedMounts(text); len(denied) > 0 || (len(deniedMounts(plain)) == 0) != powerful {
 			t.Errorf("%s would not start: %v; without the option: %v", name, denied, deniedMounts(plain))

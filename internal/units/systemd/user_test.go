@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEachUnitHasAUserOfItsOwn(t *testing.T) {
@@ -71,18 +72,14 @@ func TestWhatKeepsAUserFromRootsFiles(t *testing.T) {
 	}
 	dir := t.TempDir()
 	file, link := filepath.Join(dir, "in", "file"), filepath.Join(dir, "link")
-	if err := errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Symlink(file, link)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.Mkdir(filepath.Dir(file), 0o700), os.WriteFile(file, nil, 0o600), os.Symlink(file, link)))
 	for _, c := range []struct {
 		in, file, need fs.FileMode
 		stops          string
 	}{
 		{0o711, 0o644, 0o004, ""}, {0o711, 0o640, 0o004, "file"}, {0o711, 0o644, 0o006, "file"}, {0o750, 0o755, 0o001, "in"},
 	} {
-		if err := errors.Join(os.Chmod(filepath.Dir(file), c.in), os.Chmod(file, c.file)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.Chmod(filepath.Dir(file), c.in), os.Chmod(file, c.file)))
 		for _, name := range []string{"in", "file"} {
 			for _, path := range []string{file, link} {
 				if got := blockedBy(path, c.need, func(i fs.FileInfo) bool { return i.Name() == name }); got != (name == c.stops) {
@@ -112,9 +109,7 @@ func TestOnlyAUnitsOwnFilesAreGivenBack(t *testing.T) {
 	l, bin := layout.Layout{Root: filepath.Join(t.TempDir(), "a b*")}, t.TempDir()
 	for _, file := range []string{"etcd/member/db", "etcd.lock", ".http/db", "etcd.replaced-1/db", "etcd.before-restore-1/db", "lb/backends.json", "other/file"} {
 		path := filepath.Join(l.State(), file)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, nil, 0o600)))
 	}
 	err := errors.Join(os.Symlink("other", l.State()+"/etcd-link"), os.Symlink("../other", l.EtcdData()+"/link"))
 	aside := l.EtcdData() + ".before-restore-1"
@@ -123,9 +118,7 @@ func TestOnlyAUnitsOwnFilesAreGivenBack(t *testing.T) {
 	for _, name := range []string{"chown", "chgrp"} {
 		err = errors.Join(err, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\ntest $1 = -h && shift 2 && for f; do echo "+name+":${f##*/}; done"), 0o700))
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
 	command, env := giveBackCommand(SandboxOf(l, unitEtcd)), []string{"PATH=" + bin + ":/usr/bin:/bin"}
 	if got := output(t, command, env); got != "chgrp:etcd.replaced-1\nchgrp:etcd.before-restore-1\n" {
 		t.Errorf("files of other users than systemd's are changed: %s", got)
@@ -142,15 +135,11 @@ func TestTheDropInFollowsTheUnit(t *testing.T) {
 	l, path := layout.Layout{Root: t.TempDir()}, filepath.Join(t.TempDir(), "hactl-lb.service")
 	aside, dropIn := l.PKI()+".before-restore-1", filepath.Join(path+".d", userFile)
 	text, err := Render(units.Unit{Name: unitBalancer, Exec: []string{"/x"}}, SandboxOf(l, unitBalancer), Options{})
-	if err := errors.Join(err, os.MkdirAll(aside, 0o700), WriteUnit(path, text)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, os.MkdirAll(aside, 0o700), WriteUnit(path, text)))
 	have, _ := os.ReadFile(dropIn)
 	checkParts(t, "the drop-in", string(have), []string{"\n[Service]\nExecStartPre=-+/bin/sh -c ", " " + l.LBAdminSocket() + "\n", "\nInaccessiblePaths=-" + aside + "\n"}, nil)
 	theirs := filepath.Join(path+".d", "override.conf")
-	if err := errors.Join(os.WriteFile(theirs, nil, 0o600), removeUserDropIn(path)); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(os.WriteFile(theirs, nil, 0o600), removeUserDropIn(path)))
 	if left, _ := filepath.Glob(path + ".d/*"); !slices.Equal(left, []string{theirs}) {
 		t.Errorf("left: %v", left)
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAShortDiskGivesUpTheOldest(t *testing.T) {
@@ -36,9 +37,7 @@ func TestAShortDiskGivesUpTheOldest(t *testing.T) {
 
 func TestADeletedVolumeIsMeasured(t *testing.T) {
 	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "data"), make([]byte, 1<<20), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(filepath.Join(dir, "data"), make([]byte, 1<<20), 0o600))
 	r := survey(volumes.Spec{Volumes: []volumes.Entry{{Name: "a", Path: dir, Deleted: time.Now()}}}, volumes.Report{}, diskOf, time.Now())
 	if got := r.Volumes["a"].Bytes; got>>20 != 1 {
 		t.Errorf("%d bytes", got)
@@ -49,9 +48,7 @@ func TestMirrorsGoBeforeKeptVolumes(t *testing.T) {
 	for _, without := range []int64{1, -1} { // what the disk can spare without the mirror
 		dir, stopped := t.TempDir(), false
 		live := volumes.Entry{Name: "live", Path: dir + "/live", Copy: true}
-		if err := os.MkdirAll(workDir(live), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.MkdirAll(workDir(live), 0o700))
 		a := &agent{
 			spec:    volumes.Spec{Volumes: []volumes.Entry{live, {Name: "kept", Path: dir + "/kept", Deleted: time.Unix(1, 0)}}},
 			running: &job{Entry: live}, cancel: func() { stopped = true }, failed: map[string]time.Time{}, parents: map[string]bool{},

@@ -45,9 +45,7 @@ func newSite(t *testing.T, parent string) *site {
 
 func (s *site) ok(err error) {
 	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	must.Do(s.t, err)
 }
 
 func (s *site) command(dir, script string) *exec.Cmd {
@@ -86,9 +84,7 @@ func (s *site) restores(want string) {
 func openDir(t *testing.T) string {
 	dir := must.Get(os.MkdirTemp("/var/tmp", "volumes"))(t)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	if err := os.Chmod(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.Chmod(dir, 0o755))
 	return dir
 }
 

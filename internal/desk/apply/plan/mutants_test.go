@@ -6,6 +6,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // harm carries out a plan in thought, in the world as it really is, and returns the first rule that it breaks.
@@ -137,10 +138,7 @@ func TestOrderMutants(t *testing.T) {
 	w.change(func(f *Facts) { f.Kubelet, f.Installed[Node] = true, "v1.36.3" }, "m1", "m2", "m3")
 	w.wantNext()
 	w.Finalize, w.Batch = true, 5
-	p, err := Make(*w)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(Make(*w))(t)
 	if got := harm(w, p); got != "" {
 		t.Fatal(got)
 	}

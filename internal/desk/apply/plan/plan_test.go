@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 const file = `{apiVersion: hactl/v1, kind: Cluster, name: prod, kubernetes: {version: v1.36.3}, mastersAsNodes: none,
@@ -22,20 +23,14 @@ masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}, {name:
 workers: [{name: w1, address: 10.0.0.21}, {name: w2, address: 10.0.0.22}]}`
 
 func parse(t *testing.T) *config.Cluster {
-	c, err := config.Parse("cluster.yaml", []byte(file))
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(config.Parse("cluster.yaml", []byte(file)))(t)
 	return c
 }
 
 func newCA(t *testing.T) []byte {
 	public, key, _ := ed25519.GenerateKey(nil)
 	ca := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign, NotAfter: time.Now().Add(time.Hour)}
-	der, err := x509.CreateCertificate(rand.Reader, ca, ca, public, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	der := must.Get(x509.CreateCertificate(rand.Reader, ca, ca, public, key))(t)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
@@ -209,10 +204,7 @@ func TestARestoreGivesNoKubeletNewerThanTheAPI(t *testing.T) {
 			w.change(func(f *Facts) { f.Kubernetes, f.Emulated = "v1.37.3", "v1.36.3" }, "m1", "m2", "m3")
 			w.erase("w2")
 			w.Cluster.Kubernetes.Version, w.Finalize, w.Backup = version, finalize, &Backup{Cluster: "prod", CA: w.Machines["m1"].CA}
-			p, err := Make(*w)
-			if err != nil {
-				t.Fatal(err)
-			}
+			p := must.Get(Make(*w))(t)
 			installs := p.Stages[0].Tasks
 			if last := installs[len(installs)-1]; last.Machine != "w2" || w.Machines["w2"].kubelet(last) != want {
 				t.Errorf("to %s, finalize %v: want kubelet %s on w2, got %+v", version, finalize, want, last)

@@ -6,16 +6,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestPruningNamesTheVolumesThatCannotMove(t *testing.T) {
 	w := running(t)
 	w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
 	w.Claims = map[string][]string{"w1": {"shop/cache"}, "w2": {"shop/db"}}
-	p, err := Make(*w)
-	if err != nil {
-		t.Fatal(err)
-	}
+	p := must.Get(Make(*w))(t)
 	for _, text := range []string{p.Question, strings.Join(p.Notes, "\n")} {
 		if !strings.Contains(text, "shop/db") || strings.Contains(text, "shop/cache") {
 			t.Errorf("it says %q", text)
@@ -35,10 +33,7 @@ func TestChangesThatHarmApplicationsAreNoted(t *testing.T) {
 	} {
 		w := running(t)
 		change(w)
-		p, err := Make(*w)
-		if err != nil {
-			t.Fatal(err)
-		}
+		p := must.Get(Make(*w))(t)
 		if !strings.Contains(strings.Join(p.Notes, "\n"), want) {
 			t.Errorf("no %q in %q", want, p.Notes)
 		}

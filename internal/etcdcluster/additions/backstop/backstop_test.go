@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // taker counts the connections that a listener gets.
@@ -30,17 +32,11 @@ func taker(t *testing.T, ln net.Listener) <-chan struct{} {
 // All connections go to the first program while it listens, whichever came first, and all to the
 // second one otherwise. None is refused.
 func TestTheFirstIsPreferred(t *testing.T) {
-	free, err := net.Listen("tcp4", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	free := must.Get(net.Listen("tcp4", "127.0.0.1:0"))(t)
 	address := free.Addr().String()
 	_ = free.Close()
 
-	behind, err := ListenBehind(t.Context(), address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	behind := must.Get(ListenBehind(t.Context(), address))(t)
 	second := taker(t, behind)
 	connect := func(want <-chan struct{}, who string) {
 		t.Helper()
@@ -59,10 +55,7 @@ func TestTheFirstIsPreferred(t *testing.T) {
 	}
 	connect(second, "second")
 	for range 3 {
-		ln, err := Listen(address)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ln := must.Get(Listen(address))(t)
 		connect(taker(t, ln), "first")
 		_ = ln.Close()
 		connect(second, "second")
@@ -75,10 +68,7 @@ func TestTheFirstIsPreferred(t *testing.T) {
 		t.Error("a program that knows nothing of this may listen there, too")
 	}
 	_ = behind.Close()
-	other, err := net.Listen("tcp4", address)
-	if err != nil {
-		t.Fatal(err)
-	}
+	other := must.Get(net.Listen("tcp4", address))(t)
 	defer other.Close()
 	if err := Free(address); !errors.Is(err, syscall.EADDRINUSE) {
 		t.Errorf("another program listens: %v", err)
@@ -100,9 +90,7 @@ func TestNoAddress(t *testing.T) {
 func TestManyFilesCanEndFirst(t *testing.T) {
 	for range 3 * spare {
 		f, err := os.Open(os.DevNull)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		low := f.Fd()
 		if f, err = EndFirst(f); err != nil {
 			t.Fatal(err)

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/relay"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -27,15 +28,10 @@ func TestClientsNoticeNoDefragmentation(t *testing.T) {
 		s := m.Server()
 		led := s.Leader() == s.MemberID()
 		cl, ctx := membertest.ClientWith(t, m, ls[i], "apiserver-etcd-client"), membertest.Within(t)
-		lease, err := cl.Grant(ctx, 60)
-		if err != nil {
-			t.Fatal(err)
-		}
+		lease := must.Get(cl.Grant(ctx, 60))(t)
 		seen := cl.Watch(clientv3.WithRequireLeader(ctx), "/registry/pods/", clientv3.WithPrefix(), clientv3.WithCreatedNotify())
 		<-seen
-		if _, err := cl.Put(ctx, "/registry/pods/a", "before"); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(cl.Put(ctx, "/registry/pods/a", "before"))(t)
 		membertest.WantEvent(t, seen, "before")
 
 		release := m.Hold()
@@ -52,10 +48,7 @@ func TestClientsNoticeNoDefragmentation(t *testing.T) {
 		if err != nil || len(got.Kvs) != 1 || got.Kvs[0].ModRevision != put.Header.Revision {
 			t.Errorf("read through %s: %v, %v", m.Cfg.Name, got, err)
 		}
-		stream, err := cl.GetStream(ctx, "/registry/pods/", clientv3.WithPrefix())
-		if err != nil {
-			t.Fatal(err)
-		}
+		stream := must.Get(cl.GetStream(ctx, "/registry/pods/", clientv3.WithPrefix()))(t)
 		if all, err := clientv3.GetStreamToGetResponse(stream); err != nil || len(all.Kvs) != 1 || all.Kvs[0].ModRevision != put.Header.Revision {
 			t.Errorf("stream a list through %s: %v, %v", m.Cfg.Name, all, err)
 		}
@@ -112,9 +105,7 @@ func otherLeads(t *testing.T, ms []*membertest.Master, m *membertest.Master, l l
 			next = o
 		}
 	}
-	if _, err := membertest.ClientWith(t, leader, l, "etcd/healthcheck-client").MoveLeader(membertest.Within(t), uint64(next.Server().MemberID())); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(membertest.ClientWith(t, leader, l, "etcd/healthcheck-client").MoveLeader(membertest.Within(t), uint64(next.Server().MemberID())))(t)
 }
 
 // While a snapshot is being read, a defragmentation would have to wait for its last byte, and
@@ -129,10 +120,7 @@ func TestNoDefragmentationBesideASnapshot(t *testing.T) {
 	}
 	ctx, cancel := context.WithCancel(membertest.Within(t))
 	defer cancel()
-	snapshot, err := cl.Snapshot(ctx)
-	if err != nil {
-		t.Fatal(err)
-	}
+	snapshot := must.Get(cl.Snapshot(ctx))(t)
 	if _, err := snapshot.Read(make([]byte, 1)); err != nil { // now it has begun
 		t.Fatal(err)
 	}

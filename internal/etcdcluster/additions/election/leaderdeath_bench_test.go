@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // BenchmarkLostLeader kills, freezes or stops the leader, writes through another member immediately, and
@@ -47,9 +48,7 @@ func BenchmarkLostLeader(b *testing.B) {
 				}
 				create(-1) // a member's very first one also writes its fence, which takes 0.5 s if it is lost
 				began := time.Now()
-				if err := procs[leader].Cmd.Process.Signal(fault); err != nil {
-					b.Fatal(err)
-				}
+				must.Do(b, procs[leader].Cmd.Process.Signal(fault))
 				var longest time.Duration
 				for n := 0; n == 0 || fault == syscall.SIGTERM && !procs[leader].Ended(); n++ {
 					create(n)
@@ -86,10 +85,7 @@ func BenchmarkFalseElections(b *testing.B) {
 	}
 	cl := ms[0].Client()
 	term := func() uint64 {
-		resp, err := cl.Put(b.Context(), "key", "value")
-		if err != nil {
-			b.Fatal(err)
-		}
+		resp := must.Get(cl.Put(b.Context(), "key", "value"))(b)
 		return resp.Header.RaftTerm
 	}
 	keepBusy(b)
@@ -107,9 +103,7 @@ func keepBusy(b *testing.B) {
 	n, _ := strconv.Atoi(os.Getenv("HACTL_BUSY"))
 	for range n {
 		cmd := exec.CommandContext(b.Context(), "sh", "-c", "while :; do :; done")
-		if err := cmd.Start(); err != nil {
-			b.Fatal(err)
-		}
+		must.Do(b, cmd.Start())
 		b.Cleanup(func() { _ = cmd.Wait() })
 	}
 }

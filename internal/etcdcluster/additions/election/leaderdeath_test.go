@@ -18,6 +18,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -63,9 +64,7 @@ func TestNobodyMissesALostLeader(t *testing.T) {
 			}
 		}
 		busy.Wait()
-		if err := procs[leader].Cmd.Process.Signal(fault); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, procs[leader].Cmd.Process.Signal(fault))
 		close(lost)
 		wg.Wait()
 		if n := timeouts() - before; n > 0 {
@@ -78,9 +77,7 @@ func TestNobodyMissesALostLeader(t *testing.T) {
 			return
 		}
 		if fault == syscall.SIGSTOP { // it now forwards what it had received before
-			if err := procs[leader].Cmd.Process.Signal(syscall.SIGCONT); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, procs[leader].Cmd.Process.Signal(syscall.SIGCONT))
 		} else {
 			<-procs[leader].Done
 			procs[leader] = membertest.RunProcess(t, leader)

@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func putOp(key string) *etcdserverpb.RequestOp {
@@ -96,10 +97,7 @@ func (j judgement) faults() []string {
 
 func TestWhoWritesWhat(t *testing.T) {
 	write := func(req any) []wire.KeyRange {
-		ranges, err := written(req, leaseOf)
-		if err != nil {
-			t.Fatal(err)
-		}
+		ranges := must.Get(written(req, leaseOf))(t)
 		return ranges
 	}
 	right := judgement{write, etcdconf.KubernetesKeys.MayWrite}
@@ -153,10 +151,7 @@ func TestOnlyAPIServersWriteKubernetesKeys(t *testing.T) {
 	client := func(name string) *clientv3.Client { return membertest.ClientWith(t, ms[0], ls[0], name) }
 	ctx := membertest.Within(t)
 	kube, ours := client("apiserver-etcd-client"), client("etcd/healthcheck-client")
-	event, err := kube.Grant(ctx, 3600)
-	if err != nil {
-		t.Fatal(err)
-	}
+	event := must.Get(kube.Grant(ctx, 3600))(t)
 	if _, err := kube.Put(ctx, "/registry/events/e", "x", clientv3.WithLease(event.ID)); err != nil {
 		t.Fatalf("the API server may not write: %v", err)
 	}
@@ -182,10 +177,7 @@ func TestOnlyAPIServersWriteKubernetesKeys(t *testing.T) {
 	if err != nil || len(got.Kvs) != 1 {
 		t.Errorf("below /registry are %v, %v; want the event alone", got, err)
 	}
-	mine, err := ours.Grant(ctx, 60)
-	if err != nil {
-		t.Fatal(err)
-	}
+	mine := must.Get(ours.Grant(ctx, 60))(t)
 	_, put := ours.Put(ctx, "/hactl/singletons/x/waiting/m1", "{}", clientv3.WithLease(mine.ID))
 	_, revoke := ours.Revoke(ctx, mine.ID)
 	_, again := ours.Revoke(ctx, mine.ID)

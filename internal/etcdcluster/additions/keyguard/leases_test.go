@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -84,10 +85,7 @@ var limitedCalls = map[string]struct {
 
 func TestWhatALeaseClientMayDo(t *testing.T) {
 	keysOf := func(req any) []wire.KeyRange {
-		keys, err := touched(req, leaseOf)
-		if err != nil {
-			t.Fatal(err)
-		}
+		keys := must.Get(touched(req, leaseOf))(t)
 		return keys
 	}
 	right := func(req any) bool { return onlyLeases(keysOf(req)) }
@@ -134,15 +132,8 @@ func limitedTLS(t *testing.T, l layout.Layout) *tls.Config {
 	t.Helper()
 	file := filepath.Join(l.PKI(), pki.LeasesFile)
 	conf, err := pki.ClientTLS(pki.Files{Cert: file, Key: file, CA: etcdconf.ClientFiles(l).CA})
-	must(t, err)
+	must.Do(t, err)
 	return conf
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // A podmaster works with a limited certificate, which opens nothing else. That also holds while the member is
@@ -154,12 +145,12 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 	m, ctx := ms[0], membertest.Within(t)
 	conf, full := limitedTLS(t, ls[0]), membertest.ClientWith(t, m, ls[0], "etcd/healthcheck-client")
 	others, err := full.Grant(ctx, 3600)
-	must(t, err)
+	must.Do(t, err)
 	_, err = full.Put(ctx, addon, "kept", clientv3.WithLease(others.ID))
-	must(t, err)
+	must.Do(t, err)
 
 	conn, err := wire.Dial(m.Cfg.ClientURL, conf)
-	must(t, err)
+	must.Do(t, err)
 	defer conn.Close()
 	kv, maintenance := etcdserverpb.NewKVClient(conn), etcdserverpb.NewMaintenanceClient(conn)
 	refused := func(when string) {
@@ -170,10 +161,10 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 		_, revoke := etcdserverpb.NewLeaseClient(conn).LeaseRevoke(ctx, &etcdserverpb.LeaseRevokeRequest{ID: int64(others.ID)})
 		_, remove := etcdserverpb.NewClusterClient(conn).MemberRemove(ctx, &etcdserverpb.MemberRemoveRequest{ID: 1})
 		snapshots, err := maintenance.Snapshot(ctx, &etcdserverpb.SnapshotRequest{})
-		must(t, err)
+		must.Do(t, err)
 		_, snapshot := snapshots.Recv()
 		lists, err := kv.RangeStream(ctx, getReq(addon, ""))
-		must(t, err)
+		must.Do(t, err)
 		_, list := lists.Recv()
 		for name, err := range map[string]error{
 			"write": write, "read": read, "compare": compare, "revoke": revoke, "remove a member": remove, "snapshot": snapshot, "list": list,
@@ -184,11 +175,11 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 		}
 		// The second watch of a stream is checked like the first.
 		watch, err := etcdserverpb.NewWatchClient(conn).Watch(ctx)
-		must(t, err)
-		must(t, watch.Send(watchReq(term, "")))
+		must.Do(t, err)
+		must.Do(t, watch.Send(watchReq(term, "")))
 		_, err = watch.Recv()
-		must(t, err)
-		must(t, watch.Send(watchReq(addon, "")))
+		must.Do(t, err)
+		must.Do(t, watch.Send(watchReq(addon, "")))
 		if answer, err := watch.Recv(); !membertest.Denied(err) {
 			t.Errorf("watch %s: %v, %v, want a refusal", when, answer, err)
 		}
@@ -201,7 +192,7 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 	refused("during a defragmentation")
 	campaign(t, m.Cfg.ClientURL, conf, "detoured")
 	release()
-	must(t, <-ended)
+	must.Do(t, <-ended)
 	if got, err := full.Get(membertest.Within(t), addon); err != nil || len(got.Kvs) != 1 || string(got.Kvs[0].Value) != "kept" {
 		t.Errorf("the add-on is now %v, %v", got, err)
 	}
@@ -213,26 +204,26 @@ func campaign(t *testing.T, endpoint string, conf *tls.Config, name string) {
 	ctx, cancel := context.WithCancel(membertest.Within(t))
 	defer cancel()
 	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: []string{endpoint}, TLS: conf})
-	must(t, err)
+	must.Do(t, err)
 	defer client.Close()
 	lock, err := client.Lock(name)
-	must(t, err)
-	must(t, client.Check(ctx))
+	must.Do(t, err)
+	must.Do(t, client.Check(ctx))
 	_, err = client.Members(ctx)
-	must(t, err)
+	must.Do(t, err)
 	presence, err := lock.Register(ctx, etcdlock.Candidate{Name: "m1", ID: "1"}, nil)
-	must(t, err)
+	must.Do(t, err)
 	free, err := lock.Read(ctx)
-	must(t, err)
+	must.Do(t, err)
 	changes := lock.Watch(ctx, free)
 	held, err := lock.Take(ctx, free, lease.Claim{ID: "1", Holder: "m1", TTL: time.Minute})
-	must(t, err)
+	must.Do(t, err)
 	if taken := <-changes; taken.Holder != "m1" {
 		t.Errorf("the watch shows %+v", taken)
 	}
 	_, err = etcdlock.List(ctx, client, false)
-	must(t, err)
-	must(t, lock.Move(ctx, "m2", "test"))
-	must(t, held.Release(ctx, lease.Release{}))
-	must(t, presence.Withdraw(ctx))
+	must.Do(t, err)
+	must.Do(t, lock.Move(ctx, "m2", "test"))
+	must.Do(t, held.Release(ctx, lease.Release{}))
+	must.Do(t, presence.Withdraw(ctx))
 }

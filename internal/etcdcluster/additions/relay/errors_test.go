@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // member counts its calls. The first one ends with the error of first; all others succeed.
@@ -40,10 +42,7 @@ func (m *member) Range(ctx context.Context, _ *etcdserverpb.RangeRequest) (*etcd
 // serve runs s until the end of the test, and returns its address.
 func serve(t *testing.T, s *grpc.Server) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	go func() { _ = s.Serve(ln) }()
 	t.Cleanup(s.Stop)
 	return ln.Addr().String()

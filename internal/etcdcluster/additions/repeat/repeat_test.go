@@ -20,6 +20,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestWhatIsWrittenAgain(t *testing.T) {
@@ -351,9 +352,7 @@ func TestAKeyIsKnownToHaveExisted(t *testing.T) {
 	do := func(ops ...clientv3.Op) {
 		t.Helper()
 		for _, op := range ops {
-			if _, err := cl.Do(t.Context(), op); err != nil {
-				t.Fatal(err)
-			}
+			must.Get(cl.Do(t.Context(), op))(t)
 		}
 	}
 	do(clientv3.OpPut("before", ""), clientv3.OpDelete("before"))

@@ -24,6 +24,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -99,14 +100,8 @@ func TestAnotherMemberStandsIn(t *testing.T) {
 // localClient returns a client with the certificate in f at the address for m's API server.
 func localClient(t *testing.T, m *membertest.Master, f etcdconf.TLSFiles) *clientv3.Client {
 	t.Helper()
-	conf, err := pki.ClientTLS(pki.Files{Cert: f.Cert, Key: f.Key, CA: f.CA})
-	if err != nil {
-		t.Fatal(err)
-	}
-	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + m.Cfg.LocalAddress}, TLS: conf, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	conf := must.Get(pki.ClientTLS(pki.Files{Cert: f.Cert, Key: f.Key, CA: f.CA}))(t)
+	cl := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{"https://" + m.Cfg.LocalAddress}, TLS: conf, Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }
@@ -118,10 +113,7 @@ func TestUnfinishedHandshakesKeepNobodyAway(t *testing.T) {
 	m, _ := withStandIn(t)
 	for _, who := range []string{"the member", "another member"} {
 		for range 50 {
-			c, err := net.Dial("tcp", m.Cfg.LocalAddress)
-			if err != nil {
-				t.Fatal(err)
-			}
+			c := must.Get(net.Dial("tcp", m.Cfg.LocalAddress))(t)
 			defer c.Close()
 			if _, err := c.Write([]byte{22}); err != nil { // how a TLS handshake begins
 				t.Fatal(err)
@@ -144,10 +136,7 @@ func TestASilentClientIsNotWaitedFor(t *testing.T) {
 	m, _ := withStandIn(t)
 	connect := func() {
 		t.Helper()
-		c, err := net.Dial("tcp", m.Cfg.LocalAddress)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := must.Get(net.Dial("tcp", m.Cfg.LocalAddress))(t)
 		t.Cleanup(func() { _ = c.Close() })
 	}
 	connect()
@@ -178,10 +167,7 @@ func TestNoConnectionIsRefusedAfterAKill(t *testing.T) {
 	defer cancel()
 	var conns []*grpc.ClientConn
 	for range clients {
-		conn, err := grpc.NewClient("passthrough:///"+ms[0].Cfg.LocalAddress, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			t.Fatal(err)
-		}
+		conn := must.Get(grpc.NewClient("passthrough:///"+ms[0].Cfg.LocalAddress, grpc.WithTransportCredentials(insecure.NewCredentials())))(t)
 		defer conn.Close()
 		conns = append(conns, conn)
 		running.Go(func() {
@@ -214,9 +200,7 @@ func TestNoConnectionIsRefusedAfterAKill(t *testing.T) {
 	}
 	kill := func() {
 		t.Helper()
-		if err := own.Cmd.Process.Kill(); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, own.Cmd.Process.Kill())
 		own.Wait()
 	}
 	comeBack := func() {
@@ -270,10 +254,7 @@ func TestNobodyOfAnotherClusterStandsIn(t *testing.T) {
 	membertest.StartAll(others)
 	membertest.StandIn(t, mine[0], layout.Layout{}, append(others, mine...))
 	membertest.StopEach(mine[0])
-	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"http://" + mine[0].Cfg.LocalAddress}, Logger: zap.NewNop()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	cl := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{"http://" + mine[0].Cfg.LocalAddress}, Logger: zap.NewNop()}))(t)
 	defer cl.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/connectivity"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 )
 
 // slow is a member whose transactions end when the test says so.
@@ -41,20 +42,14 @@ func TestOnlyTheOldConnectionIsClosed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			ln, err := net.Listen("tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
+			ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 			first, server := slow{member{cluster: 1}, make(chan struct{}), make(chan struct{})}, grpc.NewServer()
 			etcdserverpb.RegisterKVServer(server, first)
 			go func() { _ = server.Serve(ln) }()
 			defer server.Stop()
 			s := &others{cfg: &Config{Others: []string{ln.Addr().String()}, Logger: logging.Discard(), Cluster: func() (uint64, error) { return 1, nil }}}
 			defer s.forget()
-			old, err := s.find(ctx)
-			if err != nil {
-				t.Fatal(err)
-			}
+			old := must.Get(s.find(ctx))(t)
 			answered := make(chan error, 1)
 			go func() {
 				defer old.calls.Done()

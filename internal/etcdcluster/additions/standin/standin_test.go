@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/test/must"
 )
 
 // failing is a listener with one client, which then fails.
@@ -70,10 +71,7 @@ func (m member) Range(context.Context, *etcdserverpb.RangeRequest) (*etcdserverp
 // run returns the member's address.
 func (m member) run(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	s := grpc.NewServer()
 	etcdserverpb.RegisterKVServer(s, m)
 	done := make(chan error, 1)

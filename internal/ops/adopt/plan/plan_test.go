@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -28,9 +29,7 @@ func written(t *testing.T, lines string) Facts {
 	t.Helper()
 	ok := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 	}
 	bin, version, err := programs.Find(t.Context(), programs.Kubeadm)
 	ok(err)
@@ -105,10 +104,7 @@ func running(version string) func(*Facts) {
 // commandLines returns what hactl would run on m1 with the file that the plan prints, until the commit.
 func commandLines(t *testing.T, p Plan) (file, lines string) {
 	t.Helper()
-	text, err := config.BriefWithVersion(p.Cluster)
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := must.Get(config.BriefWithVersion(p.Cluster))(t)
 	c, err := config.Parse("cluster.yaml", text)
 	if err != nil || len(Deviations(p.Cluster, c)) > 0 {
 		t.Fatalf("the file is not the plan: %v\n%s", err, text)

@@ -9,6 +9,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func refusedPolicies(t *testing.T, standard, others string) string {
@@ -17,9 +18,7 @@ func refusedPolicies(t *testing.T, standard, others string) string {
 		Standard []networkingv1.NetworkPolicy
 		Others   []PluginPolicy
 	}
-	if err := yaml.Unmarshal([]byte("{standard: ["+standard+"], others: ["+others+"]}"), &all); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, yaml.Unmarshal([]byte("{standard: ["+standard+"], others: ["+others+"]}"), &all))
 	p := Plan{Cluster: config.Default()}
 	p.Cluster.Masters = []config.Master{{Address: "192.0.2.1"}, {Address: "192.0.2.2"}}
 	p.CheckPolicies(all.Standard, all.Others)

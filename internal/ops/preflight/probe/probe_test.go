@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/test/must"
 )
 
 const insideEnv = "HACTL_PROBE_TEST_INSIDE"
@@ -50,10 +51,7 @@ func start(t *testing.T, ports ...netip.AddrPort) (*Client, func()) {
 	})
 	end := func() { _ = here.Close(); served.Wait() }
 	t.Cleanup(end)
-	c, err := Connect(t.Context(), here, ports)
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := must.Get(Connect(t.Context(), here, ports))(t)
 	return c, end
 }
 
@@ -75,10 +73,7 @@ func TestARealFirewall(t *testing.T) {
 		for port := range uint16(5) {
 			ports = append(ports, netip.AddrPortFrom(a, port+1))
 		}
-		service, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 6)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		service := must.Get(net.ListenUDP("udp", net.UDPAddrFromAddrPort(netip.AddrPortFrom(a, 6))))(t)
 		defer service.Close()
 	}
 	from, _ := start(t)

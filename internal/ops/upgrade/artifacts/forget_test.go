@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // With kubernetes.binDir: /opt, the store is /opt/hactl, which has other uses.
@@ -13,9 +15,7 @@ func TestForgetRemovesOnlyStoredVersions(t *testing.T) {
 	for name := range files {
 		write(t, filepath.Join(s.Dir, name), "")
 	}
-	if err := s.Forget("v0.2.0"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.Forget("v0.2.0"))
 	files["v0.1.0"] = false
 	for name, stays := range files {
 		if _, err := os.Stat(filepath.Join(s.Dir, name)); (err == nil) != stays {

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
+	"github.com/hactl/hactl/test/must"
 )
 
 const old, young = "v1.35.4", "v1.36.1"
@@ -29,9 +30,7 @@ func programs(t *testing.T, dir, version string) {
 // write writes a file that can be run.
 func write(t *testing.T, path, text string) {
 	t.Helper()
-	if err := atomicfile.MkdirWrite(path, []byte(text), 0o755, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o755, 0o755))
 }
 
 // serve is the agent of a master whose binaries are in dir.
@@ -69,22 +68,13 @@ func kubeStore(t *testing.T, others map[string]string) KubeStore {
 func TestGather(t *testing.T) {
 	m2, m3 := t.TempDir(), t.TempDir()
 	programs(t, binaries.Kept(m3, young), young)
-	sums, err := binaries.Sums(binaries.Kept(m3, young))
-	if err != nil {
-		t.Fatal(err)
-	}
+	sums := must.Get(binaries.Sums(binaries.Kept(m3, young)))(t)
 	programs(t, m2, "v1.34.3") // in use there
 	l := kubeStore(t, map[string]string{"m2": m2, "m3": m3})
-	if err := l.Gather(t.Context(), "v1.34.3", nil); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.Gather(t.Context(), "v1.34.3", nil))
 	for range 2 { // the second time they are there
-		if err := l.Gather(t.Context(), old, nil); err != nil {
-			t.Fatal(err)
-		}
-		if err := l.Gather(t.Context(), young, sums); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, l.Gather(t.Context(), old, nil))
+		must.Do(t, l.Gather(t.Context(), young, sums))
 	}
 	if got := binaries.Versions(l.Dir); !slices.Equal(got, []string{"v1.34.3", old, young}) {
 		t.Errorf("it keeps %v", got)
@@ -101,10 +91,7 @@ func TestGather(t *testing.T) {
 func TestOtherProgramsAreNotTaken(t *testing.T) {
 	m2 := t.TempDir()
 	programs(t, binaries.Kept(m2, young), young)
-	sums, err := binaries.Sums(binaries.Kept(m2, young))
-	if err != nil {
-		t.Fatal(err)
-	}
+	sums := must.Get(binaries.Sums(binaries.Kept(m2, young)))(t)
 	l := kubeStore(t, map[string]string{"m2": m2})
 	write(t, filepath.Join(binaries.Kept(m2, young), "kubectl"), "#!/bin/sh\necho Kubernetes "+young+" # and more\n")
 	if err := l.Gather(t.Context(), young, sums); err == nil || !strings.Contains(err.Error(), "m2: ") || !strings.Contains(err.Error(), "checksum") {
@@ -130,10 +117,7 @@ func TestOnlyProgramsAreServed(t *testing.T) {
 		PathKubernetes: 200, "/v1/programs/" + young + "/kubectl": 200, "/v1/programs/" + young + "/secret": 404, "/v1/programs/" + old + "/kubectl": 404,
 		"/v1/programs/%2e%2e/kubectl": 404, "/v1/programs/v1.36.1%2f..%2f../secret": 404, "/v1/programs/" + young + "/..%2f..%2fsecret": 404,
 	} {
-		resp, err := http.Get(s.URL + path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		resp := must.Get(http.Get(s.URL + path))(t)
 		if _ = resp.Body.Close(); resp.StatusCode != want {
 			t.Errorf("%s: %s, want %d", path, resp.Status, want)
 		}

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // The real apt and dpkg, below a directory, upgrade a held package whose configuration file was
@@ -38,13 +40,9 @@ func TestInstallAHeldPackageWithAChangedFile(t *testing.T) {
 			dpkg-deb --build $v $v.deb
 		done`)
 	apt := &managers[0]
-	if err := apt.Install(t.Context(), filepath.Join(root, "1.deb")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, apt.Install(t.Context(), filepath.Join(root, "1.deb")))
 	sh("echo mine >etc/hactl.conf; apt-mark hold hactl")
-	if err := apt.Install(t.Context(), filepath.Join(root, "2.deb")); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, apt.Install(t.Context(), filepath.Join(root, "2.deb")))
 	if got := sh(`dpkg-query --admindir=var/lib/dpkg --show --showformat='${Version} ${Status} ' hactl; cat etc/hactl.conf`); got != "2 hold ok installed mine" {
 		t.Errorf("got %q", got)
 	}

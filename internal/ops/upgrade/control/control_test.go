@@ -27,10 +27,7 @@ func TestPauseResumeAndTheirDryRuns(t *testing.T) {
 		return r
 	}
 	step("pause without an upgrade", s.hold(ctx), exitcode.Refused, false)
-	first, err := upgrade.New("v1.35.4", "v1.36.1", []string{"m1", "lost"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	first := must.Get(upgrade.New("v1.35.4", "v1.36.1", []string{"m1", "lost"}))(t)
 	if r := step("begin", s.write(ctx, first), exitcode.OK, false); r.By != "ann" || r.Canary.Duration() != time.Minute {
 		t.Errorf("the options are not in the record: %+v", r)
 	}
@@ -124,9 +121,7 @@ func newSession(t *testing.T) *session {
 func sessionWith(t *testing.T, r upgrade.Record) *session {
 	t.Helper()
 	s := newSession(t)
-	if err := s.write(t.Context(), r); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, s.write(t.Context(), r))
 	return s
 }
 

@@ -7,6 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/test/must"
 )
 
 const old, young = "v1.36.3", "v1.37.3"
@@ -37,19 +38,14 @@ func TestStatusSaysWhatIsEmulated(t *testing.T) {
 func TestFinalizeContinuesOnlyAFinalization(t *testing.T) {
 	ctx := t.Context()
 	s := newSession(t)
-	r, err := upgrade.NewFinal(old, young, []string{"m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(upgrade.NewFinal(old, young, []string{"m1"}))(t)
 	r.Paused = &upgrade.Pause{}
 	for _, c := range []struct {
 		final, dry, begun bool
 		code              int
 	}{{false, false, false, exitcode.Refused}, {true, true, false, exitcode.OK}, {true, false, true, exitcode.OK}} {
 		r.Final, s.DryRun = c.final, c.dry
-		if _, err := s.store.Change(ctx, func(now *upgrade.Record) error { *now = r; return nil }); err != nil {
-			t.Fatal(err)
-		}
+		must.Get(s.store.Change(ctx, func(now *upgrade.Record) error { *now = r; return nil }))(t)
 		p, begun, err := s.beginFinal(ctx)
 		now, readErr := s.current(ctx)
 		if readErr != nil || exitcode.Of(err) != c.code || begun != c.begun || (now.Paused == nil) != c.begun || err == nil && len(p.Steps) != 2 {

@@ -74,17 +74,13 @@ func TestGather(t *testing.T) {
 	s := httptest.NewTLSServer(http.HandlerFunc(answer))
 	t.Cleanup(s.Close)
 	l := layout.Layout{Root: t.TempDir()}
-	if err := l.MkdirAll(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, l.MkdirAll())
 	store := must.Get(pki.New(pki.Config{Dir: l.PKI()}))(t)
 	must.Get(store.EnsureCAs())(t)
 	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	k := pki.Kubeconfig{Cluster: "c", User: "u", Server: s.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: s.Certificate().Raw})}
 	k.CertFile, k.KeyFile = filepath.Join(l.PKI(), "apiserver-kubelet-client.crt"), filepath.Join(l.PKI(), "apiserver-kubelet-client.key")
-	if err := os.WriteFile(l.Kubeconfig("admin"), must.Get(k.Marshal())(t), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.WriteFile(l.Kubeconfig("admin"), must.Get(k.Marshal())(t), 0o600))
 	c := config.Default()
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.0.1"}, {Name: "m2", Address: "127.203.7.2"}}
 	c.APIServer.Port = s.Listener.Addr().(*net.TCPAddr).Port

@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/finding"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 var now = time.Date(2026, 12, 18, 12, 0, 0, 0, time.UTC)
@@ -156,9 +157,7 @@ func TestTable(t *testing.T) {
 	f.Report.Backups.Made = now.Add(-30 * time.Hour)
 	f.Webhooks = []Webhook{{"check.example\x1b[2J", "checks", "default/check"}}
 	var b bytes.Buffer
-	if err := New(f, []string{"Backup"}).Table(&b); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, New(f, []string{"Backup"}).Table(&b))
 	want := `prod: Kubernetes v1.35.4 to v1.36.1
 
 warning  Webhooks  webhook check.example [2J rejects every request: no pod of its service default/check is ready

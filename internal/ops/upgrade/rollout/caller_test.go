@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAnOlderUpgradeIsKnownByItsCommandLine(t *testing.T) {
@@ -23,25 +25,19 @@ func TestAnOlderUpgradeIsKnownByItsCommandLine(t *testing.T) {
 		cmd.Dir = t.TempDir()
 		stdin, inErr := cmd.StdinPipe()
 		stdout, outErr := cmd.StdoutPipe()
-		if err := errors.Join(inErr, outErr, os.WriteFile(filepath.Join(cmd.Dir, args[0]), []byte("echo; read line; exit 0"), 0o600), cmd.Start()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(inErr, outErr, os.WriteFile(filepath.Join(cmd.Dir, args[0]), []byte("echo; read line; exit 0"), 0o600), cmd.Start()))
 		_, err := bufio.NewReader(stdout).ReadByte()
 		if isUpgradeProcess(cmd.Process.Pid) != want {
 			t.Errorf("%s: want %v", line, want)
 		}
-		if err := errors.Join(err, stdin.Close(), cmd.Wait()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(err, stdin.Close(), cmd.Wait()))
 	}
 }
 
 func TestAnUpgradeTellsTheCommandsThatItStarts(t *testing.T) {
 	var out strings.Builder
 	m := &host{Options: Options{Progress: &out}}
-	if err := m.exec(t.Context(), "env", "-u", "UNUSED"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, m.exec(t.Context(), "env", "-u", "UNUSED"))
 	getenv := func(name string) string {
 		_, after, _ := strings.Cut("\n"+out.String(), "\n"+name+"=")
 		value, _, _ := strings.Cut(after, "\n")

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/upgrade"
+	"github.com/hactl/hactl/test/must"
 )
 
 const emulating = young + " as " + old
@@ -22,18 +23,12 @@ func firstStep(t *testing.T) upgrade.Record {
 }
 
 func secondStep(t *testing.T) upgrade.Record {
-	r, err := upgrade.NewFinal(old, young, []string{"m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(upgrade.NewFinal(old, young, []string{"m1"}))(t)
 	return r
 }
 
 func undo(t *testing.T, r upgrade.Record) upgrade.Record {
-	back, err := r.Rollback("somebody", time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
+	back := must.Get(r.Rollback("somebody", time.Now()))(t)
 	return back
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 const oldHactl, youngHactl = "v0.1.0+aaaaaaaaaaaa", "v0.2.0+bbbbbbbbbbbb"
@@ -29,15 +30,11 @@ const oldHactl, youngHactl = "v0.1.0+aaaaaaaaaaaa", "v0.2.0+bbbbbbbbbbbb"
 // ownPrograms puts scripts into dir that report a version of hactl.
 func ownPrograms(t *testing.T, dir, version string) {
 	t.Helper()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(dir, 0o755))
 	release, commit, _ := strings.Cut(version, "+")
 	for _, name := range artifacts.HactlBinaries() {
 		text := fmt.Sprintf("#!/bin/sh\necho '{\"version\": %q, \"commit\": %q}'\n", release, commit)
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o755))
 	}
 }
 
@@ -125,9 +122,7 @@ func TestHactlUpAndBack(t *testing.T) {
 func TestAnUpgradeEndsOnNewDisks(t *testing.T) {
 	for _, installed := range []string{oldHactl, youngHactl} {
 		h, host := newHactlHost(t)
-		if err := os.RemoveAll(h.giver.Dir); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.RemoveAll(h.giver.Dir))
 		h.runs, h.Masters = installed, []upgrade.Master{{Name: "m2"}}
 		if installed == oldHactl {
 			h.Record = undo(t, h.Record)
@@ -158,9 +153,7 @@ func TestThePackageManagerHearsOfIt(t *testing.T) {
 	bin := t.TempDir() // with fakes of Debian's commands
 	installed := filepath.Join(bin, "installed")
 	for name, script := range map[string]string{"dpkg-query": "true", "apt-get": `for file; do :; done; echo "$file" >>` + installed} {
-		if err := os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(filepath.Join(bin, name), []byte("#!/bin/sh\n"+script+"\n"), 0o755))
 	}
 	t.Setenv("PATH", bin)
 	for _, c := range []struct {
@@ -174,13 +167,8 @@ func TestThePackageManagerHearsOfIt(t *testing.T) {
 	} {
 		h, host := newHactlHost(t)
 		file := filepath.Join(t.TempDir(), "hactl_0.2.0_amd64.deb")
-		if err := os.WriteFile(file, []byte("a package"), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		sum, err := h.giver.KeepPackage(youngHactl, "hactl.deb", file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, os.WriteFile(file, []byte("a package"), 0o600))
+		sum := must.Get(h.giver.KeepPackage(youngHactl, "hactl.deb", file))(t)
 		if h.Packages = map[string]string{"hactl.deb": sum}; c.sum == "none" {
 			h.Packages = nil
 		} else if c.sum != "" {
@@ -188,9 +176,7 @@ func TestThePackageManagerHearsOfIt(t *testing.T) {
 		}
 		h.Manager, h.Say = artifacts.PackageManagerOf(t.Context(), "/usr/libexec/hactl/hactl"), t.Logf
 		host.Work = h.hactlWork
-		if err := host.Run(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, host.Run(t.Context()))
 		if c.fails != "" {
 			if h.Failed == nil || !strings.Contains(h.Failed.Why, c.fails) || h.runs != oldHactl {
 				t.Errorf("%s: it runs %s: %+v", c.name, h.runs, h.Failed)

@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 // death is the value with which a killed process panics.
@@ -144,9 +145,7 @@ func TestKilledAtEachStep(t *testing.T) {
 				last++
 				b := c.begin(t, c.broken)
 				if c.back {
-					if err := b.Run(t.Context()); err != nil {
-						t.Fatal(err)
-					}
+					must.Do(t, b.Run(t.Context()))
 					*b.record = undo(t, *b.record)
 				}
 				var err error

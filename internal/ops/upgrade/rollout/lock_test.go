@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // A second process waits until the first has ended.
@@ -24,9 +26,7 @@ func TestOneProcessDoesAMastersPart(t *testing.T) {
 		}
 		time.AfterFunc(time.Minute, unlock)
 		again, err := lockRollout(t.Context(), dir, say)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		again()
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestWhatAnUpgradeWaitsFor(t *testing.T) {
@@ -43,10 +44,7 @@ func TestWhatAnUpgradeWaitsFor(t *testing.T) {
 // working API server is restarted while one of them is left.
 func TestABrokenAPIServerIsNotInItsOwnWay(t *testing.T) {
 	const m1, m2 = "the API server of m1 is not ready", "the API server of m2 is not ready"
-	up, err := upgrade.New(old, young, []string{"m1", "m2", "m3"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	up := must.Get(upgrade.New(old, young, []string{"m1", "m2", "m3"}))(t)
 	for i := range up.Masters {
 		up.Masters[i].APIServer, up.Masters[i].Controllers = young, young
 	}
@@ -70,10 +68,7 @@ func TestABrokenAPIServerIsNotInItsOwnWay(t *testing.T) {
 		if NoAPIServerReady(r) {
 			r.Singletons[0].Holder = ""
 		}
-		back, err := up.Rollback("somebody", time.Now(), Down(r)...)
-		if err != nil {
-			t.Fatal(err)
-		}
+		back := must.Get(up.Rollback("somebody", time.Now(), Down(r)...))(t)
 		if first := back.Masters[0].Name; !slices.Contains(c.down, first) {
 			t.Errorf("%v are down, and %s goes first", c.down, first)
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 )
 
 const old, young = "v1.35.4", "v1.36.1"
@@ -60,13 +61,9 @@ func newMachine(t *testing.T) *machine {
 
 func (m *machine) install(dir, version string) {
 	m.t.Helper()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		m.t.Fatal(err)
-	}
+	must.Do(m.t, os.MkdirAll(dir, 0o755))
 	for _, name := range binaries.Names() {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(version), 0o755); err != nil {
-			m.t.Fatal(err)
-		}
+		must.Do(m.t, os.WriteFile(filepath.Join(dir, name), []byte(version), 0o755))
 	}
 }
 
@@ -123,18 +120,13 @@ func (m *machine) host(r upgrade.Record) (runner, *memory) {
 func (m *machine) carryOut(r upgrade.Record) upgrade.Record {
 	m.t.Helper()
 	h, store := m.host(r)
-	if err := h.Run(m.t.Context()); err != nil {
-		m.t.Fatal(err)
-	}
+	must.Do(m.t, h.Run(m.t.Context()))
 	return store.Record
 }
 
 func record(t *testing.T, from, to string) upgrade.Record {
 	t.Helper()
-	r, err := upgrade.New(from, to, []string{"m1"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	r := must.Get(upgrade.New(from, to, []string{"m1"}))(t)
 	r.Began = time.Now()
 	return r
 }
@@ -232,9 +224,7 @@ func TestACutBetweenTwoProgramsGoesOn(t *testing.T) {
 	m.install(binaries.Kept(m.dir, young), young)
 	r := record(t, old, young)
 	r.Masters[0].Ready, r.Masters[0].APIServer = young, young
-	if err := binaries.Use(m.dir, young, namesOf(upgrade.Controllers)[0]); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, binaries.Use(m.dir, young, namesOf(upgrade.Controllers)[0]))
 	m.ill = errors.New("nobody runs kube-controller-manager")
 	r = m.carryOut(r)
 	if r.UnderWay() || m.runs[upgrade.Controllers] != young {

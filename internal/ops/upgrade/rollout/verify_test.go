@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/test/must"
 )
 
 // apiServer stores objects by their paths. It gives each pod a node when the pod is read for the second
@@ -86,9 +87,7 @@ func TestProofByAWrite(t *testing.T) {
 	a := &apiServer{}
 	c := serve(t, a)
 	a.objects["/api/v1/namespaces/kube-system/configmaps/hactl-upgrade-m1"] = 0
-	if err := verifyWrite(t.Context(), c, "m1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, verifyWrite(t.Context(), c, "m1"))
 	if want := []string{"DELETE hactl-upgrade-m1", "POST configmaps", "DELETE hactl-upgrade-m1"}; !slices.Equal(a.calls, want) || len(a.objects) > 0 {
 		t.Errorf("calls %q, left behind %v", a.calls, a.objects)
 	}
