@@ -122,7 +122,13 @@ func rejoin(ctx context.Context, cfg Config, ms []Master, keep []string) ([]Mast
 // joinedEvery is the pause between two surveys, each of which reads all logs.
 const joinedEvery = 2 * time.Second
 
-// awaitJoined waits until each master in was has a leader, as another member than the one named there.
+// hasJoined reports whether m has a leader, as another member than old. Its disk may have been read just before its
+// member started, and only a status with data says whether the revision needs a bump.
+func hasJoined(m Master, old string) bool {
+	return m.Error == "" && hasData(m) && m.Leader != "" && m.MemberID != old
+}
+
+// awaitJoined waits until each master in was has joined, and is no longer the member named there.
 func awaitJoined(ctx context.Context, cfg Config, was map[string]string) (joined []Master, err error) {
 	if len(was) == 0 {
 		return nil, nil
@@ -133,7 +139,7 @@ func awaitJoined(ctx context.Context, cfg Config, was map[string]string) (joined
 	err = steps.Wait{Every: joinedEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
 		for _, m := range ms {
-			if old, waits := was[m.Name]; waits && m.Error == "" && m.Leader != "" && m.MemberID != old {
+			if old, waits := was[m.Name]; waits && hasJoined(m, old) {
 				cfg.Say("%s has joined", m.Name)
 				joined = append(joined, m)
 				delete(was, m.Name)

@@ -45,3 +45,21 @@ func TestAhead(t *testing.T) {
 		}
 	}
 }
+
+func TestAMasterHasJoinedOnlyWithItsNewData(t *testing.T) {
+	for _, c := range []struct {
+		what           string
+		state          etcddata.DataState
+		member, leader string
+		want           bool
+	}{
+		{"still the old member", etcddata.DataIntact, "old", "a", false},
+		{"its disk was read before it started", etcddata.DataNone, "new", "a", false},
+		{"without a leader", etcddata.DataIntact, "new", "", false},
+		{"joined", etcddata.DataIntact, "new", "a", true},
+	} {
+		if m := (Master{Leader: c.leader, DataStatus: etcddata.DataStatus{State: c.state, MemberID: c.member}}); hasJoined(m, "old") != c.want {
+			t.Errorf("%s: want %v", c.what, c.want)
+		}
+	}
+}
