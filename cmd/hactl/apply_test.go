@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/apply"
 	"github.com/hactl/hactl/internal/desk/contexts"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestApplyStopsAtAMasterThatIsDown(t *testing.T) {
@@ -85,7 +86,7 @@ func TestOnlyTheUsersOwnFileSaysWhichAddonsAreGone(t *testing.T) {
 		file, text string
 		want       bool
 	}{{mine, bare, false}, {mine, header + bare, true}, {mine, header + bare + entry, false}, {l.ConfigFile(), bare + entry, true}} {
-		writeFile(t, c.file, c.text)
+		must.WriteFile(t, c.file, c.text)
 		if cluster, err := config.LoadFiles(c.file); err != nil || isCopy(l, c.file, cluster) != c.want {
 			t.Errorf("%+v: %v", c, err)
 		}

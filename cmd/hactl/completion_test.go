@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 const completionCluster = `apiVersion: hactl/v1alpha1
@@ -25,8 +27,8 @@ singletons:
 
 func TestComplete(t *testing.T) {
 	root, dev := t.TempDir(), t.TempDir()
-	writeFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), completionCluster)
-	writeFile(t, filepath.Join(dev, "dev.json"), `{"format": 1, "masters": 3}`)
+	must.WriteFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), completionCluster)
+	must.WriteFile(t, filepath.Join(dev, "dev.json"), `{"format": 1, "masters": 3}`)
 	e := &env{stdout: io.Discard, stderr: io.Discard, getenv: variables{"HACTL_ROOT": root, "HACTL_DEV_DIR": dev}.get}
 	for line, want := range map[string]string{ // the cursor is at the end, and spaces separate the words
 		"vers":                            "version",

@@ -40,7 +40,7 @@ func TestADevClusterThatRunsIsSuggested(t *testing.T) {
 	if got := hint(missing(own)); got != "hactl config print-defaults" {
 		t.Errorf("without one: try %s", got)
 	}
-	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
+	must.WriteFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
 	if got := hint(missing(own)); got != "hactl config print-defaults" {
 		t.Errorf("with one that is stopped: try %s", got)
 	}
@@ -140,7 +140,7 @@ func TestDryRunsOfDevChangeNothing(t *testing.T) {
 	dir, err := os.MkdirTemp("", "dev") // short enough for a socket's path
 	must.Do(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 1}`)
+	must.WriteFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 1}`)
 	l := layout.Layout{Root: filepath.Join(dir, "m1")}
 	superviseNothing(t, l)
 	for command, want := range map[string]string{"stop m1": "would stop m1", "down": "would stop m1", "down --purge": "would delete " + dir} {

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -26,7 +27,7 @@ func etcdTestMaster(t *testing.T) (*etcdtest.Cluster, layout.Layout) {
 	l := rootWith(t, clusterOf(c.Members[0].Address, c.Members[1].Address, c.Members[2].Address))
 	from, to := c.TLSFiles(), etcdconf.ClientFiles(l)
 	for src, dst := range map[string]string{from.CA: to.CA, from.Cert: to.Cert, from.Key: to.Key} {
-		writeFile(t, dst, readFile(t, src))
+		must.WriteFile(t, dst, must.ReadFile(t, src))
 	}
 	return c, l
 }

@@ -6,15 +6,16 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestTheDevClusterIsFoundWithoutRoot(t *testing.T) {
 	dir := t.TempDir()
-	writeFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
+	must.WriteFile(t, filepath.Join(dir, "dev.json"), `{"format": 1, "masters": 3}`)
 	for _, name := range []string{"m1", "m2"} {
 		l := layout.Layout{Root: filepath.Join(dir, name)}
-		writeFile(t, l.UnitsFile(), "{}")
-		writeFile(t, l.LogFile("hactl-etcd"), "etcd of "+name+"\n")
+		must.WriteFile(t, l.UnitsFile(), "{}")
+		must.WriteFile(t, l.LogFile("hactl-etcd"), "etcd of "+name+"\n")
 	}
 	for _, k := range []struct{ trace, command, stdout, found string }{
 		{"", "logs etcd", "etcd of m1\n", "m1"},
@@ -32,7 +33,7 @@ func TestTheDevClusterIsFoundWithoutRoot(t *testing.T) {
 	} {
 		e := &env{getenv: variables{"HACTL_DEV_DIR": dir}.get, machine: layout.Layout{Root: t.TempDir()}}
 		if k.trace != "" {
-			writeFile(t, e.machine.Under(k.trace), "")
+			must.WriteFile(t, e.machine.Under(k.trace), "")
 		}
 		stdout, stderr, err := e.capture(t.Context(), "", strings.Fields(k.command)...)
 		notice := ""

@@ -177,14 +177,14 @@ func TestLBFollowsTheMasters(t *testing.T) {
 	}
 	args := []string{"--from-masters", "--check", "tcp", "--listen", "unix:" + front, "--algorithm", "round-robin", "--slow-start", "-1s", "--rebalance", "0", "--drain-timeout", "1s"}
 
-	writeFile(t, file, head+masters("m1", "m2"))
+	must.WriteFile(t, file, head+masters("m1", "m2"))
 	stop := startLB(t, dir, args...)
 	ready("m1", "m2")
 	old := []masterClient{dialFront(t, front), dialFront(t, front)}
 	if old[0].master == old[1].master {
 		t.Fatalf("both lead to %s", old[0].master)
 	}
-	writeFile(t, file, head+masters("m1", "m3"))
+	must.WriteFile(t, file, head+masters("m1", "m3"))
 	ready("m1", "m3")
 	lead("m1", "m3")
 	for _, c := range old {
@@ -193,9 +193,9 @@ func TestLBFollowsTheMasters(t *testing.T) {
 		}
 	}
 
-	writeFile(t, dropIn, masters("m3"))
+	must.WriteFile(t, dropIn, masters("m3"))
 	ready("m3")
-	writeFile(t, dropIn, masters("m3", "m2")) // in place, so that the directory's own time stays the same
+	must.WriteFile(t, dropIn, masters("m3", "m2")) // in place, so that the directory's own time stays the same
 	ready("m2", "m3")
 	lead("m2", "m3")
 	kept := dialFront(t, front)
@@ -205,7 +205,7 @@ func TestLBFollowsTheMasters(t *testing.T) {
 		"masters:\n  - {name: m3, adress: 10.0.0.1}\n":     "masters.yaml:2: masters[0].adress",
 		"masters:\n  - {name: m3, address: 10.0.0.1}\n[\n": "masters.yaml:",
 	} {
-		writeFile(t, dropIn, bad)
+		must.WriteFile(t, dropIn, bad)
 		testwait.For(t, "the bad file to be refused", 20*time.Second, func() error {
 			s, err := status()
 			if err == nil && !strings.Contains(s.ListErr, want) {

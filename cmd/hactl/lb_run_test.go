@@ -38,8 +38,8 @@ func writeTestPair(t *testing.T, cert, key string) {
 	defer s.Close()
 	pair := s.TLS.Certificates[0]
 	der := must.Get(x509.MarshalPKCS8PrivateKey(pair.PrivateKey))(t)
-	writeFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]})))
-	writeFile(t, key, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
+	must.WriteFile(t, cert, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: pair.Certificate[0]})))
+	must.WriteFile(t, key, string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})))
 }
 
 // configuredLB returns the configuration with which `hactl lb run ARGS…` would run.
@@ -58,7 +58,7 @@ func configuredLB(t *testing.T, args ...string) (o server.Options, err error) {
 func TestACheckOfAMasterAsksEtcdOnce(t *testing.T) {
 	root := t.TempDir()
 	cluster := "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n"
-	writeFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), cluster)
+	must.WriteFile(t, filepath.Join(root, "etc/hactl/cluster.yaml"), cluster)
 	for flags, want := range map[string]string{"": "/readyz?exclude=etcd-readiness", "--check-path /readyz": "/readyz"} {
 		o, err := configuredLB(t, append([]string{"--root", root}, strings.Fields("--from-masters --listen 127.0.0.1:1 --check tcp "+flags)...)...)
 		if got := o.Balancer.Check.Path; err != nil || got != want {
@@ -71,12 +71,12 @@ func TestACheckOfAMasterAsksEtcdOnce(t *testing.T) {
 func TestLBRunFlags(t *testing.T) {
 	dir := t.TempDir()
 	list := filepath.Join(dir, "list")
-	writeFile(t, list, "10.0.0.9:1,weight=3,zone=z\n")
+	must.WriteFile(t, list, "10.0.0.9:1,weight=3,zone=z\n")
 	cert, key, token := filepath.Join(dir, "probe.crt"), filepath.Join(dir, "probe.key"), filepath.Join(dir, "token")
 	writeTestPair(t, cert, key)
 	ca := filepath.Join(dir, "ca.crt")
-	writeFile(t, ca, readFile(t, cert))
-	writeFile(t, token, "secret\n")
+	must.WriteFile(t, ca, must.ReadFile(t, cert))
+	must.WriteFile(t, token, "secret\n")
 	backends := func(c lb.Config) any {
 		got, err := c.Source(false)
 		if err != nil {
@@ -248,8 +248,7 @@ func TestLBServesMetricsAndHealth(t *testing.T) {
 			return 0, err.Error()
 		}
 		defer resp.Body.Close()
-		data, err := io.ReadAll(resp.Body)
-		must.Do(t, err)
+		data := must.Get(io.ReadAll(resp.Body))(t)
 		return resp.StatusCode, string(data)
 	}
 	backend := namedServer(t, "m1") + ":6444"

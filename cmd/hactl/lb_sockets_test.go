@@ -81,7 +81,7 @@ func TestLBServesAnAddressThatMoves(t *testing.T) {
 	const moves = "192.0.2.10:6443"
 	dir, own := t.TempDir(), etcdtest.Address(t)
 	file := "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: test\nmasters: [{name: m1, address: " + own + "}]\nfrontDoor: {host: 192.0.2.10, virtual: true}\n"
-	writeFile(t, filepath.Join(dir, "etc", "hactl", "cluster.yaml"), file)
+	must.WriteFile(t, filepath.Join(dir, "etc", "hactl", "cluster.yaml"), file)
 	free := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error { // FreeBind= of the socket unit
 		var err error
 		return errors.Join(c.Control(func(fd uintptr) { err = unix.SetsockoptInt(int(fd), unix.SOL_IP, unix.IP_FREEBIND, 1) }), err)

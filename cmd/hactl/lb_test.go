@@ -41,8 +41,7 @@ func (w *firstWrite) Write(p []byte) (int, error) {
 func TestLBRunStatusDrain(t *testing.T) {
 	dir := t.TempDir()
 	backend := filepath.Join(dir, "b.sock")
-	ln, err := net.Listen("unix", backend)
-	must.Do(t, err)
+	ln := must.Get(net.Listen("unix", backend))(t)
 	served := make(chan struct{})
 	go func() {
 		defer close(served)

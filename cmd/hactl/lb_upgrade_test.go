@@ -23,8 +23,7 @@ import (
 // and renames it.
 func installHactl(t *testing.T, path string) {
 	t.Helper()
-	from, err := os.Open("/proc/self/exe")
-	must.Do(t, err)
+	from := must.Get(os.Open("/proc/self/exe"))(t)
 	defer from.Close()
 	to, err := os.OpenFile(path+".new", os.O_CREATE|os.O_WRONLY, 0o700)
 	must.Do(t, err)

@@ -8,6 +8,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A hint that is typed as shown must not wipe the real machine.
@@ -24,7 +25,7 @@ func TestHintsOfLeaveAndResetKeepRoot(t *testing.T) {
 func TestARefusedLeaveKeepsTheNode(t *testing.T) {
 	m := newOnlyMaster(t)
 	record := `{"version": 1, "cluster": "prod", "node": "m1", "master": true}`
-	writeFile(t, filepath.Join(m.layout.State(), "worker.json"), record)
+	must.WriteFile(t, filepath.Join(m.layout.State(), "worker.json"), record)
 	m.run(func(*clientv3.Client) {
 		for _, command := range []string{"leave", "reset"} {
 			_, talk, err := hactl(t, "", command, "--dry-run", "--root", m.layout.Root)

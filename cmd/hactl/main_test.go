@@ -2,11 +2,9 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -83,20 +81,9 @@ func run(ctx context.Context, args ...string) (stdout string, err error) {
 	return stdout, err
 }
 
-// writeFile also creates the file's directory.
-func writeFile(t testing.TB, path, text string) {
-	t.Helper()
-	must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o600)))
-}
-
-func readFile(t testing.TB, path string) string {
-	t.Helper()
-	return string(must.Get(os.ReadFile(path))(t))
-}
-
 func sameAsFile(t *testing.T, file, got string) {
 	t.Helper()
-	if want := readFile(t, file); got != want {
+	if want := must.ReadFile(t, file); got != want {
 		t.Errorf("%s: got\n%s\nwant\n%s", file, got, want)
 	}
 }
@@ -122,5 +109,5 @@ func rootWith(t *testing.T, c *config.Cluster) layout.Layout {
 
 func writeConfig(t *testing.T, l layout.Layout, c *config.Cluster) {
 	t.Helper()
-	writeFile(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
+	must.WriteFile(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
 }

@@ -38,8 +38,8 @@ func firstToBeCalled(t *testing.T, args string) string {
 	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "HTTPS_PROXY="+proxy, "HTTP_PROXY="+proxy, "NO_PROXY=", "no_proxy=")
 	const cluster = "{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 127.0.0.1}]}"
 	l := layout.Layout{Root: cmd.Dir}
-	writeFile(t, l.ConfigFile(), cluster)
-	writeFile(t, filepath.Join(l.PKI(), pki.GossipKeyFile), string(pki.NewGossipKey()))
+	must.WriteFile(t, l.ConfigFile(), cluster)
+	must.WriteFile(t, filepath.Join(l.PKI(), pki.GossipKeyFile), string(pki.NewGossipKey()))
 	go func() {
 		out, _ := cmd.CombinedOutput()
 		called <- "nobody: " + string(out)

@@ -126,15 +126,11 @@ func TestRelayAdaptsHints(t *testing.T) {
 	t.Setenv("REMOTE_DOWN", "h1 h2 h3 other1 other2 other3")
 	d.write("prod.yaml.d/ssh.yaml", clusterAt("other"))
 	said += run("reboot", "--all") + run("reboot", "--all", "-f", "prod.yaml")
-	for _, want := range []string{
+	must.Contain(t, said,
 		"hactl etcd member remove m3; hactl maintenance end --context prod m2\nnote: type hactl etcd member remove on a machine of the cluster\n",
 		"try: hactl events --context prod and hactl status --context prod show", "try: hactl status --context prod\n",
 		"other3 port 22: Connection refused\ntry: hactl status (type hactl status on a machine of the cluster)\n", // -f reads drop-ins, too
-	} {
-		if !strings.Contains(said, want) {
-			t.Errorf("no %q in:\n%s", want, said)
-		}
-	}
+	)
 }
 
 func TestRelayNeverRepeatsACommand(t *testing.T) {

@@ -29,20 +29,15 @@ func TestRestoreToAMoment(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	ok := func(err error) {
-		t.Helper()
-		must.Do(t, err)
-	}
 	old, key := newOnlyMaster(t), filepath.Join(t.TempDir(), "key")
 	from := "dir://" + old.layout.Under("/var/backups/hactl")
 	old.writeDropIn("etcd: {backup: {continuous: true}}\n")
 	revisions := map[string]int64{}
 	old.run(func(cl *clientv3.Client) {
 		text, _ := old.succeeds("backup", "key")
-		writeFile(t, key, text)
+		must.WriteFile(t, key, text)
 		old.succeeds("backup", "save", "--name", "m1")
-		client, err := backups.Open(backups.Config{Layout: old.layout, Master: "m1"})
-		ok(err)
+		client := must.Get(backups.Open(backups.Config{Layout: old.layout, Master: "m1"}))(t)
 		defer client.Close()
 		ctx, stop := context.WithCancel(t.Context())
 		var streaming sync.WaitGroup
@@ -54,8 +49,7 @@ func TestRestoreToAMoment(t *testing.T) {
 			}
 		})
 		for _, value := range []string{"wanted", "too late"} {
-			resp, err := cl.Put(ctx, "/x/k", value)
-			ok(err)
+			resp := must.Get(cl.Put(ctx, "/x/k", value))(t)
 			revisions[value] = resp.Header.Revision
 		}
 		testwait.For(t, "the changes", 2*time.Minute, func() error {
@@ -82,8 +76,8 @@ func TestRestoreToAMoment(t *testing.T) {
 
 	// "latest" means what it meant for the command that was interrupted, but only if that had changed something.
 	for step, want := range map[string]bool{journal.StepMeet: true, journal.StepPreflight: false} {
-		ok(empty.layout.MkdirAll())
-		ok(jsonfile.Compact.Write(journal.File(empty.layout), journal.Record{
+		must.Do(t, empty.layout.MkdirAll())
+		must.Do(t, jsonfile.Compact.Write(journal.File(empty.layout), journal.Record{
 			Version: 1, Command: journal.CommandRestore, Began: time.Now(), Steps: []journal.StepRecord{{Name: step, State: steps.Begun}},
 			Restore: &journal.RestoreRecord{Asked: from + " --to latest", Moment: wanted},
 		}))
@@ -91,14 +85,14 @@ func TestRestoreToAMoment(t *testing.T) {
 			t.Errorf("after %s: %s", step, talk)
 		}
 	}
-	ok(os.Remove(journal.File(empty.layout)))
+	must.Do(t, os.Remove(journal.File(empty.layout)))
 
 	// hactl apply gives the masters an ordinary backup, and remembers its revision in the same way.
 	var said bytes.Buffer
 	moment := &apply.Moment{To: "0s ago", Memory: filepath.Join(t.TempDir(), "memory"), Progress: &said}
-	ok(jsonfile.Compact.Write(moment.Memory, map[string]any{"from": from, "to": "0s ago", "revision": revisions["wanted"], "began": time.Now()}))
+	must.Do(t, jsonfile.Compact.Write(moment.Memory, map[string]any{"from": from, "to": "0s ago", "revision": revisions["wanted"], "began": time.Now()}))
 	made, _, err := apply.ReadBackup(t.Context(), from, key, old.layout.ConfigFile(), t.TempDir(), moment)
-	if ok(err); !strings.HasSuffix(made.ID, "-r"+wanted) || !strings.Contains(said.String(), " UTC (") {
+	if must.Do(t, err); !strings.HasSuffix(made.ID, "-r"+wanted) || !strings.Contains(said.String(), " UTC (") {
 		t.Errorf("it has made %s, and said %q", made.ID, &said)
 	}
 	for _, args := range [][]string{{"--to", wanted, from}, {made.Path}} {

@@ -57,10 +57,7 @@ func newOnlyMaster(t *testing.T) onlyMaster {
 
 func (m onlyMaster) member() etcdconf.Config {
 	m.Helper()
-	cfg, err := etcdconf.FromConfig(m.cluster, m.layout, "m1")
-	if err != nil {
-		m.Fatal(err)
-	}
+	cfg := must.Get(etcdconf.FromConfig(m.cluster, m.layout, "m1"))(m.T)
 	cfg.NoFsync = true
 	return cfg
 }
@@ -83,7 +80,7 @@ func (m onlyMaster) succeeds(args ...string) (stdout, stderr string) {
 }
 
 func (m onlyMaster) writeDropIn(text string) {
-	writeFile(m, filepath.Join(m.layout.ConfigDropIns(), "test.yaml"), text)
+	must.WriteFile(m, filepath.Join(m.layout.ConfigDropIns(), "test.yaml"), text)
 }
 
 // wantKey runs the member, and expects the key in its data.
@@ -99,17 +96,10 @@ func (m onlyMaster) wantKey(key, when string) {
 // run runs the member while do uses it.
 func (m onlyMaster) run(do func(*clientv3.Client)) {
 	m.Helper()
-	host, err := master.New(m.cluster, "m1", m.layout, master.Binaries{})
-	if err == nil {
-		err = host.WriteFiles()
-	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	host := must.Get(master.New(m.cluster, "m1", m.layout, master.Binaries{}))(m.T)
+	must.Do(m.T, host.WriteFiles())
 	member, err := etcdcluster.New(m.member())
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, err)
 	ctx, stop := context.WithCancel(m.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- member.Run(ctx) }()
@@ -157,7 +147,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		old.succeeds("backup", "save", file, "--name", "m1")
 		old.succeeds("etcd", "snapshot", "save", plain)
 		text, _ := old.succeeds("backup", "key")
-		writeFile(t, key, text)
+		must.WriteFile(t, key, text)
 	})
 	restore := func(root string, more ...string) outcome {
 		return try(t, "", append([]string{"restore", file, "--identity", key, "--root", root, "--name", "m1"}, more...)...)
@@ -183,7 +173,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 		restore(empty.layout.Root, "--yes").want("beside the running member", exitcode.Refused)
 	})
 	for _, name := range []string{"ca.key", "sa.key", "etcd/ca.key"} {
-		if readFile(t, filepath.Join(old.layout.PKI(), name)) != readFile(t, filepath.Join(empty.layout.PKI(), name)) {
+		if must.ReadFile(t, filepath.Join(old.layout.PKI(), name)) != must.ReadFile(t, filepath.Join(empty.layout.PKI(), name)) {
 			t.Errorf("%s is not the cluster's", name)
 		}
 	}
@@ -220,8 +210,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 	restore(empty.layout.Root, "--yes").want("restored, and then the data were lost", exitcode.OK)
 
 	foreign := newOnlyMaster(t)
-	hadKey, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key"))
-	must.Do(t, err)
+	hadKey := must.Get(os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key")))(t)
 	restore(foreign.layout.Root, "--yes").want("over another cluster", exitcode.Refused, "another cluster's")
 	if after, err := os.ReadFile(filepath.Join(foreign.layout.PKI(), "ca.key")); err != nil || string(after) != string(hadKey) {
 		t.Errorf("its key has changed: %v", err)
@@ -240,7 +229,7 @@ func TestRestoreOnAnEmptyMachine(t *testing.T) {
 func TestRestoreThroughAPipeWithARecipientsKey(t *testing.T) {
 	old, key := newOnlyMaster(t), filepath.Join(t.TempDir(), "key")
 	recipient := must.Get(age.GenerateX25519Identity())(t)
-	writeFile(t, key, recipient.String()+"\n")
+	must.WriteFile(t, key, recipient.String()+"\n")
 	old.writeDropIn(fmt.Sprintf("etcd: {backup: {recipients: [%s]}}\n", recipient.Recipient()))
 	var piped string
 	old.run(func(cl *clientv3.Client) {
@@ -284,15 +273,9 @@ func (m onlyMaster) isToldItsConfiguration(piped, key, recipient string) {
 // writeSecret writes a Secret to etcd, as only an API server may.
 func (m onlyMaster) writeSecret() {
 	m.Helper()
-	text, err := os.ReadFile(kube.EncryptionFile(m.layout))
-	if err != nil {
-		m.Fatal(err)
-	}
+	text := must.Get(os.ReadFile(kube.EncryptionFile(m.layout)))(m.T)
 	_, secret, _ := strings.Cut(strings.TrimRight(string(text), "}\n"), "secret: ")
-	key, err := base64.StdEncoding.DecodeString(secret)
-	if err != nil {
-		m.Fatal(err)
-	}
+	key := must.Get(base64.StdEncoding.DecodeString(secret))(m.T)
 	value := secretbox.Seal(make([]byte, 24), []byte(`{"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "s", "namespace": "default"}}`), new([24]byte), (*[32]byte)(key))
 	m.putObject("/registry/secrets/default/s", "k8s:enc:secretbox:v1:key1:"+string(value))
 }
@@ -303,9 +286,7 @@ func (m onlyMaster) putObject(key, value string) {
 	cert := filepath.Join(m.layout.PKI(), "apiserver-etcd-client")
 	client := m.client(cert+".crt", cert+".key")
 	defer client.Close()
-	if _, err := client.Put(m.Context(), key, value); err != nil {
-		m.Fatal(err)
-	}
+	must.Get(client.Put(m.Context(), key, value))(m.T)
 }
 
 // closed checks that sandboxed services, which also run as root, cannot read the old data and
@@ -323,8 +304,8 @@ func givenUpAndBack(t *testing.T, restore func(string, ...string) outcome) {
 	t.Helper()
 	other := newOnlyMaster(t)
 	root, file, key := other.layout.Root, other.layout.ConfigFile(), filepath.Join(other.layout.PKI(), "ca.key")
-	read := func() string { return readFile(t, file) + readFile(t, key) }
-	writeFile(t, file, strings.Replace(readFile(t, file), "name: prod", "name: other", 1))
+	read := func() string { return must.ReadFile(t, file) + must.ReadFile(t, key) }
+	must.WriteFile(t, file, strings.Replace(must.ReadFile(t, file), "name: prod", "name: other", 1))
 	before := read()
 	restore(root, "--yes").want("over a cluster of another name", exitcode.Refused, "--force-foreign")
 	restore(root, "--yes", "--force-foreign").want("by force", exitcode.OK)
@@ -362,17 +343,13 @@ func devTakesASnapshotWithoutAKey(t *testing.T, file string) {
 func (m onlyMaster) restoreSnapshot(file string) {
 	m.Helper()
 	keys := m.TempDir()
-	if err := os.CopyFS(keys, os.DirFS(m.layout.PKI())); err != nil {
-		m.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(keys, "hactl")); err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, os.CopyFS(keys, os.DirFS(m.layout.PKI())))
+	must.Do(m.T, os.RemoveAll(filepath.Join(keys, "hactl")))
 	next := onlyMaster{m.T, m.cluster, layout.Layout{Root: m.TempDir()}}
 	argv := []string{"restore", file, "--root", next.layout.Root, "--name", "m1", "--yes", "--config", m.layout.ConfigFile()}
 	try(m.T, "", argv...).want("a snapshot without keys", exitcode.Usage, "--pki DIR")
 	other := filepath.Join(m.TempDir(), "encryption.yaml")
-	writeFile(m, other, string(must.Get(kube.NewEncryption())(m))) // its key has the same name
+	must.WriteFile(m, other, string(must.Get(kube.NewEncryption())(m))) // its key has the same name
 	argv = append(argv, "--pki", keys)
 	for _, without := range [][]string{argv, append(slices.Clone(argv), "--encryption-config", other)} {
 		try(m.T, "", without...).want("a snapshot whose Secrets nobody could read", exitcode.Refused, "secretbox:v1:key1")
@@ -397,14 +374,11 @@ func (m onlyMaster) restoreSnapshot(file string) {
 // files.
 func (m onlyMaster) refusesBadBackups(file, key string) {
 	m.Helper()
-	whole, err := os.ReadFile(file)
-	if err != nil {
-		m.Fatal(err)
-	}
+	whole := must.Get(os.ReadFile(file))(m.T)
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)-100] ^= 1
 	other := filepath.Join(m.TempDir(), "other")
-	writeFile(m, other, string(must.Get(backup.NewRecoveryKey("other"))(m)))
+	must.WriteFile(m, other, string(must.Get(backup.NewRecoveryKey("other"))(m)))
 	before := listing(m.T, m.layout.Root)
 	for name, bad := range map[string]struct {
 		content   []byte

@@ -26,6 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/restore"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 )
 
@@ -35,9 +36,7 @@ func (m onlyMaster) backedUp() (file, key string) {
 	file, key = filepath.Join(m.TempDir(), "prod.age"), filepath.Join(m.TempDir(), "key")
 	m.run(func(cl *clientv3.Client) {
 		m.succeeds("backup", "save", file, "--name", "m1")
-		if _, err := cl.Put(m.Context(), "/x/later", "after"); err != nil {
-			m.Fatal(err)
-		}
+		must.Get(cl.Put(m.Context(), "/x/later", "after"))(m.T)
 	})
 	m.write(key, m.read(filepath.Join(m.layout.PKI(), pki.RecoveryKeyFile)))
 	return file, key
@@ -45,18 +44,12 @@ func (m onlyMaster) backedUp() (file, key string) {
 
 func (m onlyMaster) read(path string) []byte {
 	m.Helper()
-	data, err := os.ReadFile(path)
-	if err != nil {
-		m.Fatal(err)
-	}
-	return data
+	return must.Get(os.ReadFile(path))(m.T)
 }
 
 func (m onlyMaster) write(path string, data []byte) {
 	m.Helper()
-	if err := atomicfile.MkdirWrite(path, data, 0o600, 0o700); err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, atomicfile.MkdirWrite(path, data, 0o600, 0o700))
 }
 
 // rotateSecrets gives the master a new key for Secrets, and returns its file's content.
@@ -78,7 +71,7 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	restore := func(args ...string) outcome {
 		return try(t, "", append([]string{"restore", "--root", m.layout.Root, "--name", "m1", "--identity", key}, args...)...)
 	}
-	must := func(args ...string) string {
+	restores := func(args ...string) string {
 		t.Helper()
 		o := restore(append([]string{"--yes"}, args...)...)
 		o.want(fmt.Sprint(args), exitcode.OK)
@@ -93,9 +86,9 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	restore("--undo", "--yes").want("an undo before any restore", exitcode.Refused)
 
 	// The keys are rotated after the restore.
-	must(file)
+	restores(file)
 	m.rotateSecrets()
-	must("--undo")
+	restores("--undo")
 	has("after the first undo", retired)
 	if !etcddata.Rewound(m.layout.State()) {
 		t.Error("nothing says that the revision has to be bumped")
@@ -112,21 +105,21 @@ func TestRestoreFromBeforeARotationAndUndo(t *testing.T) {
 	})
 	has("after a refusal", current)
 
-	must(file)
+	restores(file)
 	has("after the restore", retired)
 	m.run(func(*clientv3.Client) {
 		restore("--undo", "--yes").want("an undo beside the running member", exitcode.Refused)
 	})
 	has("after a refused undo", retired)
-	must("--undo")
-	if talk := must("--undo"); !strings.Contains(talk, "already been undone") {
+	restores("--undo")
+	if talk := restores("--undo"); !strings.Contains(talk, "already been undone") {
 		t.Errorf("a second undo:\n%s", talk)
 	}
 	has("after the undo", current)
 
-	_, aside, _ := strings.Cut(must(file), "its old data is in ")
+	_, aside, _ := strings.Cut(restores(file), "its old data is in ")
 	aside, _, _ = strings.Cut(aside, ". Next")
-	must("--put-back", aside)
+	restores("--put-back", aside)
 	has("after --put-back", current)
 	m.wantKey("/x/later", "after the undo")
 }
@@ -136,13 +129,9 @@ func (m onlyMaster) withFiles(file, key string, more map[string]string) string {
 	m.Helper()
 	ids, err := backup.ReadIdentities(key)
 	to, err2 := backup.Recipients(m.read(key), nil)
-	if err := errors.Join(err, err2); err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, errors.Join(err, err2))
 	r, err := backup.NewReader(bytes.NewReader(m.read(file)), ids...)
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, err)
 	defer r.Close()
 	for name, text := range more {
 		r.Files[name] = []byte(text)
@@ -157,9 +146,7 @@ func (m onlyMaster) withFiles(file, key string, more map[string]string) string {
 		err = r.Snapshot(io.MultiWriter(w, sum))
 		return hex.EncodeToString(sum.Sum(nil)), err
 	}})
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, err)
 	m.write(file+".more", out.Bytes())
 	return file + ".more"
 }
@@ -180,11 +167,7 @@ func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
 	m.write(next.Under("/etc/s3/ca.crt"), []byte("ours"))
 	args := []string{"restore", file, "--identity", key, "--root", next.Root, "--name", "m1"}
 	_, talk, _ := hactl(t, "", args...)
-	for _, want := range []string{"are written:\n  /etc/hactl/token\n  /etc/s3/keys\n", "stay as they are:\n  /etc/s3/ca.crt\n", "does not name them:\n  /etc/cron.d/extra\n"} {
-		if !strings.Contains(talk, want) {
-			t.Errorf("before it asks, it does not say %q:\n%s", want, talk)
-		}
-	}
+	must.Contain(t, talk, "are written:\n  /etc/hactl/token\n  /etc/s3/keys\n", "stay as they are:\n  /etc/s3/ca.crt\n", "does not name them:\n  /etc/cron.d/extra\n")
 	try(t, "", append(args, "--yes")...).want("the restore", exitcode.OK)
 	for _, name := range unnamed {
 		if _, err := os.Lstat(next.Under(name)); err == nil {
@@ -201,9 +184,7 @@ func TestRestoreWritesOnlyNamedFiles(t *testing.T) {
 func TestARepeatedRestoreEndsDifferently(t *testing.T) {
 	for _, asJSON := range []bool{false, true} {
 		var out, talk bytes.Buffer
-		if err := printRestored(&env{stdout: &out, stderr: &talk}, &restore.Result{Start: &converge.Result{Cluster: "prod"}, Unchanged: true}, asJSON); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, printRestored(&env{stdout: &out, stderr: &talk}, &restore.Result{Start: &converge.Result{Cluster: "prod"}, Unchanged: true}, asJSON))
 		if !strings.HasPrefix(talk.String(), "\nNothing was restored") || !strings.Contains(talk.String(), "--again") || strings.Contains(out.String(), `"unchanged": true`) != asJSON {
 			t.Errorf("%s%s", &out, &talk)
 		}
@@ -216,9 +197,7 @@ func TestRestoreKeepsLaterRecoveryKeys(t *testing.T) {
 	old := m.read(key)
 	next, err := backup.NewRecoveryKey("prod")
 	personal, err2 := age.GenerateX25519Identity()
-	if err := errors.Join(err, err2); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, err2))
 	rotated := backup.WithFormerKeys(next, old)
 	restored := func(how string, l layout.Layout) {
 		t.Helper()
@@ -255,9 +234,7 @@ func TestRestoreAsksAboutCronJobs(t *testing.T) {
 func TestStatusAfterAnAbandonedRestore(t *testing.T) {
 	m := newOnlyMaster(t)
 	m.backedUp()
-	if err := checkpoint.Begin(m.layout, "a", "prod-1"); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, checkpoint.Begin(m.layout, "a", "prod-1"))
 	out, talk, _ := hactl(t, "", "status", "--root", m.layout.Root)
 	_, hint, _ := strings.Cut(out, "try: ")
 	hint, _, _ = strings.Cut(hint, "try: ")

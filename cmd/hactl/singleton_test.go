@@ -23,10 +23,7 @@ import (
 // enlist lists a candidate until the test ends. An entry that is not refreshed expires.
 func enlist(t *testing.T, lock *etcdlock.Lock, name string) {
 	t.Helper()
-	presence, err := lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	presence := must.Get(lock.Register(t.Context(), etcdlock.Candidate{Name: name, ID: name}, nil))(t)
 	ended := make(chan error)
 	go func() { ended <- presence.Run(t.Context()) }()
 	t.Cleanup(func() {
@@ -75,15 +72,12 @@ func TestSingletonCommands(t *testing.T) {
 	for _, name := range []string{"m1", "m2"} {
 		lock := s.lock("work")
 		enlist(t, lock, name)
-		e, err := lease.New(lease.Config{Lock: lock, Holder: name})
-		if err != nil {
-			t.Fatal(err)
-		}
+		e := must.Get(lease.New(lease.Config{Lock: lock, Holder: name}))(t)
 		go func() {
 			ended <- e.Run(ctx, func(ctx context.Context, _ *lease.Term) error { <-ctx.Done(); return nil })
 		}()
 	}
-	must := func(want string, args ...string) string {
+	prints := func(want string, args ...string) string {
 		t.Helper()
 		out, err := s.run(args...)
 		if err != nil || !strings.Contains(out, want) {
@@ -103,18 +97,18 @@ func TestSingletonCommands(t *testing.T) {
 	get := func() etcdlock.Info {
 		t.Helper()
 		var doc struct{ Singletons []etcdlock.Info }
-		if err := json.Unmarshal([]byte(must("singletons", "ls", "-o", "json", "work")), &doc); err != nil || len(doc.Singletons) != 1 {
+		if err := json.Unmarshal([]byte(prints("singletons", "ls", "-o", "json", "work")), &doc); err != nil || len(doc.Singletons) != 1 {
 			t.Fatalf("json: %+v, %v", doc, err)
 		}
 		return doc.Singletons[0]
 	}
-	must("", "move", "--to", "m2", "work") // m2 may already hold it
+	prints("", "move", "--to", "m2", "work") // m2 may already hold it
 	if i := get(); i.Holder != "m2" || len(i.Waiting) != 1 || i.Waiting[0].Name != "m1" {
 		t.Errorf("after the move: %+v", i)
 	}
-	must("would move work from m2 to m1", "move", "--dry-run", "work")
-	must("is held by m1", "move", "work")
-	must("already holds", "move", "--to", "m1", "work")
+	prints("would move work from m2 to m1", "move", "--dry-run", "work")
+	prints("is held by m1", "move", "work")
+	prints("already holds", "move", "--to", "m1", "work")
 	if _, hint := refuse(exitcode.Refused, `"m9" is not a candidate for work, only m2`, "move", "--to", "m9", "work"); hint != "hactl singleton move work --to m2"+server {
 		t.Errorf("hint %q", hint)
 	}
@@ -125,9 +119,9 @@ func TestSingletonCommands(t *testing.T) {
 		t.Errorf("what there is was not listed:\n%s", out)
 	}
 	refuse(exitcode.Refused, "terminal", "pause", "work")
-	must("would stop work on m1", "pause", "--dry-run", "work")
-	must("is paused", "pause", "--yes", "work")
-	must("paused", "ls")
+	prints("would stop work on m1", "pause", "--dry-run", "work")
+	prints("is paused", "pause", "--yes", "work")
+	prints("paused", "ls")
 	if i := get(); i.Holder != "" || !i.Paused {
 		t.Errorf("paused: %+v", i)
 	}
@@ -139,13 +133,11 @@ func TestSingletonCommands(t *testing.T) {
 	if i := get(); !i.Paused || i.MoveTo != "" || i.Holder != "" {
 		t.Errorf("a move changed the pause: %+v", i)
 	}
-	must("is held by", "resume", "work")
-	must("is not paused", "resume", "work")
+	prints("is held by", "resume", "work")
+	prints("is not paused", "resume", "work")
 
-	if _, err := s.etcd.Client().Put(t.Context(), etcdlock.Root+"broken/term", "x"); err != nil {
-		t.Fatal(err)
-	}
-	if out := must("term at revision", "ls"); !strings.Contains(out, "\nwork ") {
+	must.Get(s.etcd.Client().Put(t.Context(), etcdlock.Root+"broken/term", "x"))(t)
+	if out := prints("term at revision", "ls"); !strings.Contains(out, "\nwork ") {
 		t.Errorf("one record that cannot be read hides the others:\n%s", out)
 	}
 	refuse(exitcode.Failed, "term at revision", "pause", "--yes", "broken")

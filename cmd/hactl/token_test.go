@@ -29,22 +29,11 @@ type tokenMaster struct {
 func newTokenMaster(t *testing.T) *tokenMaster {
 	t.Helper()
 	m := &tokenMaster{T: t, layout: rootWith(t, clusterOf("10.0.0.1", "10.0.0.2", "10.0.0.3")), etcd: etcdtest.Start(t, 1, etcdtest.Options{})}
-	store, err := pki.New(pki.Config{Dir: m.layout.PKI()})
-	m.ok(err)
-	_, err = store.EnsureGossipKey()
-	m.ok(err)
-	key, err := store.ReadGossipKey()
-	m.ok(err)
-	m.orders, err = token.New(m.etcd.Client(), key, "prod")
-	m.ok(err)
+	store := must.Get(pki.New(pki.Config{Dir: m.layout.PKI()}))(m.T)
+	must.Get(store.EnsureGossipKey())(m.T)
+	key := must.Get(store.ReadGossipKey())(m.T)
+	m.orders = must.Get(token.New(m.etcd.Client(), key, "prod"))(m.T)
 	return m
-}
-
-func (m *tokenMaster) ok(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
 }
 
 func (m *tokenMaster) run(args ...string) (stdout, stderr string, err error) {
@@ -75,7 +64,7 @@ func (m *tokenMaster) refuse(code int, want string, args ...string) {
 func (m *tokenMaster) ls() jointoken.Info {
 	m.Helper()
 	out, _, err := m.run("ls", "-o", "json", "--timeout", "3s")
-	m.ok(err)
+	must.Do(m.T, err)
 	var r jointoken.Report
 	if err := json.Unmarshal([]byte(out), &r); err != nil || len(r.Tokens) != 1 || strings.Contains(out, "hactl1.") {
 		m.Fatalf("%v:\n%s", err, out)
@@ -85,9 +74,7 @@ func (m *tokenMaster) ls() jointoken.Info {
 
 func (m *tokenMaster) file() string {
 	m.Helper()
-	text, err := pki.ReadToken(m.layout.TokenFile())
-	m.ok(err)
-	return text
+	return must.Get(pki.ReadToken(m.layout.TokenFile()))(m.T)
 }
 
 func TestTokenCommands(t *testing.T) {
@@ -105,8 +92,7 @@ func TestTokenCommands(t *testing.T) {
 	if fi, err := os.Stat(m.layout.TokenFile()); err != nil || fi.Mode().Perm() != 0o600 {
 		t.Errorf("the token file: %v, %v", fi, err)
 	}
-	print, err := pki.TokenFingerprint(first)
-	m.ok(err)
+	print := must.Get(pki.TokenFingerprint(first))(m.T)
 	r := m.ls()
 	if r.Status != jointoken.Valid || !r.Confirmed || r.Fingerprint != print || r.Until == nil {
 		t.Errorf("rotated: %+v", r)
@@ -116,12 +102,12 @@ func TestTokenCommands(t *testing.T) {
 	m.must(print, "ls")
 
 	m.must("indefinitely", "rotate", "--ttl", "0")
-	m.ok(m.orders.Verify(t.Context(), m.file()))
+	must.Do(m.T, m.orders.Verify(t.Context(), m.file()))
 	if r := m.ls(); r.Until != nil || r.Status != jointoken.Valid {
 		t.Errorf("without an end: %+v", r)
 	}
 	// A master that missed the rotation has an invalid token.
-	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(first+"\n"), 0o600))
+	must.Do(m.T, os.WriteFile(m.layout.TokenFile(), []byte(first+"\n"), 0o600))
 	if r := m.ls(); r.Status != jointoken.Replaced || !r.Confirmed || !strings.Contains(r.Problem, "replaced on") {
 		t.Errorf("an old one: %+v", r)
 	}
@@ -139,8 +125,8 @@ func TestTokenCommands(t *testing.T) {
 	m.must("revoked", "revoke", "--yes") // again
 	m.must("the token is now", "rotate")
 
-	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
-	m.ok(os.Chmod(m.layout.TokenFile(), 0o644))
+	must.Do(m.T, os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
+	must.Do(m.T, os.Chmod(m.layout.TokenFile(), 0o644))
 	if r := m.ls(); r.Status != jointoken.Unusable || !strings.Contains(r.Problem, "others can read") {
 		t.Errorf("for all to read: %+v", r)
 	}
@@ -150,7 +136,7 @@ func TestTokenCommands(t *testing.T) {
 
 func TestTokenExpired(t *testing.T) {
 	m := newTokenMaster(t)
-	m.ok(os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
+	must.Do(m.T, os.WriteFile(m.layout.TokenFile(), []byte(pki.NewToken(time.Now().Add(-time.Hour))), 0o600))
 	if r := m.ls(); r.Status != jointoken.Expired || !r.Confirmed {
 		t.Errorf("%+v", r)
 	}
@@ -219,7 +205,7 @@ func TestTokenBeforeTheCluster(t *testing.T) {
 	if r := m.ls(); r.Status != jointoken.Missing || r.Confirmed {
 		t.Errorf("without a token: %+v", r)
 	}
-	m.ok(pki.WriteToken(l.TokenFile(), pki.NewToken(time.Now().Add(time.Hour))))
+	must.Do(m.T, pki.WriteToken(l.TokenFile(), pki.NewToken(time.Now().Add(time.Hour))))
 	if r := m.ls(); r.Status != jointoken.Valid || r.Confirmed || !strings.Contains(r.Problem, "not a master yet") {
 		t.Errorf("with one: %+v", r)
 	}

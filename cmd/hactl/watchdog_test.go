@@ -7,7 +7,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -44,8 +43,7 @@ func watchedMaster(t *testing.T, l layout.Layout, address string) (state string)
 		},
 	})
 	must.Do(t, err)
-	local, err := api.ListenUnix(l.AgentSocket())
-	must.Do(t, err)
+	local := must.Get(api.ListenUnix(l.AgentSocket()))(t)
 	serveAPI(t, l, address, api.Config{
 		Local: local, Master: "m1", Watchdog: dog,
 		Node:   func(context.Context) (*status.Node, error) { return &status.Node{Name: "m1"}, nil },
@@ -134,7 +132,7 @@ func TestWithoutAnAgent(t *testing.T) {
 // -f prints each new event once.
 func TestEventsAreFollowed(t *testing.T) {
 	l := masterRoot(t, "127.203.4.11")
-	out := &syncBuffer{}
+	out := &testwait.Log{}
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	add := func(unit string) {
@@ -169,24 +167,6 @@ func TestEventsAreFollowed(t *testing.T) {
 	if err := <-done; err != nil {
 		t.Errorf("after Ctrl-C: %v", err)
 	}
-}
-
-// syncBuffer is a buffer that two goroutines can use.
-type syncBuffer struct {
-	mu sync.Mutex
-	b  strings.Builder
-}
-
-func (b *syncBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-func (b *syncBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
 }
 
 // The format of -o json is stable (docs/reference/json.md).
@@ -224,13 +204,11 @@ func TestWatchdogJSON(t *testing.T) {
 func TestEventsJSON(t *testing.T) {
 	l := masterRoot(t, "127.203.4.12")
 	at := time.Date(2026, 11, 22, 12, 0, 9, 123456789, time.UTC)
-	if err := event.Append(l.EventsFile(),
+	must.Do(t, event.Append(l.EventsFile(),
 		event.Event{Time: at, Master: "m1", Source: "watchdog", Unit: "kube-apiserver", Action: "restart", Reason: "no answer", Detail: "3 of 3: context deadline exceeded", Result: "begun"},
 		event.Event{Time: at.Add(3 * time.Second), Master: "m1", Source: "watchdog", Unit: "kube-apiserver", Action: "restart", Reason: "no answer", Detail: "3 of 3", Result: "ok", Took: 2.75},
 		event.Event{Time: at.Add(time.Minute), Master: "m1", Source: "supervisor", Unit: "hactl-lb", Action: "ended", Reason: "signal: killed"},
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	out := must.Get(run(t.Context(), "events", "--root="+l.Root, "--since", "all", "-o", "json"))(t)
 	sameAsFile(t, "testdata/events.json", out)
 }

@@ -10,17 +10,16 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAWorkerIsNotJudgedAsAMaster(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	const cluster = joining.Mark + "\napiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 127.0.77.1}]\n"
-	if err := errors.Join(
+	must.Do(t, errors.Join(
 		l.MkdirAll(), os.WriteFile(l.ConfigFile(), []byte(cluster), 0o644),
 		os.WriteFile(filepath.Join(l.State(), "worker.json"), []byte(`{"version": 1, "cluster": "prod", "node": "w1", "left": true}`), 0o600),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	for command, want := range map[string]string{
 		"status": "worker w1 of cluster prod is down\n  it has left", "status -o json": `"kind": "WorkerStatus"`, "status -o yaml": "code: node-left",
 		"preflight": "Forwarding",

@@ -22,11 +22,8 @@ func TestItStaysInItsMachinesGeneration(t *testing.T) {
 	other, own := etcdtest.Start(t, 1, etcdtest.Options{}), etcdtest.Start(t, 1, etcdtest.Options{})
 	record, mark := filepath.Join(t.TempDir(), "etcd-intent.json"), filepath.Join(t.TempDir(), "runs")
 	join := func(c *etcdtest.Cluster) {
-		list, err := c.Client().MemberList(t.Context())
-		if err == nil {
-			err = atomicfile.Write(record, fmt.Appendf(nil, `{"memberID":"%x","clusterID":"%x"}`, list.Header.MemberId, list.Header.ClusterId), 0o600)
-		}
-		must.Do(t, err)
+		list := must.Get(c.Client().MemberList(t.Context()))(t)
+		must.Do(t, atomicfile.Write(record, fmt.Appendf(nil, `{"memberID":"%x","clusterID":"%x"}`, list.Header.MemberId, list.Header.ClusterId), 0o600))
 	}
 	join(own)
 	c := startCmd(t, "--etcd-servers", other.Endpoints()[0]+","+own.Endpoints()[0], "--key", "demo", "--whoami", "m2", "--ttl", "30s",

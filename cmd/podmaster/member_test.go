@@ -47,8 +47,7 @@ func TestANonMemberHoldsNothing(t *testing.T) {
 		t.Errorf("m3 is no member: %+v, %v, its command ran: %v; want no holder and no candidate", info, err, statErr == nil)
 	}
 
-	members, err := cl.MemberList(t.Context())
-	must.Do(t, err)
+	members := must.Get(cl.MemberList(t.Context()))(t)
 	id := members.Members[0].ID
 	become(fmt.Sprintf("%x", id))
 	testwait.For(t, "the member to run the command", time.Minute, func() error {

@@ -34,10 +34,5 @@ func TestAFrozenPodIsNoticed(t *testing.T) {
 		t.Fatal("a program that runs counts as frozen")
 	}
 	must.Do(t, syscall.Kill(pid, syscall.SIGSTOP))
-	testwait.For(t, "the program to count as frozen", time.Minute, func() error {
-		if !frozen(pod.Wrapper()) {
-			return errors.New("it does not")
-		}
-		return nil
-	})
+	testwait.Until(t, "the program to count as frozen", time.Minute, func() bool { return frozen(pod.Wrapper()) })
 }

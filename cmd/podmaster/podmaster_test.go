@@ -23,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/etcdtest"
-	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
@@ -44,7 +43,7 @@ func TestMain(m *testing.M) {
 // cmd is a podmaster and its output.
 type cmd struct {
 	*exec.Cmd
-	out membertest.LockedBuffer
+	out testwait.Log
 }
 
 func podmasterCmd(args ...string) *cmd {
@@ -422,11 +421,8 @@ func TestClientCertificates(t *testing.T) {
 	use := func(f etcdtest.Files) {
 		t.Helper()
 		for dst, src := range map[string]string{crt: f.Cert, key: f.Key} {
-			data, err := os.ReadFile(src)
-			if err == nil {
-				err = atomicfile.Write(dst, data, 0o600)
-			}
-			must.Do(t, err)
+			data := must.Get(os.ReadFile(src))(t)
+			must.Do(t, atomicfile.Write(dst, data, 0o600))
 		}
 	}
 	runs := func(want bool) {

@@ -37,15 +37,7 @@ func node(context.Context) (*status.Node, error) {
 func start(t *testing.T, cfg Config) string {
 	t.Helper()
 	s := must.Get(New(cfg))(t)
-	ctx, cancel := context.WithCancel(t.Context())
-	done := make(chan error, 1)
-	go func() { done <- s.Run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run = %v, want nil after a clean stop", err)
-		}
-	})
+	must.Run(t, s.Run)
 	if cfg.Listener == nil {
 		return ""
 	}
@@ -54,8 +46,7 @@ func start(t *testing.T, cfg Config) string {
 
 func listen(t *testing.T) net.Listener {
 	t.Helper()
-	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
-	return ln
+	return must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 }
 
 // startTLS runs a server with certificates from ca and the given Node.

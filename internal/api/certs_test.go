@@ -28,15 +28,9 @@ type authority struct {
 
 func newAuthority(t *testing.T, name string) *authority {
 	t.Helper()
-	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: name}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
-	}
-	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, tmpl, key.Public(), key))(t)
-	cert := must.Get(x509.ParseCertificate(der))(t)
+	cert, key := must.CA(t, name)
 	a := &authority{cert: cert, key: key, file: filepath.Join(t.TempDir(), name+".crt")}
-	writePEM(t, a.file, "CERTIFICATE", der)
+	writePEM(t, a.file, "CERTIFICATE", cert.Raw)
 	return a
 }
 
@@ -66,13 +60,11 @@ func writePEM(t *testing.T, path, kind string, der []byte) {
 
 func serverConf(t *testing.T, f pki.Files) *tls.Config {
 	t.Helper()
-	conf := must.Get(serverTLS(f))(t)
-	return conf
+	return must.Get(serverTLS(f))(t)
 }
 
 func clientConf(t *testing.T, f pki.Files, serverName string) *tls.Config {
 	t.Helper()
 	f.ServerName = serverName
-	conf := must.Get(clientTLS(f))(t)
-	return conf
+	return must.Get(clientTLS(f))(t)
 }

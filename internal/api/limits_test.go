@@ -84,8 +84,7 @@ func FuzzRequest(f *testing.F) {
 		if err != nil {
 			return
 		}
-		met, err := newMetrics(nil)
-		must.Do(t, err)
+		met := must.Get(newMetrics(nil))(t)
 		s := &Server{cfg: Config{Node: node}, met: met, mux: http.NewServeMux()}
 		s.routes()
 		rec := httptest.NewRecorder()
@@ -138,10 +137,8 @@ func TestClientGivesUpInTime(t *testing.T) {
 func TestListenUnix(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "agent.sock")
-	ln, err := ListenUnix(path)
-	must.Do(t, err)
-	info, err := os.Stat(path)
-	must.Do(t, err)
+	ln := must.Get(ListenUnix(path))(t)
+	info := must.Get(os.Stat(path))(t)
 	if info.Mode().Perm() != 0o600 {
 		t.Errorf("the socket has mode %v, want 0600", info.Mode().Perm())
 	}

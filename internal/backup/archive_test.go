@@ -23,12 +23,9 @@ func sealed(tb testing.TB, id *age.X25519Identity, name, text string) []byte {
 	tb.Helper()
 	var archive bytes.Buffer
 	w := tar.NewWriter(&archive)
-	check := func(err error) {
-		must.Do(tb, err)
-	}
-	check(w.WriteHeader(&tar.Header{Name: name, Size: int64(len(text))}))
+	must.Do(tb, w.WriteHeader(&tar.Header{Name: name, Size: int64(len(text))}))
 	_, err := io.WriteString(w, text)
-	check(errors.Join(err, w.Close()))
+	must.Do(tb, errors.Join(err, w.Close()))
 	return sealedBytes(tb, id, archive.Bytes())
 }
 

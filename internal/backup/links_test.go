@@ -13,13 +13,11 @@ import (
 func TestTrail(t *testing.T) {
 	root := must.Get(filepath.EvalSymlinks(t.TempDir()))(t)
 	in := func(name string) string { return filepath.Join(root, name) }
-	if err := errors.Join(
+	must.Do(t, errors.Join(
 		os.MkdirAll(in("disk/folder"), 0o700), os.Mkdir(in("share"), 0o700),
 		os.Symlink("/var/tmp/nowhere", in("far")), os.Symlink("disk/../far", in("near")), os.Symlink(in("loop"), in("loop")),
 		os.Symlink("/root", in("share/far")), os.Symlink("share", in("to share")),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	for path, want := range map[string][]string{
 		"disk/folder/new": nil,
 		"far/backups":     {"/var/tmp/nowhere/backups"},

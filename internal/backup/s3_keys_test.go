@@ -27,9 +27,7 @@ func withoutAWS(t *testing.T) {
 
 func fileWith(t *testing.T, text string) string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "keys")
-	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
-	return file
+	return must.WriteFile(t, filepath.Join(t.TempDir(), "keys"), text)
 }
 
 func hasKeys(t *testing.T, what, file, secret string) {

@@ -303,8 +303,7 @@ func FuzzParse(f *testing.F) {
 		if err := c.Validate(); err != nil {
 			t.Fatalf("Parse gave what Validate refuses: %v", err)
 		}
-		text, err := Marshal(c)
-		must.Do(t, err)
+		text := must.Get(Marshal(c))(t)
 		again, err := Parse("again", text)
 		if err != nil {
 			t.Fatalf("%v\n%s", err, text)

@@ -2,7 +2,6 @@ package config
 
 import (
 	"reflect"
-	"strings"
 	"testing"
 	"time"
 
@@ -51,11 +50,7 @@ func discovered(t *testing.T) *Cluster {
 
 func TestMarshalKeepsTheNotation(t *testing.T) {
 	data := written(t, Marshal, full(t))
-	for _, want := range []string{"quota: 512Mi", "heartbeat: 100ms", "every: 36h", "ttl: 1m30s", `name: "123"`, "address: 10.245.1.11", `v: "2"`} {
-		if !strings.Contains(data, want) {
-			t.Errorf("no %q in:\n%s", want, data)
-		}
-	}
+	must.Contain(t, data, "quota: 512Mi", "heartbeat: 100ms", "every: 36h", "ttl: 1m30s", `name: "123"`, "address: 10.245.1.11", `v: "2"`)
 }
 
 // encode would write any other type as "<T Value>", and masters would get that in their cluster.yaml.

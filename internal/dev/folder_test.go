@@ -19,11 +19,6 @@ func testDirectory(t *testing.T) *Directory {
 	return f
 }
 
-func writeFile(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
-}
-
 func TestOpen(t *testing.T) {
 	f := testDirectory(t)
 	got := must.Get(Open(f.Dir))(t)
@@ -51,7 +46,7 @@ func TestOpenRefuses(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			dir := t.TempDir()
 			if c.content != "" {
-				writeFile(t, filepath.Join(dir, "dev.json"), c.content)
+				must.WriteFile(t, filepath.Join(dir, "dev.json"), c.content)
 			}
 			_, err := Open(dir)
 			if exitcode.Of(err) != c.code || !strings.Contains(err.Error(), c.wantErr) || exitcode.HintOf(err) == "" {
@@ -116,7 +111,7 @@ func TestAWrongNameGetsTheRightOnes(t *testing.T) {
 
 func TestALockFileLeftBehindIsNotALock(t *testing.T) {
 	dir := t.TempDir()
-	writeFile(t, filepath.Join(dir, "lock"), "999999")
+	must.WriteFile(t, filepath.Join(dir, "lock"), "999999")
 	unlock := must.Get(lock(dir))(t)
 	unlock()
 }

@@ -95,7 +95,7 @@ func TestNobodyFoundsTheClusterTwice(t *testing.T) {
 func TestWhichMastersRunBootstrap(t *testing.T) {
 	cutOff := func(t *testing.T, f *Directory, name string) {
 		const text = `{"version": 1, "command": "bootstrap", "steps": [{"name": "intent", "state": "begun"}]}`
-		writeFile(t, journal.File(f.Layout(name)), text)
+		must.WriteFile(t, journal.File(f.Layout(name)), text)
 	}
 	noIntent := func(t *testing.T, f *Directory, name string) {
 		must.Do(t, os.Remove(etcddata.IntentFile(f.Layout(name).State())))
@@ -159,7 +159,7 @@ func TestKeysOfBeforeTheRestore(t *testing.T) {
 	const rotated = "etc/kubernetes/encryption.yaml"
 	file := f.Layout("m2").Under(rotated)
 	text := must.Get(os.ReadFile(file))(t)
-	writeFile(t, file, strings.Replace(string(text), "key1", "key2", 1))
+	must.WriteFile(t, file, strings.Replace(string(text), "key1", "key2", 1))
 	var said strings.Builder
 	cfg.Progress = &said
 	must.Do(t, f.prepareMaster(t.Context(), f.clusterConfig(cfg.Programs.KubeBin), "m2", secrets, true, cfg))

@@ -18,7 +18,7 @@ func TestLogs(t *testing.T) {
 		"hactl-etcd":               "one\ntwo\nthree\nhalf a li",
 		"podmaster@kube-scheduler": "scheduled\n",
 	} {
-		writeFile(t, l.LogFile(unit), text)
+		must.WriteFile(t, l.LogFile(unit), text)
 	}
 	cases := []struct {
 		proc  string

@@ -87,7 +87,7 @@ func TestChangedDropInsAreKept(t *testing.T) {
 		must.Do(t, f.writeCommon(cfg))
 	}
 	cfg.DropIn = filepath.Join(t.TempDir(), "drop-in.yaml")
-	writeFile(t, cfg.DropIn, given)
+	must.WriteFile(t, cfg.DropIn, given)
 	up()
 	cfg.DropIn = ""
 	must.Do(t, errors.Join(os.WriteFile(file("m2"), []byte(changed), 0o600), os.RemoveAll(f.Layout("m3").Root), os.Remove(file(EndpointHost))))
@@ -103,7 +103,7 @@ func TestARefusedDropInReplacesNothing(t *testing.T) {
 	f, cfg := prepared(t)
 	cfg.DropIn = filepath.Join(t.TempDir(), "mine.yaml")
 	up := func(text string) error {
-		writeFile(t, cfg.DropIn, text)
+		must.WriteFile(t, cfg.DropIn, text)
 		_, err := f.prepare(t.Context(), f.Hosts(), cfg)
 		return err
 	}

@@ -42,7 +42,7 @@ func TestARefusedUpDoesNotBlockOtherCommands(t *testing.T) {
 func TestUsable(t *testing.T) {
 	for name, want := range map[string]bool{".dev.json.tmp-123": true, "lock": true, "thesis.tex": false} {
 		dir := t.TempDir()
-		writeFile(t, filepath.Join(dir, name), "")
+		must.WriteFile(t, filepath.Join(dir, name), "")
 		err := usable(dir)
 		if (err == nil) != want {
 			t.Errorf("%s: %v, want usable=%v", name, err, want)

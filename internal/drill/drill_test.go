@@ -120,8 +120,7 @@ func TestOnlyTheProgramIsKilled(t *testing.T) {
 	}
 	order.Unit = "podmaster@x"
 	parent := exec.CommandContext(t.Context(), "sh", "-c", "sh -c 'sleep 1000 & echo begun; wait; echo ended; read line'; :")
-	orders, err := parent.StdinPipe()
-	must.Do(t, err)
+	orders := must.Get(parent.StdinPipe())(t)
 	out, err := parent.StdoutPipe()
 	must.Do(t, err)
 	must.Do(t, parent.Start())

@@ -20,11 +20,7 @@ func TestTheReportSaysWhyRequestsFailed(t *testing.T) {
 	r.Judge()
 	var out strings.Builder
 	must.Do(t, r.Write(&out))
-	for _, want := range []string{"no gap", "writer: the first request that failed: reset", "16.00 s after the failure, 1.00 s after its repair"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("no %q in\n%s", want, &out)
-		}
-	}
+	must.Contain(t, out.String(), "no gap", "writer: the first request that failed: reset", "16.00 s after the failure, 1.00 s after its repair")
 	if strings.Contains(out.String(), "\x1b") || strings.Contains(out.String(), "reader: ") {
 		t.Errorf("got %q", &out)
 	}
@@ -43,11 +39,7 @@ func TestReport(t *testing.T) {
 	}
 	var page bytes.Buffer
 	must.Do(t, HTML(&page, &r))
-	for _, want := range []string{"0.50 s", "ended kube-apiserver", "passed: no client", `x="500"`} {
-		if !strings.Contains(page.String(), want) {
-			t.Errorf("the page lacks %q:\n%s", want, &page)
-		}
-	}
+	must.Contain(t, page.String(), "0.50 s", "ended kube-apiserver", "passed: no client", `x="500"`)
 	if strings.Contains(page.String(), "<script>") {
 		t.Error("a name is not escaped")
 	}

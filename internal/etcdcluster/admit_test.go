@@ -70,9 +70,7 @@ func TestAPanicCountsOnlyWhileTheMemberLives(t *testing.T) {
 		t.Errorf("a panic of a living member was hidden: %v", err)
 	}
 	cancel()
-	if err := <-ended; err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, <-ended)
 	if recovered, err := panics(); recovered != nil || !errors.Is(err, rpctypes.ErrGRPCStopped) {
 		t.Errorf("after the end: %v, panic %v; want %v", err, recovered, rpctypes.ErrGRPCStopped)
 	}

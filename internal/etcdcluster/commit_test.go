@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -22,17 +23,11 @@ const nodeLease = "/registry/leases/kube-node-lease/n1"
 
 func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	s, client := m.Server(), m.Client()
-	must := func(_ any, err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	put := func(key, value string) { must(client.Put(t.Context(), key, value)) }
+	put := func(key, value string) { must.Get(client.Put(t.Context(), key, value))(t) }
 	awaitCommit := func() {
-		must(client.Get(t.Context(), "barrier")) // a write is answered before its index counts as applied
+		must.Get(client.Get(t.Context(), "barrier"))(t) // a write is answered before its index counts as applied
 		applied := s.AppliedIndex()
 		testwait.For(t, "a commit", membertest.Patience, func() error {
 			if index, _ := schema.ReadConsistentIndex(s.Backend().ReadTx()); index < applied {
@@ -79,7 +74,7 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 		"a large lease":       func(int) { put(nodeLease, strings.Repeat("x", maxRenewalBytes)) },
 		"a new lease":         func(i int) { put(fmt.Sprint(nodeLease, i), "x") },
 		"a member's address": func(i int) {
-			must(client.MemberUpdate(t.Context(), uint64(s.MemberID()), []string{fmt.Sprint(m.Cfg.PeerURL, i)}))
+			must.Get(client.MemberUpdate(t.Context(), uint64(s.MemberID()), []string{fmt.Sprint(m.Cfg.PeerURL, i)}))(t)
 		},
 	} {
 		all, timed := commits(func() {
@@ -96,7 +91,7 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 
 func TestCommitterSurvivesAReplacedDatabase(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	server := m.Server()
 	m.WaitServing() // there are applied entries to examine
 	for name, tc := range map[string]struct {
@@ -109,9 +104,7 @@ func TestCommitterSurvivesAReplacedDatabase(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			old := backend.NewDefaultBackend(zap.NewNop(), filepath.Join(t.TempDir(), "db"))
-			if err := old.Close(); err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, old.Close())
 			c := committer{server: server, database: func() backend.Backend {
 				if tc.current == 0 {
 					return server.Backend()
@@ -137,14 +130,10 @@ func TestAKillLosesNoRenewal(t *testing.T) {
 	m.WaitServing()
 	client := m.Client()
 	for _, value := range []string{"created", "renewed"} {
-		if _, err := client.Defragment(membertest.Within(t), m.Cfg.ClientURL); err != nil { // commits what came before
-			t.Fatal(err)
-		}
+		must.Get(client.Defragment(membertest.Within(t), m.Cfg.ClientURL))(t) // commits what came before
 		membertest.MustPut(t, m, nodeLease, value)
 	}
-	if err := p.Cmd.Process.Kill(); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, p.Cmd.Process.Kill())
 	<-p.Done
 	check := func(after string, client *clientv3.Client) {
 		got, err := client.Get(membertest.Within(t), nodeLease)
@@ -152,10 +141,7 @@ func TestAKillLosesNoRenewal(t *testing.T) {
 			t.Errorf("after %s: %v, %v", after, got, err)
 		}
 	}
-	replay, err := etcdrestore.StartReplay(t.Context(), m.Cfg, filepath.Join(t.TempDir(), "r"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	replay := must.Get(etcdrestore.StartReplay(t.Context(), m.Cfg, filepath.Join(t.TempDir(), "r")))(t)
 	defer replay.Close()
 	check("a recovery", replay.Client())
 	membertest.RunProcess(t, m)

@@ -14,7 +14,7 @@ import (
 
 // Clients wait while etcd compacts a part of its history, so the parts are small.
 func TestHistoryIsCompactedInSteps(t *testing.T) {
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	// etcd's own is 10 ms after 1,000 revisions, and zero means that.
 	if c := m.Server().Cfg; c.CompactionSleepInterval == 0 || c.CompactionSleepInterval*1000 > 10*time.Millisecond*time.Duration(c.CompactionBatchLimit) {
 		t.Errorf("a pause of %v after %d revisions makes compactions slower than etcd's", c.CompactionSleepInterval, c.CompactionBatchLimit)

@@ -22,7 +22,7 @@ func TestReadData(t *testing.T) {
 	if d, err := etcddata.ReadIdentity(filepath.Join(t.TempDir(), "none")); err != nil || d.WAL || d.DB {
 		t.Errorf("of no directory: %+v, %v", d, err)
 	}
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	if _, err := etcddata.ReadIdentity(m.Cfg.DataDir); !errors.Is(err, etcddata.ErrInUse) {
 		t.Errorf("while it runs: %v, want ErrInUse", err)
 	}
@@ -77,7 +77,7 @@ func flip(b []byte, at int) []byte {
 
 func TestTheCopyOfAnInterruptedDefragmentationIsRemoved(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	membertest.StopEach(m)
 	left := filepath.Join(m.Cfg.DataDir, "member", "snap", "db.tmp.1234567")
 	must.Do(t, os.WriteFile(left, []byte("half of the database"), 0o600))

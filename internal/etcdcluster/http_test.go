@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -14,7 +15,7 @@ import (
 // permissions.
 func TestHTTPIsOutOfReach(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	table := must.Get(os.ReadFile("/proc/self/net/unix"))(t)
 	socket := filepath.Join(m.Cfg.StateDir, ".http", "s")
 	if !strings.Contains(string(table), socket) {

@@ -360,7 +360,7 @@ func TestRemovedMemberStaysOut(t *testing.T) {
 
 func TestSecondProcessIsRefused(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	twin := &membertest.Master{TB: t, Cfg: m.Cfg}
 	twin.Start()
 	err := twin.Wait()

@@ -17,7 +17,7 @@ import (
 
 func TestTheBacklogIsWhatAWatchDelivers(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	cl, ctx, large := m.Client(), membertest.Within(t), strings.Repeat("v", 600<<10)
 	var last int64
 	for range 4 { // each transaction is larger than a page

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/internal/etcdlog"
 	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // etcd is ready right after it has applied its own name. If it is not, it is stuck.
@@ -56,7 +57,7 @@ func TestANewMemberOfARestoredClusterDoesNotHang(t *testing.T) {
 	must.Get(etcdrestore.Restore(first.Cfg, etcdrestore.Source{Database: db, Cause: etcddata.Restoring}))(t)
 	membertest.StartEach(first)
 	must.Get(adminOf(ms[:1]).Replace(membertest.Within(t), next.Cfg))(t)
-	var log membertest.LockedBuffer
+	var log testwait.Log
 	next.Cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	next.Cfg.Election = 50 * time.Second // etcd's timeout is twice this, which a slow machine does not reach
 	membertest.StartEach(next)

@@ -130,9 +130,7 @@ func image(m *membertest.Master) (back func()) {
 	copyDir := func(to, from string) {
 		membertest.RemoveAll(m.TB, from+"/"+etcddata.PrivateDir)
 		membertest.RemoveAll(m.TB, to)
-		if err := os.CopyFS(to, os.DirFS(from)); err != nil {
-			m.TB.Fatal(err)
-		}
+		must.Do(m.TB, os.CopyFS(to, os.DirFS(from)))
 	}
 	copyDir(dir, m.Cfg.StateDir)
 	return func() { copyDir(m.Cfg.StateDir, dir) }
@@ -200,11 +198,8 @@ func TestAcknowledgedWritesThatOthersLackAreKept(t *testing.T) {
 	ms[2].Start()
 	membertest.WantErr(t, ms[2].Wait(), ErrDiverged)
 
-	old, err := etcddata.ReadIntent(ms[2].Cfg.StateDir)
-	if err == nil {
-		err = etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Request(ms[2].Cfg.StateDir)
-	}
-	must.Do(t, err)
+	old := must.Get(etcddata.ReadIntent(ms[2].Cfg.StateDir))(t)
+	must.Do(t, etcddata.Discard{MemberID: old.MemberID, Keep: []string{"m1"}}.Request(ms[2].Cfg.StateDir))
 	for _, file := range []string{layout.EtcdDiscardName, layout.EtcdRejoinName} { // either makes the agent stop the member again
 		if how := etcddata.CancelDiscard(ms[2].Cfg.StateDir); !strings.Contains(how, ms[2].Cfg.StateDir+"/"+file) {
 			t.Errorf("%q leaves %s", how, file)
@@ -261,7 +256,7 @@ func TestOneOldImageIsNoticed(t *testing.T) {
 
 func TestACallForAnotherGenerationHasNoEffect(t *testing.T) {
 	t.Parallel()
-	m := soleMember(t)
+	m := membertest.Sole(t)
 	put := func(pin clusterid.Pin) error {
 		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{m.Cfg.ClientURL}, Logger: zap.NewNop(), DialOptions: pin.DialOptions()})
 		must.Do(t, err)

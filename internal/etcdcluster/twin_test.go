@@ -70,7 +70,7 @@ func TestACopyReplacesNobody(t *testing.T) {
 // configuration.
 func TestACopyDoesNotStart(t *testing.T) {
 	t.Parallel()
-	original := soleMember(t)
+	original := membertest.Sole(t)
 	membertest.StopEach(original)
 	clone := copyOf(t, original)
 	membertest.StartEach(original)

@@ -12,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLimit(t *testing.T) {
@@ -166,14 +167,12 @@ func TestTaintedMastersTakeNoWorkersPods(t *testing.T) {
 
 func TestLastEndpoints(t *testing.T) {
 	var all []discoveryv1.EndpointSlice
-	if err := yaml.Unmarshal([]byte(`
+	must.Do(t, yaml.Unmarshal([]byte(`
 - {metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{nodeName: lost, targetRef: {uid: web}}]}
 - {metadata: {labels: {kubernetes.io/service-name: web}}, endpoints: [{nodeName: here}]}
 - {metadata: {labels: {kubernetes.io/service-name: db}}, endpoints: [{nodeName: lost, targetRef: {uid: db}}, {nodeName: here, conditions: {ready: false}}]}
 - {metadata: {labels: {kubernetes.io/service-name: two}}, endpoints: [{nodeName: lost, targetRef: {uid: two}}, {nodeName: gone}]}
-`), &all); err != nil {
-		t.Fatal(err)
-	}
+`), &all))
 	last := LastEndpoints(all, func(node string) bool { return node != "here" })
 	for uid, want := range map[types.UID]bool{"web": false, "db": true, "two": true} {
 		if last[uid] != want {

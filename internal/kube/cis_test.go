@@ -92,7 +92,7 @@ func TestCISBenchmark(t *testing.T) {
 // paths are this master's.
 func TestBench(t *testing.T) {
 	text := must.Get(Bench(layout.Layout{}, three()))(t)
-	golden(t, "kube-bench.yaml", string(text))
+	must.Golden(t, "kube-bench.yaml", string(text), *update)
 	moved, err := Bench(layout.Layout{Root: "/srv/m1"}, three())
 	if err != nil || strings.Contains(strings.ReplaceAll(string(moved), "/srv/m1/", ""), " /") {
 		t.Errorf("paths outside the root: %v\n%s", err, moved)

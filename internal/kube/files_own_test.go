@@ -36,10 +36,10 @@ func TestAUsersFileAtOurPathStays(t *testing.T) {
 		for range 2 {
 			must.Get(WriteFiles(l, cluster))(t)
 		}
-		if read(t, path) != theirs || slices.Contains(OwnFiles(l), path) {
-			t.Errorf("%s is now %q; ours are %q", c.name, read(t, path), OwnFiles(l))
+		if must.ReadFile(t, path) != theirs || slices.Contains(OwnFiles(l), path) {
+			t.Errorf("%s is now %q; ours are %q", c.name, must.ReadFile(t, path), OwnFiles(l))
 		}
-		if file := args(t, APIServer, l, cluster)[flagOf[c.name]]; (file == path) != c.used || read(t, file) == "" {
+		if file := args(t, APIServer, l, cluster)[flagOf[c.name]]; (file == path) != c.used || must.ReadFile(t, file) == "" {
 			t.Errorf("--%s is %s", flagOf[c.name], file)
 		}
 	}
@@ -57,7 +57,7 @@ func TestAForeignFileIsCopiedBeforeItIsReplaced(t *testing.T) {
 	}
 	var kept []string
 	for _, path := range atomicfile.Copies(l.Kubernetes()) {
-		kept = append(kept, read(t, path))
+		kept = append(kept, must.ReadFile(t, path))
 	}
 	if !slices.Equal(kept, versions) {
 		t.Errorf("kept %q", kept)
@@ -68,7 +68,7 @@ func TestFilesWithAByteOrderMark(t *testing.T) {
 	l, c := newMaster(t), three()
 	c.APIServer.AuthorizationModes = []string{"RBAC", "ABAC"}
 	c.APIServer.ABACPolicyFile = write(t, filepath.Join(t.TempDir(), "abac"), "\ufeff{}\n", 0o600)
-	if _, err := WriteFiles(l, c); err != nil || read(t, filepath.Join(l.Kubernetes(), abacName)) != "{}\n" {
+	if _, err := WriteFiles(l, c); err != nil || must.ReadFile(t, filepath.Join(l.Kubernetes(), abacName)) != "{}\n" {
 		t.Errorf("the policy keeps its mark, or %v", err)
 	}
 	c.APIServer.TokenAuthFile = write(t, filepath.Join(t.TempDir(), "tokens.csv"), "\ufeffsecret,ada,1\n", 0o600)

@@ -91,11 +91,7 @@ func TestWriteFilesReportsAllErrors(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"no-ca", "no-policy", "no-tokens", "encryption.yaml", "which all masters share"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q does not name %s", err, want)
-		}
-	}
+	must.Contain(t, err.Error(), "no-ca", "no-policy", "no-tokens", "encryption.yaml", "which all masters share")
 	if entries, err := os.ReadDir(l.Root); err != nil || len(entries) > 0 {
 		t.Errorf("files were written: %v, %v", entries, err)
 	}
@@ -117,7 +113,7 @@ func TestTokenFileMustBePrivate(t *testing.T) {
 func parse(t *testing.T, path string) map[string]any {
 	t.Helper()
 	var out map[string]any
-	must.Do(t, yaml.UnmarshalStrict([]byte(read(t, path)), &out))
+	must.Do(t, yaml.UnmarshalStrict([]byte(must.ReadFile(t, path)), &out))
 	return out
 }
 
@@ -145,7 +141,7 @@ func TestAuthentication(t *testing.T) {
 		{"all fields", "v1.36.3", &config.OIDC{
 			IssuerURL: "https://i", ClientID: "k", CAFile: ca, UsernameClaim: "email", UsernamePrefix: "-", GroupsClaim: "groups", GroupsPrefix: "sso:",
 		}, "apiserver.config.k8s.io/v1", []any{map[string]any{
-			"issuer": map[string]any{"url": "https://i", "audiences": []any{"k"}, "certificateAuthority": read(t, ca)},
+			"issuer": map[string]any{"url": "https://i", "audiences": []any{"k"}, "certificateAuthority": must.ReadFile(t, ca)},
 			"claimMappings": map[string]any{
 				"username": map[string]any{"claim": "email", "prefix": ""},
 				"groups":   map[string]any{"claim": "groups", "prefix": "sso:"},
@@ -193,7 +189,7 @@ func TestABACPolicy(t *testing.T) {
 				return
 			}
 			anybody := 0
-			lines := strings.Split(strings.TrimSuffix(read(t, file), "\n"), "\n")
+			lines := strings.Split(strings.TrimSuffix(must.ReadFile(t, file), "\n"), "\n")
 			for _, line := range lines {
 				var p struct {
 					APIVersion, Kind string
@@ -210,7 +206,7 @@ func TestABACPolicy(t *testing.T) {
 				}
 			}
 			if len(lines) != c.lines || (c.lines > 2) != (anybody == 1) {
-				t.Errorf("%d lines, %d for /readyz, want %d lines:\n%s", len(lines), anybody, c.lines, read(t, file))
+				t.Errorf("%d lines, %d for /readyz, want %d lines:\n%s", len(lines), anybody, c.lines, must.ReadFile(t, file))
 			}
 		})
 	}
@@ -240,7 +236,7 @@ func TestOwnAuthenticationFile(t *testing.T) {
 		_, err := WriteFiles(l, cl)
 		text := fmt.Sprint(err)
 		if err == nil {
-			text = read(t, filepath.Join(l.Kubernetes(), "authentication.yaml"))
+			text = must.ReadFile(t, filepath.Join(l.Kubernetes(), "authentication.yaml"))
 		}
 		if (err != nil) != c.err || !strings.Contains(text, c.want) {
 			t.Errorf("%s: %s\nwant %q, an error: %v", c.name, text, c.want, c.err)
@@ -266,7 +262,7 @@ func TestOwnAuthorizationFile(t *testing.T) {
 		if _, err := WriteFiles(l, c); err != nil {
 			t.Errorf("%s: %v", name, err)
 		}
-		if got := read(t, filepath.Join(l.Kubernetes(), "abac-policy.jsonl")); got != "{}\n" || !RBAC(c) {
+		if got := must.ReadFile(t, filepath.Join(l.Kubernetes(), "abac-policy.jsonl")); got != "{}\n" || !RBAC(c) {
 			t.Errorf("%s: policy %q, RBAC %v", name, got, RBAC(c))
 		}
 	}
@@ -290,8 +286,8 @@ func TestEncryption(t *testing.T) {
 		t.Errorf("key of %d bytes, named %v: %v", len(raw), key["name"], err)
 	}
 
-	before := read(t, EncryptionFile(l))
-	if created, err := EnsureEncryption(l); err != nil || created || read(t, EncryptionFile(l)) != before {
+	before := must.ReadFile(t, EncryptionFile(l))
+	if created, err := EnsureEncryption(l); err != nil || created || must.ReadFile(t, EncryptionFile(l)) != before {
 		t.Errorf("the key was made anew: %v, %v", created, err)
 	}
 	other, err := NewEncryption()

@@ -61,20 +61,8 @@ func TestCommandLines(t *testing.T) {
 			if err != nil || !slices.Equal(argv, again) {
 				t.Errorf("a second call differs: %v, %v", again, err)
 			}
-			golden(t, c.name+".golden", strings.Join(argv, "\n")+"\n")
+			must.Golden(t, c.name+".golden", strings.Join(argv, "\n")+"\n", *update)
 		})
-	}
-}
-
-// golden compares got with a file in testdata.
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	file := filepath.Join("testdata", name)
-	if *update {
-		write(t, file, got, 0o644)
-	}
-	if want := read(t, file); got != want {
-		t.Errorf("got\n%s\nwant\n%s", got, want)
 	}
 }
 
@@ -87,7 +75,7 @@ func TestEveryFlagExists(t *testing.T) {
 	abac.APIServer.ABACPolicyFile = "/x"
 	abac.APIServer.TokenAuthFile = "/y"
 	for program, of := range map[string]component{"kube-apiserver": APIServer, "kube-scheduler": Scheduler, "kube-controller-manager": ControllerManager} {
-		known := strings.Fields(read(t, filepath.Join("testdata", "flags", program)))
+		known := strings.Fields(must.ReadFile(t, filepath.Join("testdata", "flags", program)))
 		if len(known) < 50 {
 			t.Fatalf("%s: only %d flags known", program, len(known))
 		}

@@ -61,9 +61,3 @@ func write(t *testing.T, path, content string, perm os.FileMode) string {
 	must.Do(t, os.WriteFile(path, []byte(content), perm))
 	return path
 }
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	data := must.Get(os.ReadFile(path))(t)
-	return string(data)
-}

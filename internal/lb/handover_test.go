@@ -223,15 +223,12 @@ func TestSuccessor(t *testing.T) {
 	go func() { done <- b.Run(ctx) }()
 	_, _ = io.Copy(io.Discard, os.Stdin)
 	cancel()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, <-done)
 }
 
 // --listen and --admin replace a socket, but not any other file.
 func TestOtherFilesStay(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "precious")
-	must.Do(t, os.WriteFile(path, []byte("mine"), 0o600))
+	path := must.WriteFile(t, filepath.Join(t.TempDir(), "precious"), "mine")
 	_, _, err := listen.Open(t.Context(), []string{"unix:" + path}, nil)
 	if !errors.Is(err, socketfile.ErrNotSocket) {
 		t.Errorf("listen: %v, want ErrNotSocket", err)

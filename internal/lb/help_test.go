@@ -7,7 +7,6 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"io"
@@ -53,13 +52,8 @@ type testCA struct {
 
 func newCA(tb testing.TB) *testCA {
 	tb.Helper()
-	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(tb)
-	tmpl := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true,
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour), KeyUsage: x509.KeyUsageCertSign,
-	}
-	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, tmpl, &key.PublicKey, key))(tb)
-	return &testCA{must.Get(x509.ParseCertificate(der))(tb), key}
+	cert, key := must.CA(tb, "ca")
+	return &testCA{cert, key}
 }
 
 func (ca *testCA) leaf(tb testing.TB, names ...string) tls.Certificate {
@@ -277,16 +271,7 @@ func newRig(tb testing.TB, ca *testCA, cfg Config) *rig {
 	}
 	b := must.Get(New(cfg))(tb)
 	r := &rig{Balancer: b, tb: tb, addr: b.own.Strings()[0], ca: ca}
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- b.Run(ctx) }()
-	r.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			tb.Error(err)
-		}
-	})
-	tb.Cleanup(r.stop)
+	r.stop = must.Run(tb, b.Run)
 	return r
 }
 
@@ -427,12 +412,7 @@ func (r *rig) beginStop() <-chan struct{} {
 
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	testwait.For(tb, what, patience, func() error {
-		if !ok() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	testwait.Until(tb, what, patience, ok)
 }
 
 func writeFile(tb testing.TB, path, content string) {

@@ -75,11 +75,7 @@ func TestParseListTellsEveryLine(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"line 4: address 10.0.0.1:1 is on line 1", "line 5: name a is on line 1", "line 6:", "line 7:"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%q is missing in:\n%v", want, err)
-		}
-	}
+	must.Contain(t, err.Error(), "line 4: address 10.0.0.1:1 is on line 1", "line 5: name a is on line 1", "line 6:", "line 7:")
 	for in, want := range map[string]string{
 		"# nothing\n":                       "no backend",
 		strings.Repeat("x", maxListBytes+1): "want at most",

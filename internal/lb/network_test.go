@@ -62,8 +62,7 @@ func TestUnchangedListIsNotWrittenAgain(t *testing.T) {
 	save := func(drained ...string) os.FileInfo {
 		list := []Backend{{Name: "a", Address: "127.0.0.1:1", Weight: 1}}
 		must.Do(t, saveList(path, savedList{Saved: time.Now(), Source: "masters", Backends: list, Drained: drained}))
-		info := must.Get(os.Stat(path))(t)
-		return info
+		return must.Get(os.Stat(path))(t)
 	}
 	first := save()
 	if !os.SameFile(first, save()) {

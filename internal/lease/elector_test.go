@@ -93,8 +93,7 @@ func (b *arena) elector(name string, edit func(*lease.Config)) *lease.Elector {
 	if edit != nil {
 		edit(&cfg)
 	}
-	e := must.Get(lease.New(cfg))(b.t)
-	return e
+	return must.Get(lease.New(cfg))(b.t)
 }
 
 // run runs an elector, by default with work that stops as soon as it is told to. It returns

@@ -25,8 +25,7 @@ func testHost(t *testing.T) *Host {
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.1.1"}, {Name: "m2", Address: "127.0.1.2"}, {Name: "m3", Address: "127.0.1.3"}}
 	l := layout.Layout{Root: t.TempDir()}
 	must.Do(t, l.MkdirAll())
-	h := must.Get(New(c, "m2", l, Binaries{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"}))(t)
-	return h
+	return must.Get(New(c, "m2", l, Binaries{Hactl: "/opt/hactl/hactl", Podmaster: "/opt/hactl/podmaster"}))(t)
 }
 
 func TestUnits(t *testing.T) {
@@ -161,11 +160,7 @@ func TestFindNamesEverythingThatIsMissing(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"/nowhere/hactl", "/nowhere/podmaster", "/nowhere/kube/kube-apiserver", "/nowhere/kube/kube-scheduler"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%v\ndoes not name %s", err, want)
-		}
-	}
+	must.Contain(t, err.Error(), "/nowhere/hactl", "/nowhere/podmaster", "/nowhere/kube/kube-apiserver", "/nowhere/kube/kube-scheduler")
 }
 
 func unit(t *testing.T, all []units.Unit, name string) units.Unit {

@@ -142,9 +142,7 @@ func TestForeignSecretsAreRefused(t *testing.T) {
 		s := maps.Clone(good)
 		spoil(s)
 		l := layout.Layout{Root: t.TempDir()}
-		if err := WriteSecrets(l, prod(), s); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %q", err, want)
-		}
+		must.Fail(t, WriteSecrets(l, prod(), s), want)
 		if entries, err := os.ReadDir(l.Root); err != nil || len(entries) > 0 {
 			t.Errorf("%s: something was written: %v", want, err)
 		}

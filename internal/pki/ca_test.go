@@ -33,15 +33,17 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 				remove(t, s.file(f))
 			}
 		}, "etcd/peer.crt", "remove that directory"},
-		{"CA certificate empty", func(t *testing.T, s *Store) { put(t, s.file("ca.crt"), "") }, "ca.crt cannot be used", "copy"},
-		{"CA key cut", func(t *testing.T, s *Store) { put(t, s.file("ca.key"), read(t, s.file("ca.key"))[:80]) }, "ca.key cannot be used", "copy"},
+		{"CA certificate empty", func(t *testing.T, s *Store) { must.WriteFile(t, s.file("ca.crt"), "") }, "ca.crt cannot be used", "copy"},
+		{"CA key cut", func(t *testing.T, s *Store) {
+			must.WriteFile(t, s.file("ca.key"), must.ReadFile(t, s.file("ca.key"))[:80])
+		}, "ca.key cannot be used", "copy"},
 		{"CA key of another", func(t *testing.T, s *Store) { copyFile(t, s.file("etcd/ca.key"), s.file("ca.key")) }, "does not match its private key", "ca.crt"},
 		{"a leaf as CA", func(t *testing.T, s *Store) {
 			copyFile(t, s.file("apiserver.crt"), s.file("ca.crt"))
 			copyFile(t, s.file("apiserver.key"), s.file("ca.key"))
 		}, "not a CA", "ca.crt"},
-		{"service account key garbage", func(t *testing.T, s *Store) { put(t, s.file("sa.key"), "x") }, "sa.key cannot be used", "copy"},
-		{"public key of another", func(t *testing.T, s *Store) { put(t, s.file("sa.pub"), "x") }, "sa.pub cannot be used", "copy"},
+		{"service account key garbage", func(t *testing.T, s *Store) { must.WriteFile(t, s.file("sa.key"), "x") }, "sa.key cannot be used", "copy"},
+		{"public key of another", func(t *testing.T, s *Store) { must.WriteFile(t, s.file("sa.pub"), "x") }, "sa.pub cannot be used", "copy"},
 	}
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
@@ -62,9 +64,9 @@ func TestEnsureCAsRefusesABrokenSet(t *testing.T) {
 
 func TestPublicKeyIsMadeAgain(t *testing.T) {
 	s, _ := fullStore(t)
-	want := read(t, s.file("sa.pub"))
+	want := must.ReadFile(t, s.file("sa.pub"))
 	remove(t, s.file("sa.pub"))
-	if changes := mustEnsure(t, s, t.TempDir()); changes[0].File != s.file("sa.pub") || read(t, s.file("sa.pub")) != want {
+	if changes := mustEnsure(t, s, t.TempDir()); changes[0].File != s.file("sa.pub") || must.ReadFile(t, s.file("sa.pub")) != want {
 		t.Errorf("%v", changes)
 	}
 }
@@ -97,8 +99,8 @@ func companyCA(t *testing.T, s *Store) (root *x509.Certificate) {
 	root, rootKey := sign("Company Root", nil, nil)
 	cert, key := sign("Company Kubernetes", root, rootKey)
 	text := must.Get(encodeKey(key))(t)
-	put(t, s.file("ca.crt"), string(encodeCert(cert.Raw)))
-	put(t, s.file("ca.key"), string(text))
+	must.WriteFile(t, s.file("ca.crt"), string(encodeCert(cert.Raw)))
+	must.WriteFile(t, s.file("ca.key"), string(text))
 	return root
 }
 
@@ -106,9 +108,9 @@ func companyCA(t *testing.T, s *Store) (root *x509.Certificate) {
 func TestOwnCA(t *testing.T) {
 	s, _ := newStore(t, t.TempDir())
 	root := companyCA(t, s)
-	own := read(t, s.file("ca.crt"))
+	own := must.ReadFile(t, s.file("ca.crt"))
 	mustEnsure(t, s, t.TempDir())
-	if read(t, s.file("ca.crt")) != own {
+	if must.ReadFile(t, s.file("ca.crt")) != own {
 		t.Fatal("it was replaced")
 	}
 	for _, leaf := range []string{"apiserver", "scheduler"} {
@@ -123,7 +125,7 @@ func TestOwnCA(t *testing.T) {
 
 	s, _ = newStore(t, t.TempDir())
 	companyCA(t, s)
-	put(t, s.file("ca.crt"), read(t, s.file("ca.crt"))+string(encodeCert(root.Raw)))
+	must.WriteFile(t, s.file("ca.crt"), must.ReadFile(t, s.file("ca.crt"))+string(encodeCert(root.Raw)))
 	if _, err := s.EnsureCAs(); err == nil || !strings.Contains(err.Error(), "has 2 certificates") {
 		t.Errorf("a whole chain: %v", err)
 	}
@@ -140,7 +142,7 @@ func TestPassphrase(t *testing.T) {
 	} {
 		s, _ := newStore(t, t.TempDir())
 		companyCA(t, s)
-		put(t, s.file("ca.key"), text)
+		must.WriteFile(t, s.file("ca.key"), text)
 		_, err := s.EnsureCAs()
 		var coded *exitcode.Error
 		if !errors.As(err, &coded) || !strings.Contains(err.Error(), "passphrase") || !strings.Contains(coded.Hint, "openssl pkey -in "+s.file("ca.key")) {

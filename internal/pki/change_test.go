@@ -11,7 +11,7 @@ import (
 func install(t *testing.T, s *Store, stage map[string][]byte) {
 	t.Helper()
 	for name, data := range stage {
-		put(t, s.file(name), string(data))
+		must.WriteFile(t, s.file(name), string(data))
 	}
 }
 
@@ -28,7 +28,7 @@ func TestChangeServiceAccounts(t *testing.T) {
 		if err != nil || (sign == old) != (i < 2) {
 			t.Errorf("stage %d: %q signs, %v", i, sign, err)
 		}
-		if n := strings.Count(read(t, s.file(saPub)), "BEGIN"); n != []int{1, 2, 2, 1}[i] {
+		if n := strings.Count(must.ReadFile(t, s.file(saPub)), "BEGIN"); n != []int{1, 2, 2, 1}[i] {
 			t.Errorf("stage %d: %d keys verify", i, n)
 		}
 	}
@@ -64,18 +64,18 @@ func TestTheAPIServerWaitsForItsClients(t *testing.T) {
 	s, _ := fullStore(t)
 	stages := must.Get(s.ChangeCA(caKubernetes))(t)
 	install(t, s, stages.Issue)
-	old := read(t, s.file("apiserver.crt"))
+	old := must.ReadFile(t, s.file("apiserver.crt"))
 	for _, learned := range []bool{false, true, false} {
 		leaves := leavesOf("m1")
 		leaves.Learned = learned
 		must.Get(s.EnsureLeaves(leaves))(t)
-		now := read(t, s.file("apiserver.crt"))
+		now := must.ReadFile(t, s.file("apiserver.crt"))
 		if (now != old) != learned {
 			t.Errorf("clients have learned the new CA: %v; issued again: %v", learned, now != old)
 		}
 		old = now
 	}
-	if read(t, s.file(SignerFile)) != string(stages.Alone["ca.crt"]) {
+	if must.ReadFile(t, s.file(SignerFile)) != string(stages.Alone["ca.crt"]) {
 		t.Error("the controller manager does not sign by the new CA")
 	}
 }

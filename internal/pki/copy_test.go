@@ -34,7 +34,7 @@ func TestWriteCAs(t *testing.T) {
 		if strings.HasSuffix(f, ".key") {
 			want = 0o600
 		}
-		if err != nil || fi.Mode().Perm() != want || read(t, dst.file(f)) != read(t, src.file(f)) {
+		if err != nil || fi.Mode().Perm() != want || must.ReadFile(t, dst.file(f)) != must.ReadFile(t, src.file(f)) {
 			t.Errorf("%s: %v, %v", f, fi.Mode(), err)
 		}
 	}
@@ -99,7 +99,7 @@ func TestWriteCAsRefuses(t *testing.T) {
 		{"no service account key", func(s CASet) { s["sa.key"] = []byte("x") }, "sa.key: it contains no PEM private key"},
 		{"another public key", func(s CASet) { s["sa.pub"] = []byte("x") }, "does not fit sa.key"},
 		{"a leaf as CA", func(s CASet) {
-			s["ca.crt"], s["ca.key"] = []byte(read(t, src.file("apiserver.crt"))), []byte(read(t, src.file("apiserver.key")))
+			s["ca.crt"], s["ca.key"] = []byte(must.ReadFile(t, src.file("apiserver.crt"))), []byte(must.ReadFile(t, src.file("apiserver.key")))
 		}, "not a CA"},
 	}
 	for _, c := range cases {

@@ -61,7 +61,7 @@ func cutAt(t *testing.T, s *Store, conf string, n int) (done bool) {
 			return fastWrite(path, data, perm)
 		}
 		// A temporary file is left behind, like after a real power cut.
-		put(t, filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".tmp-123"), string(data[:len(data)/2]))
+		must.WriteFile(t, filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".tmp-123"), string(data[:len(data)/2]))
 		return errCut
 	}
 	_, err := ensureAll(s, conf)

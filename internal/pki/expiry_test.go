@@ -60,8 +60,8 @@ func TestCerts(t *testing.T) {
 			t.Errorf("CA after %s: %s, want %s", c.at, got, c.ca)
 		}
 	}
-	put(t, s.file("apiserver.crt"), "x")
-	put(t, confs[0], "x: [")
+	must.WriteFile(t, s.file("apiserver.crt"), "x")
+	must.WriteFile(t, confs[0], "x: [")
 	all = list()
 	for _, f := range []string{"pki/apiserver.crt", "admin.conf"} {
 		if c := all[f]; c.Status != StatusBroken || c.Problem == "" {
@@ -102,9 +102,7 @@ func TestRenew(t *testing.T) {
 	if changes, err = s.Renew(Renewal{Names: confs[1:2], Kubeconfigs: confs}); err != nil || len(changes) != 1 || changes[0].File != s.file("scheduler.crt") {
 		t.Fatalf("the scheduler's: %v, %v", changes, err)
 	}
-	if _, err = s.Renew(Renewal{Kubeconfigs: confs}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Renew(Renewal{Kubeconfigs: confs}))(t)
 	// The result is as good as what Ensure would have issued, so nothing is left to do.
 	if left, err := s.EnsureLeaves(leavesOf("m1")); err != nil || len(left) > 0 {
 		t.Errorf("not as they were: %v, %v", left, err)
@@ -114,9 +112,7 @@ func TestRenew(t *testing.T) {
 			t.Errorf("%s: a new key", f)
 		}
 	}
-	if _, err = s.Renew(Renewal{NewKeys: true}); err != nil {
-		t.Fatal(err)
-	}
+	must.Get(s.Renew(Renewal{NewKeys: true}))(t)
 	for _, l := range leafNames {
 		if !slices.Contains(changed(), "pki/"+l+".key") {
 			t.Errorf("%s: no new key", l)
@@ -139,7 +135,7 @@ func TestRenewFollowsTheConfiguration(t *testing.T) {
 	l := leavesOf("m1")
 	l.SANs = []string{"new.example.com"}
 	remove(t, s.file("etcd/peer.crt"))
-	put(t, s.file("etcd/server.key"), "x")
+	must.WriteFile(t, s.file("etcd/server.key"), "x")
 	status := func() map[string]Cert {
 		certs := must.Get(s.Certs())(t)
 		must.Do(t, s.MarkOutdated(certs, l))
@@ -176,8 +172,8 @@ func TestRenewRefuses(t *testing.T) {
 	}{
 		{"no such leaf", func(*testing.T, *Store) {}, []string{"etcd/per"}, "there are: apiserver, ", exitcode.Usage},
 		{"a CA", func(*testing.T, *Store) {}, []string{"etcd/ca"}, "no leaf", exitcode.Usage},
-		{"a broken leaf", func(t *testing.T, s *Store) { put(t, s.file("apiserver.crt"), "x") }, nil, "no PEM certificate", exitcode.Failed},
-		{"a broken key", func(t *testing.T, s *Store) { put(t, s.file("apiserver.key"), "x") }, nil, "no PEM private key", exitcode.Failed},
+		{"a broken leaf", func(t *testing.T, s *Store) { must.WriteFile(t, s.file("apiserver.crt"), "x") }, nil, "no PEM certificate", exitcode.Failed},
+		{"a broken key", func(t *testing.T, s *Store) { must.WriteFile(t, s.file("apiserver.key"), "x") }, nil, "no PEM private key", exitcode.Failed},
 		{"no CA key", func(t *testing.T, s *Store) { remove(t, s.file("ca.key")) }, nil, "ca.key", exitcode.Refused},
 		{"of another cluster", func(t *testing.T, s *Store) {
 			o, _ := fullStore(t)

@@ -38,29 +38,17 @@ func keepElsewhere(t *testing.T, s *Store) owner {
 // sign returns the number of requests.
 func (o owner) sign() int {
 	o.Helper()
-	files, err := filepath.Glob(o.s.file(RequestsDir + "/*.csr"))
-	if err != nil {
-		o.Fatal(err)
-	}
+	files := must.Get(filepath.Glob(o.s.file(RequestsDir + "/*.csr")))(o.T)
 	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			o.Fatal(err)
-		}
+		text := must.Get(os.ReadFile(file))(o.T)
 		block, _ := pem.Decode(text)
-		csr, err := x509.ParseCertificateRequest(block.Bytes)
-		if err != nil {
-			o.Fatal(err)
-		}
+		csr := must.Get(x509.ParseCertificateRequest(block.Bytes))(o.T)
 		template := &x509.Certificate{
 			SerialNumber: big.NewInt(7), Subject: csr.Subject, NotBefore: o.now().Add(-time.Minute), NotAfter: o.now().Add(leafLifetime),
 			KeyUsage: x509.KeyUsageDigitalSignature, ExtraExtensions: csr.Extensions,
 		}
-		der, err := x509.CreateCertificate(rand.Reader, template, o.cert, csr.PublicKey, o.key)
-		if err != nil {
-			o.Fatal(err)
-		}
-		put(o.T, strings.TrimSuffix(file, ".csr")+".crt", string(encodeCert(der)))
+		der := must.Get(x509.CreateCertificate(rand.Reader, template, o.cert, csr.PublicKey, o.key))(o.T)
+		must.WriteFile(o.T, strings.TrimSuffix(file, ".csr")+".crt", string(encodeCert(der)))
 	}
 	return len(files)
 }
@@ -135,7 +123,7 @@ func TestAnOlderMasterNeedsNoNewSignature(t *testing.T) {
 	if LacksLeases(s.dir) {
 		t.Error("it does without the certificate although it can sign one")
 	}
-	put(t, s.file("etcd/ca.key"), externalKeyText)
+	must.WriteFile(t, s.file("etcd/ca.key"), externalKeyText)
 	if changes, errs := ensureAsked(s, conf); errs[0] != nil || len(changes) > 0 || !LacksLeases(s.dir) {
 		t.Errorf("an older master: %v, %v", changes, errs)
 	}
@@ -152,7 +140,7 @@ func TestAWrongCertificateIsRejected(t *testing.T) {
 	o, conf := keepElsewhere(t, s), t.TempDir()
 	ensureAsked(s, conf)
 	o.sign()
-	put(t, s.file(RequestsDir+"/apiserver.crt"), read(t, s.file(RequestsDir+"/scheduler.crt")))
+	must.WriteFile(t, s.file(RequestsDir+"/apiserver.crt"), must.ReadFile(t, s.file(RequestsDir+"/scheduler.crt")))
 	_, errs := ensureAsked(s, conf)
 	if errs[0] == nil || !strings.Contains(errs[0].Error(), "apiserver.crt is not what was asked for: it has another key") {
 		t.Errorf("%v", errs[0])

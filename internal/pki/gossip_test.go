@@ -37,7 +37,7 @@ func TestGossipKey(t *testing.T) {
 		"empty": "", "cut": "-----BEGIN HACTL GOSSIP KEY-----\nAAAA\n-----END HACTL GOSSIP KEY-----\n",
 		"another kind": "-----BEGIN PRIVATE KEY-----\n" + strings.Repeat("A", 43) + "=\n-----END PRIVATE KEY-----\n",
 	} {
-		put(t, path, text)
+		must.WriteFile(t, path, text)
 		if _, err := s.ReadGossipKey(); err == nil || !strings.Contains(err.Error(), path) {
 			t.Errorf("%s: %v", name, err)
 		}

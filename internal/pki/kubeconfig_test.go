@@ -22,10 +22,8 @@ func TestKubeconfigsWork(t *testing.T) {
 		"scheduler":          "CN=system:kube-scheduler",
 		"controller-manager": "CN=system:kube-controller-manager",
 	} {
-		k, err := ReadKubeconfig(filepath.Join(conf, file+".conf"))
-		must.Do(t, err)
-		certs, err := parseCerts(k.Cert)
-		must.Do(t, err)
+		k := must.Get(ReadKubeconfig(filepath.Join(conf, file+".conf")))(t)
+		certs := must.Get(parseCerts(k.Cert))(t)
 		key, err := parseKey(k.Key)
 		must.Do(t, err)
 		pool := x509.NewCertPool()
@@ -46,8 +44,8 @@ func TestKubeconfigsAreWrittenAgain(t *testing.T) {
 		files  int
 	}{
 		{"gone", func(t *testing.T, _ *Store, _ *clock, admin string) { remove(t, admin) }, server, "missing", 1},
-		{"garbage", func(t *testing.T, _ *Store, _ *clock, admin string) { put(t, admin, "a: [") }, server, "unreadable", 1},
-		{"empty", func(t *testing.T, _ *Store, _ *clock, admin string) { put(t, admin, "") }, server, "unreadable", 1},
+		{"garbage", func(t *testing.T, _ *Store, _ *clock, admin string) { must.WriteFile(t, admin, "a: [") }, server, "unreadable", 1},
+		{"empty", func(t *testing.T, _ *Store, _ *clock, admin string) { must.WriteFile(t, admin, "") }, server, "unreadable", 1},
 		{"another's", func(t *testing.T, _ *Store, _ *clock, admin string) {
 			copyFile(t, filepath.Join(filepath.Dir(admin), "scheduler.conf"), admin)
 		}, server, "issued to system:kube-scheduler@prod", 1},
@@ -55,7 +53,7 @@ func TestKubeconfigsAreWrittenAgain(t *testing.T) {
 		{"expired", func(_ *testing.T, _ *Store, c *clock, _ string) { c.t = start.Add(leafLifetime + 1) }, server, "expired", 2},
 		{"a new CA beside the old", func(t *testing.T, s *Store, _ *clock, _ string) {
 			o, _ := fullStore(t)
-			put(t, s.file("ca.crt"), read(t, s.file("ca.crt"))+read(t, o.file("ca.crt")))
+			must.WriteFile(t, s.file("ca.crt"), must.ReadFile(t, s.file("ca.crt"))+must.ReadFile(t, o.file("ca.crt")))
 		}, server, "it has another CA", 2},
 	}
 	for _, c := range cases {
@@ -90,21 +88,21 @@ func TestProgramsKubeconfigsNameFiles(t *testing.T) {
 	for _, u := range users {
 		path := filepath.Join(conf, u.file+".conf")
 		whole := must.Get(ReadKubeconfig(path))(t)
-		if _, err := ParseKubeconfig([]byte(read(t, path))); (err != nil) != u.program {
+		if _, err := ParseKubeconfig([]byte(must.ReadFile(t, path))); (err != nil) != u.program {
 			t.Errorf("%s: holds all that it needs: %v", path, err == nil)
 		}
 		if !u.program {
 			continue
 		}
-		named := read(t, path)
+		named := must.ReadFile(t, path)
 		embedded := must.Get(whole.Marshal())(t)
-		put(t, path, string(embedded))
+		must.WriteFile(t, path, string(embedded))
 		changes, err := s.EnsureKubeconfigs(conf, server)
-		if err != nil || len(changes) != 1 || !strings.Contains(changes[0].Why, "only read when they start") || read(t, path) != named {
+		if err != nil || len(changes) != 1 || !strings.Contains(changes[0].Why, "only read when they start") || must.ReadFile(t, path) != named {
 			t.Errorf("%s was not replaced: %v, %v", path, changes, err)
 		}
-		put(t, path, string(embedded))
-		if changes, err := s.Renew(Renewal{Names: []string{path}, Kubeconfigs: []string{path}}); err != nil || len(changes) != 2 || read(t, path) != named {
+		must.WriteFile(t, path, string(embedded))
+		if changes, err := s.Renew(Renewal{Names: []string{path}, Kubeconfigs: []string{path}}); err != nil || len(changes) != 2 || must.ReadFile(t, path) != named {
 			t.Errorf("%s was not replaced by a renewal: %v, %v", path, changes, err)
 		}
 	}
@@ -115,12 +113,12 @@ func TestReadKubeconfig(t *testing.T) {
 	path := filepath.Join(dir, "x.conf")
 	k := Kubeconfig{Cluster: "prod", User: "u", Server: server, CAFile: "ca.crt", CertFile: filepath.Join(dir, "u.crt"), Key: []byte("key")}
 	data := must.Get(k.Marshal())(t)
-	put(t, path, string(data))
-	put(t, filepath.Join(dir, "ca.crt"), "ca")
+	must.WriteFile(t, path, string(data))
+	must.WriteFile(t, filepath.Join(dir, "ca.crt"), "ca")
 	if _, err := ReadKubeconfig(path); err == nil || !strings.Contains(err.Error(), "u.crt") {
 		t.Errorf("without the certificate: %v", err)
 	}
-	put(t, k.CertFile, "cert")
+	must.WriteFile(t, k.CertFile, "cert")
 	want := Kubeconfig{Cluster: "prod", User: "u", Server: server, CA: []byte("ca"), Cert: []byte("cert"), Key: []byte("key")}
 	if got, err := ReadKubeconfig(path); err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("%+v, %v", got, err)
@@ -162,8 +160,7 @@ func FuzzParseKubeconfig(f *testing.F) {
 		if err != nil {
 			return
 		}
-		text, err := k.Marshal()
-		must.Do(t, err)
+		text := must.Get(k.Marshal())(t)
 		if again, err := ParseKubeconfig(text); err != nil || !reflect.DeepEqual(again, k) {
 			t.Errorf("%+v was written as %+v, %v", k, again, err)
 		}

@@ -21,11 +21,11 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 		{"certificate gone", func(t *testing.T, s *Store, _ *clock) { remove(t, s.file(name+".crt")) }, "missing", false},
 		{"key gone", func(t *testing.T, s *Store, _ *clock) { remove(t, s.file(name+".key")) }, "missing", false},
 		{"both gone", func(t *testing.T, s *Store, _ *clock) { remove(t, s.file(name+".key"), s.file(name+".crt")) }, "missing", false},
-		{"certificate empty", func(t *testing.T, s *Store, _ *clock) { put(t, s.file(name+".crt"), "") }, "no PEM certificate", false},
+		{"certificate empty", func(t *testing.T, s *Store, _ *clock) { must.WriteFile(t, s.file(name+".crt"), "") }, "no PEM certificate", false},
 		{"certificate garbage", func(t *testing.T, s *Store, _ *clock) {
-			put(t, s.file(name+".crt"), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
+			must.WriteFile(t, s.file(name+".crt"), "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")
 		}, "unreadable", false},
-		{"key garbage", func(t *testing.T, s *Store, _ *clock) { put(t, s.file(name+".key"), "x") }, "no PEM private key", false},
+		{"key garbage", func(t *testing.T, s *Store, _ *clock) { must.WriteFile(t, s.file(name+".key"), "x") }, "no PEM private key", false},
 		{"key of another", func(t *testing.T, s *Store, _ *clock) { copyFile(t, s.file("etcd/server.key"), s.file(name+".key")) }, "it has another key", false},
 		{"certificate of another leaf", func(t *testing.T, s *Store, _ *clock) {
 			copyFile(t, s.file("hactl/agent.key"), s.file(name+".key"))
@@ -71,7 +71,7 @@ func TestEnsureIssuesAgainWhatIsBad(t *testing.T) {
 
 func TestNewNamesAreIssued(t *testing.T) {
 	s, _ := fullStore(t)
-	key := read(t, s.file("apiserver.key"))
+	key := must.ReadFile(t, s.file("apiserver.key"))
 	l := leavesOf("m1")
 	l.Masters = append(l.Masters, Master{"m4", "10.0.0.4"})
 	changes, err := s.EnsureLeaves(l)
@@ -81,7 +81,7 @@ func TestNewNamesAreIssued(t *testing.T) {
 	if err := leafCert(t, s, "apiserver").VerifyHostname("10.0.0.4"); err != nil {
 		t.Error(err)
 	}
-	if read(t, s.file("apiserver.key")) != key {
+	if must.ReadFile(t, s.file("apiserver.key")) != key {
 		t.Error("the key changed; a renewal should replace one file")
 	}
 }

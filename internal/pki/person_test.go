@@ -18,7 +18,7 @@ func TestIssuePerson(t *testing.T) {
 	p := must.Get(s.IssuePerson(Person{Name: "Ada Ö.", Groups: []string{"dev", "ops"}, TTL: 8 * time.Hour}))(t)
 	pair := must.Get(tls.X509KeyPair(p.Cert, p.Key))(t)
 	roots, c := x509.NewCertPool(), pair.Leaf
-	roots.AppendCertsFromPEM([]byte(read(t, s.file("ca.crt"))))
+	roots.AppendCertsFromPEM([]byte(must.ReadFile(t, s.file("ca.crt"))))
 	if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: clock.t, KeyUsages: clientOnly}); err != nil {
 		t.Error(err)
 	}

@@ -1,7 +1,6 @@
 package pki
 
 import (
-	"bytes"
 	"crypto/x509"
 	"io/fs"
 	"maps"
@@ -68,8 +67,7 @@ func ensureAll(s *Store, conf string) ([]Change, error) {
 
 func mustEnsure(t *testing.T, s *Store, conf string) []Change {
 	t.Helper()
-	changes := must.Get(ensureAll(s, conf))(t)
-	return changes
+	return must.Get(ensureAll(s, conf))(t)
 }
 
 // master returns a complete Store, and the directory with its kubeconfigs, in which it is pki.
@@ -273,18 +271,7 @@ func remove(t *testing.T, paths ...string) {
 	}
 }
 
-func put(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
-}
-
-func read(t *testing.T, path string) string {
-	t.Helper()
-	data := must.Get(os.ReadFile(path))(t)
-	return string(bytes.Clone(data))
-}
-
 func copyFile(t *testing.T, from, to string) {
 	t.Helper()
-	put(t, to, read(t, from))
+	must.WriteFile(t, to, must.ReadFile(t, from))
 }

@@ -34,12 +34,12 @@ func TestAPodsCertificateIsKeptUntilItIsDue(t *testing.T) {
 	}
 
 	// During a rotation both CAs are trusted, and the new one signs.
-	put(t, other.file("ca.crt"), read(t, other.file("ca.crt"))+read(t, s.file("ca.crt")))
+	must.WriteFile(t, other.file("ca.crt"), must.ReadFile(t, other.file("ca.crt"))+must.ReadFile(t, s.file("ca.crt")))
 	if got, err := other.RenewServer("collector.example", first); err != nil || bytes.Equal(got.Cert, first.Cert) {
 		t.Errorf("the former CA's certificate is kept: %v", err)
 	}
 
-	put(t, s.file("ca.key"), externalKeyText)
+	must.WriteFile(t, s.file("ca.key"), externalKeyText)
 	if _, again := renewed(first); again {
 		t.Error("without the CA's key, a valid certificate is replaced")
 	}

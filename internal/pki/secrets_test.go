@@ -35,7 +35,7 @@ func TestSecretsAreAllThatHoldKeys(t *testing.T) {
 		if !used[x.Path] {
 			t.Errorf("%s is not there", x.Path)
 		}
-		if x.Via != "" && !strings.Contains(read(t, x.Via), x.Path+"\n") {
+		if x.Via != "" && !strings.Contains(must.ReadFile(t, x.Via), x.Path+"\n") {
 			t.Errorf("%s does not name %s", x.Via, x.Path)
 		}
 	}
@@ -91,9 +91,9 @@ func TestAHalfWrittenSecretIsReplaced(t *testing.T) {
 			continue
 		}
 		path := filepath.Join(conf, x.Path)
-		was, will := read(t, path), read(t, filepath.Join(other, x.Path))
+		was, will := must.ReadFile(t, path), must.ReadFile(t, filepath.Join(other, x.Path))
 		n := min(len(was), len(will)) / 2
-		put(t, path, will[:n]+was[n:])
+		must.WriteFile(t, path, will[:n]+was[n:])
 		if changes := mustEnsure(t, s, conf); len(changes) == 0 {
 			t.Errorf("%s: nothing was made anew", x.Path)
 		}
@@ -106,12 +106,12 @@ func TestAHalfWrittenSecretIsReplaced(t *testing.T) {
 func TestWriteSecret(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "folder", "token")
 	for _, text := range []string{"first", "a longer one", "short"} {
-		if err := WriteSecret(path, []byte(text)); err != nil || read(t, path) != text {
-			t.Errorf("%q: %q, %v", text, read(t, path), err)
+		if err := WriteSecret(path, []byte(text)); err != nil || must.ReadFile(t, path) != text {
+			t.Errorf("%q: %q, %v", text, must.ReadFile(t, path), err)
 		}
 		must.Do(t, os.Chmod(path, 0o644))
 	}
-	if err := WriteSecret(path, nil); err != nil || read(t, path) != "" {
+	if err := WriteSecret(path, nil); err != nil || must.ReadFile(t, path) != "" {
 		t.Errorf("emptied: %v", err)
 	}
 	if fi, err := os.Stat(path); err != nil || fi.Mode().Perm() != 0o600 {

@@ -165,7 +165,7 @@ func TestRenewedCertificatesAreUsedWithoutRestart(t *testing.T) {
 	}
 	// If the files are half renewed or lost, the old pair remains in use.
 	want := leafCert(t, s, "hactl/agent").SerialNumber.String()
-	goodKey, goodCert := read(t, f.Key), read(t, f.Cert)
+	goodKey, goodCert := must.ReadFile(t, f.Key), must.ReadFile(t, f.Cert)
 	for what, harm := range map[string]func(){
 		"a new key, the old certificate": func() { copyFile(t, s.file("etcd/peer.key"), f.Key) },
 		"no certificate":                 func() { remove(t, f.Cert) },
@@ -174,8 +174,8 @@ func TestRenewedCertificatesAreUsedWithoutRestart(t *testing.T) {
 		if sv, cl := serials(); sv != want || cl != want {
 			t.Errorf("%s: server shows %s, client %s, want the old %s", what, sv, cl, want)
 		}
-		put(t, f.Key, goodKey)
-		put(t, f.Cert, goodCert)
+		must.WriteFile(t, f.Key, goodKey)
+		must.WriteFile(t, f.Cert, goodCert)
 	}
 	check("healed")
 }
@@ -188,7 +188,7 @@ func TestServerTakesANewCA(t *testing.T) {
 	if _, serverErr, _ := shake(t, server, client); serverErr == nil {
 		t.Fatal("accepted before its CA was added")
 	}
-	must.Do(t, fastWrite(f.CA, []byte(read(t, f.CA)+read(t, other.file("etcd/ca.crt"))), 0o644))
+	must.Do(t, fastWrite(f.CA, []byte(must.ReadFile(t, f.CA)+must.ReadFile(t, other.file("etcd/ca.crt"))), 0o644))
 	if _, serverErr, clientErr := shake(t, server, client); serverErr != nil || clientErr != nil {
 		t.Errorf("with both CAs: %v, %v", serverErr, clientErr)
 	}

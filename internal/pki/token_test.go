@@ -113,7 +113,7 @@ func TestReadToken(t *testing.T) {
 	token := NewToken(time.Time{})
 	write := func(text string, mode os.FileMode) {
 		t.Helper()
-		put(t, file, text)
+		must.WriteFile(t, file, text)
 		must.Do(t, os.Chmod(file, mode))
 	}
 	for _, mode := range []os.FileMode{0o600, 0o400} {
@@ -150,7 +150,7 @@ func TestReadToken(t *testing.T) {
 		t.Errorf("taken away: %v", err)
 	}
 	none := filepath.Join(dir, "none")
-	if err := WriteToken(none, ""); err != nil || WriteToken(none, token) != nil || read(t, none) != token+"\n" {
+	if err := WriteToken(none, ""); err != nil || WriteToken(none, token) != nil || must.ReadFile(t, none) != token+"\n" {
 		t.Errorf("where none was: %v", err)
 	}
 }

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"flag"
-	"os"
-	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -119,7 +117,7 @@ func TestGolden(t *testing.T) {
 	for _, s := range states {
 		for _, format := range append([]string{FormatTable}, strings.Fields(s.formats)...) {
 			r := judged(s.masters, s.change)
-			golden(t, s.name+"."+format, rendered(t, r, format))
+			must.Golden(t, s.name+"."+format, string(rendered(t, r, format)), *update)
 		}
 	}
 }
@@ -129,18 +127,6 @@ func rendered(t *testing.T, r *Report, format string) []byte {
 	var b bytes.Buffer
 	must.Do(t, Render(&b, r, format))
 	return b.Bytes()
-}
-
-func golden(t *testing.T, name string, got []byte) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		must.Do(t, os.WriteFile(path, got, 0o644))
-	}
-	want := must.Get(os.ReadFile(path))(t)
-	if !bytes.Equal(got, want) {
-		t.Errorf("%s differs (-update rewrites it after a look):\n%s", path, got)
-	}
 }
 
 // The output can be parsed again, so scripts in Go can use the types.

@@ -351,9 +351,7 @@ func TestStateFile(t *testing.T) {
 	dog := loaded()
 	now := time.Now()
 	dog.targets[0].history.Restarts = []time.Time{now.Add(-time.Minute), now}
-	if err := dog.Pause("", 0, "me"); err != nil { // writes the state file
-		t.Fatal(err)
-	}
+	must.Do(t, dog.Pause("", 0, "me")) // writes the state file
 	if err := dog.Pause("b", 0, "me"); !errors.Is(err, ErrNoTarget) {
 		t.Errorf("pause of what is not watched = %v", err)
 	}

@@ -291,6 +291,22 @@ func (m *Master) WaitServing() {
 	})
 }
 
+// Sole starts a cluster of one member.
+func Sole(tb testing.TB) *Master {
+	tb.Helper()
+	ms := NewMasters(tb, 1)
+	StartAll(ms)
+	return ms[0]
+}
+
+// Endpoints returns the client URLs of ms.
+func Endpoints(ms []*Master) (urls []string) {
+	for _, m := range ms {
+		urls = append(urls, m.Cfg.ClientURL)
+	}
+	return urls
+}
+
 // StopEach stops the members one by one, and ends the test if one fails.
 func StopEach(ms ...*Master) {
 	for _, m := range ms {

@@ -1,7 +1,6 @@
 package membertest
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -19,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 const memberProcessEnv = "HACTL_ETCDCLUSTER_MEMBER"
@@ -55,28 +54,8 @@ func memberMain() {
 type Process struct {
 	tb   testing.TB
 	Cmd  *exec.Cmd
-	out  LockedBuffer // not a file, because a test with a full disk would lose it
+	out  testwait.Log // not a file, because a test with a full disk would lose it
 	Done chan struct{}
-}
-
-// LockedBuffer is a bytes.Buffer for concurrent use.
-type LockedBuffer struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-// Write appends p.
-func (b *LockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-// String returns all that was written.
-func (b *LockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
 }
 
 // StartProcess writes the intent to create a cluster of peers (nil: m alone), and starts a process for m.

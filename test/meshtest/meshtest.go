@@ -3,7 +3,6 @@
 package meshtest
 
 import (
-	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -89,24 +88,4 @@ func FreeAddress(tb testing.TB, port int) string {
 		tb.Cleanup(func() { _ = claim.Close() })
 		return net.JoinHostPort(ip, strconv.Itoa(port))
 	}
-}
-
-// Log is a buffer that is safe for concurrent use.
-type Log struct {
-	mu sync.Mutex
-	b  bytes.Buffer
-}
-
-// Write appends to the buffer.
-func (b *Log) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.Write(p)
-}
-
-// String returns all that was written.
-func (b *Log) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.b.String()
 }

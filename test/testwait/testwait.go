@@ -3,6 +3,7 @@
 package testwait
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -30,4 +31,15 @@ func For(tb testing.TB, what string, timeout time.Duration, f func() error) {
 		time.Sleep(max(pause, min(4*time.Since(asked), time.Since(began)/5, 2*time.Second)))
 		pause = min(2*pause, 200*time.Millisecond)
 	}
+}
+
+// Until is For with a condition that has nothing to say about why it does not hold.
+func Until(tb testing.TB, what string, timeout time.Duration, holds func() bool) {
+	tb.Helper()
+	For(tb, what, timeout, func() error {
+		if !holds() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
 }

@@ -25,14 +25,12 @@ func cluster(t testing.TB, more string) *config.Cluster {
 	if !strings.Contains(more, "masters:") {
 		text += "masters: [{name: m1, address: 10.0.0.1}]\n"
 	}
-	c := must.Get(config.Parse("cluster.yaml", []byte(text)))(t)
-	return c
+	return must.Get(config.Parse("cluster.yaml", []byte(text)))(t)
 }
 
 func rendered(t testing.TB, name string, c *config.Cluster) []*unstructured.Unstructured {
 	t.Helper()
-	objects := must.Get(Render(name, c))(t)
-	return objects
+	return must.Get(Render(name, c))(t)
 }
 
 // find returns the object KIND/NAME.
@@ -49,8 +47,7 @@ func find(t testing.TB, objects []*unstructured.Unstructured, id string) *unstru
 
 func podIn(t testing.TB, o *unstructured.Unstructured) corev1.PodSpec {
 	t.Helper()
-	pod := must.Get(podOf(o))(t)
-	return pod
+	return must.Get(podOf(o))(t)
 }
 
 // expectWords checks which words the objects have as JSON.

@@ -21,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/test/must"
 )
 
 const alnum = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
@@ -39,13 +40,6 @@ func newRelease(t *testing.T, seed uint64) *release {
 	return &release{T: t, random: rand.New(rand.NewPCG(seed, 0)), now: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)}
 }
 
-func (r *release) check(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
 func (r *release) text(letters string, n int) string {
 	b := make([]byte, n)
 	for i := range b {
@@ -57,10 +51,8 @@ func (r *release) text(letters string, n int) string {
 func (r *release) pair(name string) map[string]string {
 	key := ed25519.NewKeyFromSeed([]byte(r.text(alnum, 32)))
 	own := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{name}, NotBefore: r.now, NotAfter: r.now.AddDate(0, 0, 90)}
-	cert, err := x509.CreateCertificate(nil, own, own, key.Public(), key)
-	r.check(err)
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	r.check(err)
+	cert := must.Get(x509.CreateCertificate(nil, own, own, key.Public(), key))(r.T)
+	private := must.Get(x509.MarshalPKCS8PrivateKey(key))(r.T)
 	block := func(kind string, der []byte) string {
 		return string(pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}))
 	}
@@ -71,7 +63,7 @@ func (r *release) render(chart string) []*unstructured.Unstructured {
 	r.Helper()
 	b64 := func(s string) string { return base64.StdEncoding.EncodeToString([]byte(s)) }
 	var out bytes.Buffer
-	r.check(template.Must(template.New("").Funcs(template.FuncMap{
+	must.Do(r.T, template.Must(template.New("").Funcs(template.FuncMap{
 		"alnum": func(n int) string { return r.text(alnum, n) },
 		"ascii": func(n int) string { return r.text(alnum+"!\"#$%&'()*+,-./:;<=>?@[\\]^_{|}~", n) },
 		"bytes": func(n int) string { return b64(r.text("\x00\xfb\xff\xef\xbe\x80"+alnum, n)) },
@@ -93,9 +85,7 @@ func (r *release) render(chart string) []*unstructured.Unstructured {
 			return string(b), err
 		},
 	}).Parse(chart)).Execute(&out, nil))
-	objects, err := manifest.Parse("chart", out.Bytes())
-	r.check(err)
-	return objects
+	return must.Get(manifest.Parse("chart", out.Bytes()))(r.T)
 }
 
 func (r *release) try(chart string) (err error) {
@@ -110,14 +100,13 @@ func (r *release) try(chart string) (err error) {
 // apply returns the objects as text, with the values of Secrets decoded.
 func (r *release) apply(chart string) string {
 	r.Helper()
-	r.check(r.try(chart))
+	must.Do(r.T, r.try(chart))
 	var text strings.Builder
 	for _, o := range r.stored {
 		o = o.DeepCopy()
 		if data, _ := o.Object["data"].(map[string]any); o.GetKind() == "Secret" {
 			for key := range data {
-				plain, err := base64.StdEncoding.DecodeString(data[key].(string))
-				r.check(err)
+				plain := must.Get(base64.StdEncoding.DecodeString(data[key].(string)))(r.T)
 				data[key] = string(plain)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // mutant tells a master something false before each of its calls.
@@ -19,8 +20,7 @@ type mutant struct {
 
 func (c *cluster) mislead(s *Settings) {
 	if c.mutant != nil {
-		_, err := s.update(c.Context(), func(st *state) error { c.mutant.tell(s, st); return nil })
-		c.check(err)
+		must.Get(s.update(c.Context(), func(st *state) error { c.mutant.tell(s, st); return nil }))(c.T)
 	}
 }
 

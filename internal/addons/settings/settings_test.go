@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
@@ -37,18 +38,11 @@ type cluster struct {
 	mutant *mutant // nil: none
 }
 
-func (c *cluster) check(err error) {
-	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
-}
-
 func (c *cluster) master(name, file string, own versions) *Settings {
 	c.Helper()
 	parsed, err := config.Parse("test", fmt.Appendf(nil, "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: c\nmasters: [{name: m1, address: 10.0.0.1}]\n"+
 		"kubernetes: {version: %s, clusterCIDR: 10.244.0.0/16}\n%s", own.Kubernetes, file))
-	c.check(err)
+	must.Do(c.T, err)
 	s := New(Config{Client: c.client, Store: c.store, Master: name, Cluster: parsed, Keep: c.keep})
 	s.own, s.members = own, func(context.Context) ([]string, error) { return c.members, nil }
 	c.mislead(s)
@@ -64,15 +58,13 @@ var (
 // bootstrap runs on a master, after which these add-ons must be enabled.
 func (c *cluster) bootstrap(name, file string, own versions, want string) {
 	c.Helper()
-	_, err := c.master(name, file, own).Record(c.Context())
-	c.check(err)
+	must.Get(c.master(name, file, own).Record(c.Context()))(c.T)
 	c.enabled(want)
 }
 
 func (c *cluster) enabled(want string) {
 	c.Helper()
-	all, err := c.store.List(c.Context())
-	c.check(err)
+	all := must.Get(c.store.List(c.Context()))(c.T)
 	var got []string
 	for _, a := range all {
 		if a.Wanted() {
@@ -90,7 +82,7 @@ func (c *cluster) record(name string) addons.Record {
 	if errors.Is(err, addons.ErrNotFound) {
 		c.Fatalf("%s was not rendered", name)
 	}
-	c.check(err)
+	must.Do(c.T, err)
 	return a.Record
 }
 
@@ -98,21 +90,18 @@ func (c *cluster) record(name string) addons.Record {
 func (c *cluster) follow(name string, own, want versions) {
 	c.Helper()
 	s := c.master(name, none, own)
-	c.check(s.Follow(c.Context()))
+	must.Do(c.T, s.Follow(c.Context()))
 	st, _, err := s.read(c.Context())
-	c.check(err)
-	objects, err := c.store.Objects(c.Context(), c.record(config.AddonKubeProxy))
-	c.check(err)
-	text, err := json.Marshal(objects)
-	c.check(err)
+	must.Do(c.T, err)
+	objects := must.Get(c.store.Objects(c.Context(), c.record(config.AddonKubeProxy)))(c.T)
+	text := must.Get(json.Marshal(objects))(c.T)
 	if image := bytes.Contains(text, []byte("kube-proxy:"+want.Kubernetes)); st.Rendered != want || !st.Complete || !image {
 		c.Fatalf("rendered with %v (complete: %v, in the image: %v), want %v", st.Rendered, st.Complete, image, want)
 	}
 }
 
 func (c *cluster) revision() int64 {
-	resp, err := c.client.Get(c.Context(), key)
-	c.check(err)
+	resp := must.Get(c.client.Get(c.Context(), key))(c.T)
 	return resp.Header.Revision
 }
 
@@ -120,7 +109,7 @@ var stories = map[string]func(*cluster){
 	"without add-ons nothing is written": func(c *cluster) {
 		before := c.revision()
 		c.bootstrap("m1", none, base, "")
-		c.check(c.master("m2", both, base).Follow(c.Context()))
+		must.Do(c.T, c.master("m2", both, base).Follow(c.Context()))
 		if c.revision() != before {
 			c.Error("etcd has changed")
 		}
@@ -141,8 +130,7 @@ var stories = map[string]func(*cluster){
 	},
 	"an override lasts until the setting changes": func(c *cluster) {
 		c.bootstrap("m1", dns, base, "dns")
-		_, err := c.master("m2", none, base).Override(c.Context(), "dns", false, func(s *addons.Spec) error { s.Prune = addons.PruneNone; return nil })
-		c.check(err)
+		must.Get(c.master("m2", none, base).Override(c.Context(), "dns", false, func(s *addons.Spec) error { s.Prune = addons.PruneNone; return nil }))(c.T)
 		c.bootstrap("m1", both, base, "kube-proxy")
 		if r := c.record("dns"); r.Generation != 2 || r.Prune != addons.PruneNone {
 			c.Errorf("a generation without --prune none would delete its objects: %+v", r)
@@ -151,8 +139,7 @@ var stories = map[string]func(*cluster){
 		c.bootstrap("m1", both, base, "dns kube-proxy")
 	},
 	"an override in a cluster without add-ons": func(c *cluster) {
-		_, err := c.master("m1", none, base).Override(c.Context(), "dns", true, nil)
-		c.check(err)
+		must.Get(c.master("m1", none, base).Override(c.Context(), "dns", true, nil))(c.T)
 		c.bootstrap("m2", none, base, "dns")
 	},
 	"kube-proxy has the oldest master's version": func(c *cluster) {
@@ -186,7 +173,7 @@ var stories = map[string]func(*cluster){
 		c.bootstrap("m1", dns, base, "dns")
 		slow := c.master("m2", dns, base)
 		st, revision, err := slow.read(c.Context())
-		c.check(err)
+		must.Do(c.T, err)
 		c.bootstrap("m1", proxy, base, "kube-proxy")
 		if err := renderAddon(c.Context(), c.store.While(key, revision), "dns", slow.Cluster, st); !errors.Is(err, addons.ErrChanged) {
 			c.Errorf("it ends with %v", err)
@@ -196,13 +183,13 @@ var stories = map[string]func(*cluster){
 	"another master finishes for one that died": func(c *cluster) {
 		s := c.master("m1", both, base)
 		f, err := fileOf(s.Cluster)
-		c.check(err)
+		must.Do(c.T, err)
 		_, err = s.update(c.Context(), func(st *state) error {
 			st.offer("m1", f)
 			st.Changed, st.Rendered = false, base
 			return nil
 		})
-		c.check(err)
+		must.Do(c.T, err)
 		c.follow("m2", base, base)
 		c.enabled("dns kube-proxy")
 	},
@@ -216,9 +203,8 @@ var stories = map[string]func(*cluster){
 	},
 	"a damaged state disables nothing": func(c *cluster) {
 		c.bootstrap("m1", dns, base, "dns")
-		_, err := c.client.Put(c.Context(), key, "{")
-		c.check(err)
-		c.check(c.master("m2", none, base).Follow(c.Context()))
+		must.Get(c.client.Put(c.Context(), key, "{"))(c.T)
+		must.Do(c.T, c.master("m2", none, base).Follow(c.Context()))
 		c.bootstrap("m2", none, base, "dns")
 	},
 	"what is kept is not disabled": func(c *cluster) {
@@ -241,9 +227,8 @@ var stories = map[string]func(*cluster){
 func newCluster(t *testing.T, client *clientv3.Client) *cluster {
 	store, err := addons.NewStore(client, bytes.Repeat([]byte{1}, 32))
 	c := &cluster{T: t, client: client, store: store, members: []string{"m1", "m2"}}
-	c.check(err)
-	_, err = client.Delete(t.Context(), layout.KeyAddons, clientv3.WithPrefix())
-	c.check(err)
+	must.Do(c.T, err)
+	must.Get(client.Delete(t.Context(), layout.KeyAddons, clientv3.WithPrefix()))(c.T)
 	return c
 }
 

@@ -19,8 +19,7 @@ func TestBackupUnits(t *testing.T) {
 	const ours, theirs = "--property=InaccessiblePaths=", "/etc/kubernetes/pki/"
 	unit := func(command string) []string {
 		t.Helper()
-		list := must.Get(properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", command}))(t)
-		return list
+		return must.Get(properties(c, layout.Layout{})("/usr/local/bin/hactl", []string{"backup", command}))(t)
 	}
 	for command, sees := range map[string]map[string]bool{
 		"save": {

@@ -23,10 +23,6 @@ import (
 // expires, so only the keeper can end it. What the keeper writes must equal what the server has written.
 func TestARealAPIServerAgrees(t *testing.T) {
 	const live, lost, prefix = "192.0.2.2", "192.0.2.1", "/registry/masterleases/"
-	ok := func(err error) {
-		t.Helper()
-		must.Do(t, err)
-	}
 	ctx := t.Context()
 	server := apiserver.Start(t, "--advertise-address="+live, "--endpoint-reconciler-type=lease")
 
@@ -36,8 +32,7 @@ func TestARealAPIServerAgrees(t *testing.T) {
 		member: server.Etcd.Client(), prefix: prefix, log: slog.New(slog.DiscardHandler),
 		connect: func() (*apiclient.Client, error) { return kube.API(server.Kubeconfig) },
 	}
-	api, err := k.connect()
-	ok(err)
+	api := must.Get(k.connect())(t)
 	defer api.Close()
 	read := func() (text string) {
 		for _, path := range []string{endpointsPath, slicePath} {
@@ -75,7 +70,7 @@ func TestARealAPIServerAgrees(t *testing.T) {
 		t.Fatalf("the lease is not where it is expected: %v, %v", got, err)
 	}
 	_, err = k.member.Put(ctx, prefix+lost, strings.ReplaceAll(string(got.Kvs[0].Value), live, lost))
-	ok(err)
+	must.Do(t, err)
 	two := shows(lost)
 	follows(health{live: false, lost: false}, two)
 	leads = false

@@ -2,7 +2,6 @@ package etcdconn
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
@@ -27,12 +26,7 @@ func TestNews(t *testing.T) {
 	now := time.Now()
 	changed := func(what string) {
 		t.Helper()
-		testwait.For(t, what, time.Minute, func() error {
-			if !n.changed.Load() {
-				return errors.New("nothing was heard")
-			}
-			return nil
-		})
+		testwait.Until(t, what, time.Minute, func() bool { return n.changed.Load() })
 		if !n.Due(now) {
 			t.Errorf("%s is not read", what)
 		}

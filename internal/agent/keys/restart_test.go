@@ -42,8 +42,7 @@ func TestSingletonsThatReadOldFiles(t *testing.T) {
 		must.Do(t, err)
 		defer w.Close()
 		defer in.Close()
-		p, err := process.Start(process.Config{Path: "/bin/sh", Args: []string{"-c", script}, Stdin: in})
-		must.Do(t, err)
+		p := must.Get(process.Start(process.Config{Path: "/bin/sh", Args: []string{"-c", script}, Stdin: in}))(t)
 		defer func() { _ = p.Kill(); p.Wait() }()
 		m.units = append(m.units, units.State{Name: "podmaster@" + name, MainPID: p.PID()})
 		if name == "standby" {

@@ -2,7 +2,6 @@ package peers
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,7 +9,6 @@ import (
 	"os"
 	"reflect"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -43,7 +41,7 @@ type rendezvousCluster struct {
 	secrets rendezvous.Secrets
 	hosts   []*Rendezvous
 	layouts []layout.Layout
-	logs    []*meshtest.Log
+	logs    []*testwait.Log
 	orders  *token.Store
 	ahead   atomic.Int64 // how many nanoseconds the masters' clocks are ahead
 }
@@ -65,19 +63,19 @@ func newRendezvousCluster(t *testing.T, text string) *rendezvousCluster {
 func (mc *rendezvousCluster) addMaster(i int, text string) {
 	mc.Helper()
 	l := layout.Layout{Root: mc.TempDir()}
-	succeeds(mc.T, l.MkdirAll())
+	must.Do(mc.T, l.MkdirAll())
 	writeConfig(mc.T, l, mc.config)
 	if i == 0 {
 		mc.secrets = must.Get(master.EnsureSecrets(l, mc.config))(mc.T)
 	} else {
-		succeeds(mc.T, master.WriteSecrets(l, mc.config, mc.secrets))
+		must.Do(mc.T, master.WriteSecrets(l, mc.config, mc.secrets))
 	}
 	if text != "" {
-		succeeds(mc.T, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
+		must.Do(mc.T, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
 	}
 	store := must.Get(pki.New(pki.Config{Dir: l.PKI()}))(mc.T)
 	key := must.Get(store.ReadGossipKey())(mc.T)
-	log := &meshtest.Log{}
+	log := &testwait.Log{}
 	m := &Rendezvous{
 		Env: part.Env{Layout: l, Cluster: mc.config, Self: mc.config.Masters[i], Registerer: prometheus.NewRegistry(), Logger: slog.New(slog.NewTextHandler(log, nil))},
 		Now: func() time.Time { return time.Now().Add(time.Duration(mc.ahead.Load())) },
@@ -86,33 +84,13 @@ func (mc *rendezvousCluster) addMaster(i int, text string) {
 	m.Tokens = must.Get(token.New(mc.etcd.Client(), key, mc.config.Name))(mc.T)
 	mc.orders = m.Tokens
 	mc.hosts, mc.layouts, mc.logs = append(mc.hosts, m), append(mc.layouts, l), append(mc.logs, log)
-	mc.start(m.Self.Name, m.Run)
-}
-
-// start runs a master's rendezvous until stop is called or the test ends.
-func (mc *rendezvousCluster) start(name string, run func(context.Context) error) (stop func()) {
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- run(ctx) }()
-	stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			mc.Errorf("%s: %v", name, err)
-		}
-	})
-	mc.Cleanup(stop)
-	return stop
-}
-
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	must.Do(t, err)
+	must.Run(mc.T, m.Run)
 }
 
 func writeConfig(t *testing.T, l layout.Layout, c *config.Cluster) {
 	t.Helper()
 	text := must.Get(config.Marshal(c))(t)
-	succeeds(t, os.WriteFile(l.ConfigFile(), text, 0o644))
+	must.Do(t, os.WriteFile(l.ConfigFile(), text, 0o644))
 }
 
 // newcomer starts m3's rendezvous with a token, and returns a function that stops it.
@@ -133,7 +111,7 @@ func (mc *rendezvousCluster) newcomer(text string) (*rendezvous.Node, func()) {
 		c.Seeds = append(c.Seeds, mc.config.RendezvousAddress(m))
 	}
 	node := must.Get(rendezvous.New(c))(mc.T)
-	return node, mc.start(self.Name, node.Run)
+	return node, must.Run(mc.T, node.Run)
 }
 
 // waitSecrets waits until a new machine gets the secrets from every master.
@@ -196,7 +174,7 @@ func (mc *rendezvousCluster) waitStatus(open bool, why string) {
 
 func (mc *rendezvousCluster) order(text string) {
 	mc.Helper()
-	succeeds(mc.T, mc.orders.Put(mc.Context(), token.Spec{Token: text, At: time.Now(), By: "m1"}))
+	must.Do(mc.T, mc.orders.Put(mc.Context(), token.Spec{Token: text, At: time.Now(), By: "m1"}))
 }
 
 // admitted returns a cluster with a token, and m3 once that has got the secrets with it.
@@ -262,7 +240,7 @@ func TestARotatedTokenIsInvalid(t *testing.T) {
 	stop()
 
 	// If somebody puts the old file back, the rendezvous does not open again.
-	succeeds(t, os.WriteFile(mc.layouts[0].TokenFile(), []byte(fresh+"\n"), 0o600))
+	must.Do(t, os.WriteFile(mc.layouts[0].TokenFile(), []byte(fresh+"\n"), 0o600))
 	mc.waitFiles("")
 
 	mc.order(old) // the token in etcd is valid, whatever was there before
@@ -322,7 +300,7 @@ func TestAMasterWithoutATokenWaitsForOne(t *testing.T) {
 		})
 	}
 	for _, l := range mc.layouts {
-		succeeds(t, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
+		must.Do(t, os.WriteFile(l.TokenFile(), []byte(text+"\n"), 0o600))
 	}
 	mc.waitSecrets(node)
 }

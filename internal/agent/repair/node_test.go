@@ -42,9 +42,7 @@ func TestAHungRuntimeIsKilledWithoutItsShims(t *testing.T) {
 	if err := s.Restart(t.Context(), runtimeUnit, true); err != nil || host.forced {
 		t.Fatalf("the whole unit is killed: %v; %v", host.forced, err)
 	}
-	if err := containerd.Wait(); err == nil || !strings.Contains(err.Error(), "killed") {
-		t.Error(err)
-	}
+	must.Fail(t, containerd.Wait(), "killed")
 }
 
 func TestAKubeletWithoutThatPortIsNotIll(t *testing.T) {

@@ -186,9 +186,7 @@ func TestSingletonsLeaveAMarkedHost(t *testing.T) {
 	reborn.File, reborn.Units, reborn.Manager, reborn.Balancer = m1.File, h1.targets, h1, h1
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if err := reborn.Run(ctx); err != nil { // reads its file
-		t.Fatal(err)
-	}
+	must.Do(t, reborn.Run(ctx)) // reads its file
 	c.now = reborn.state.Mark.WellSince
 	c.steps(t.Context(), 59, reborn, m2)
 	if got := strings.Join(h1.log, ", "); got != "stop podmaster@kube-scheduler" || !h1.drained["m1"] || !h2.drained["m1"] {

@@ -122,11 +122,6 @@ func ensureCAs(t *testing.T, dir string) []byte {
 	return must.Get(os.ReadFile(filepath.Join(dir, "ca.crt")))(t)
 }
 
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	must.Do(t, err)
-}
-
 func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 	dir := t.TempDir()
 	ensureCAs(t, dir)
@@ -137,7 +132,7 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 		defer server.Close()
 		keep := func(writes int) {
 			t.Helper()
-			succeeds(t, s.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
+			must.Do(t, s.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
 			if held.writes != writes {
 				t.Errorf("%s: %d writes, want %d", s.namespace, held.writes, writes)
 			}
@@ -155,7 +150,7 @@ func TestASecretIsFilledOnceAndOpensNoEtcd(t *testing.T) {
 		}
 
 		ca := must.Get(os.ReadFile(etcdFile))(t)
-		succeeds(t, os.WriteFile(etcdFile, append(ca, ca...), 0o644)) // a rotation adds a CA
+		must.Do(t, os.WriteFile(etcdFile, append(ca, ca...), 0o644)) // a rotation adds a CA
 		keep(2)
 		if len(held.secret.Data["ca.crt"]) != 2*len(ca) {
 			t.Errorf("%s lacks the new CA", s.namespace)
@@ -179,7 +174,7 @@ func TestMetricsServerCanBeVerified(t *testing.T) {
 		t.Helper()
 		before := held.writes
 		for range 2 {
-			succeeds(t, metricsSecret.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
+			must.Do(t, metricsSecret.keep(t.Context(), apiclient.Over(server.Client(), server.URL), dir))
 		}
 		if held.writes != before+1 {
 			t.Errorf("%s: %d writes, want one", when, held.writes-before)
@@ -195,11 +190,11 @@ func TestMetricsServerCanBeVerified(t *testing.T) {
 	old, next := ensureCAs(t, oldDir), ensureCAs(t, nextDir)
 	keep("at first", oldDir, old)
 	for _, dir := range []string{oldDir, nextDir} {
-		succeeds(t, os.WriteFile(filepath.Join(dir, "ca.crt"), slices.Concat(old, next), 0o644))
+		must.Do(t, os.WriteFile(filepath.Join(dir, "ca.crt"), slices.Concat(old, next), 0o644))
 	}
 	keep("with both CAs", oldDir, old)
 	keep("once the new CA signs", nextDir, next)
-	succeeds(t, os.WriteFile(filepath.Join(nextDir, "ca.crt"), next, 0o644))
+	must.Do(t, os.WriteFile(filepath.Join(nextDir, "ca.crt"), next, 0o644))
 	keep("without the old CA", nextDir, next)
 	if verifies(old) == nil {
 		t.Error("the old CA still verifies it")
@@ -207,7 +202,7 @@ func TestMetricsServerCanBeVerified(t *testing.T) {
 	keep("after a restore with other keys", otherDir, ensureCAs(t, otherDir))
 
 	elsewhere := t.TempDir()
-	succeeds(t, os.WriteFile(filepath.Join(elsewhere, "ca.crt"), old, 0o644))
+	must.Do(t, os.WriteFile(filepath.Join(elsewhere, "ca.crt"), old, 0o644))
 	ensureCAs(t, elsewhere)
 	held.secret.Data = nil
 	keep("without the CA's key", elsewhere, nil)

@@ -45,11 +45,6 @@ func newStore(t testing.TB) *store {
 	return s
 }
 
-func (s *store) ok(err error) {
-	s.t.Helper()
-	must.Do(s.t, err)
-}
-
 func revision(number int64, history string) Revision {
 	kv := &mvccpb.KeyValue{Key: []byte("k"), Value: fmt.Append(nil, history, number), CreateRevision: 1, ModRevision: number, Version: number}
 	return Revision{Number: number, Time: noon.Add(time.Duration(number-10) * time.Second), Events: []*mvccpb.Event{{Kv: kv}}}
@@ -62,7 +57,7 @@ func (s *store) draft(of, history string, first, last int64, changes ...func(*Re
 		for _, change := range changes {
 			change(&r)
 		}
-		s.ok(d.Add(r))
+		must.Do(s.t, d.Add(r))
 	}
 	return d
 }
@@ -70,9 +65,9 @@ func (s *store) draft(of, history string, first, last int64, changes ...func(*Re
 // put stores d in the folder of an ID, and returns its path.
 func (s *store) put(in string, d *Draft) string {
 	name, file, err := new(Sealer).Seal(d, []age.Recipient{s.key.Recipient()})
-	s.ok(err)
+	must.Do(s.t, err)
 	path := filepath.Join(s.dir, "changes-"+in, name.String())
-	s.ok(errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, file, 0o600))) // Put would sync hundreds of files
+	must.Do(s.t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, file, 0o600))) // Put would sync hundreds of files
 	return path
 }
 
@@ -124,14 +119,14 @@ func TestWrongPiecesAreNoticed(t *testing.T) {
 		"of another cluster":        {func(s *store) { s.put(id, s.draft("ffffffff", "a", 21, 30)) }, ErrForeign},
 		"of another history":        {func(s *store) { s.put(id, s.draft(id, "b", 21, 30)) }, ErrForeign},
 		"an overlap that disagrees": {func(s *store) { s.put(id, s.draft(id, "b", 18, 30)) }, ErrForeign},
-		"repeated under its name":   {func(s *store) { s.ok(os.Rename(s.add(1, 10), s.add(21, 30))) }, ErrForeign},
-		"truncated":                 {func(s *store) { s.ok(os.Truncate(s.add(21, 30), 300)) }, backup.ErrDamaged},
-		"empty":                     {func(s *store) { s.ok(os.Truncate(s.add(21, 30), 0)) }, backup.ErrDamaged},
+		"repeated under its name":   {func(s *store) { must.Do(s.t, os.Rename(s.add(1, 10), s.add(21, 30))) }, ErrForeign},
+		"truncated":                 {func(s *store) { must.Do(s.t, os.Truncate(s.add(21, 30), 300)) }, backup.ErrDamaged},
+		"empty":                     {func(s *store) { must.Do(s.t, os.Truncate(s.add(21, 30), 0)) }, backup.ErrDamaged},
 		"a bit has flipped": {func(s *store) {
 			file := s.add(21, 30)
 			data := must.Get(os.ReadFile(file))(t)
 			data[len(data)-30] ^= 1
-			s.ok(os.WriteFile(file, data, 0o600))
+			must.Do(s.t, os.WriteFile(file, data, 0o600))
 		}, backup.ErrDamaged},
 		"for another key": {func(s *store) { other := *s; other.key = newStore(s.t).key; other.add(21, 30) }, backup.ErrKey},
 	} {
@@ -230,7 +225,7 @@ func TestKeysFollowTheData(t *testing.T) {
 		}
 	}
 	var seen []string
-	s.ok(s.open().Read(t.Context(), 60, func(r Revision) error {
+	must.Do(s.t, s.open().Read(t.Context(), 60, func(r Revision) error {
 		if r.Files != nil {
 			seen = append(seen, string(r.Files[file]))
 		}
@@ -273,10 +268,9 @@ func TestPrune(t *testing.T) {
 			}
 		}
 		notes := filepath.Join(s.dir, "changes-"+id, "0 notes.txt")
-		s.ok(os.WriteFile(notes, nil, 0o600))
+		must.Do(s.t, os.WriteFile(notes, nil, 0o600))
 		prune := func(dryRun bool) []Pruned {
-			gone := must.Get(Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}, dryRun))(t)
-			return gone
+			return must.Get(Retention{Keep: 2, Every: time.Hour}.Prune(t.Context(), s.target, c.all, backup.Owner{ID: id, Earlier: []string{earlier}, Wanted: []string{c.wanted}}, dryRun))(t)
 		}
 		announced, pieces := prune(true), map[string]int{}
 		if gone := prune(false); !slices.Equal(gone, announced) {
@@ -306,7 +300,7 @@ func plainPiece(t testing.TB) ([]byte, Name) {
 		r.Events = append(r.Events, &mvccpb.Event{Type: mvccpb.Event_DELETE, Kv: &mvccpb.KeyValue{Key: []byte("gone"), ModRevision: r.Number}})
 	})
 	name, file, err := new(Sealer).Seal(d, []age.Recipient{s.key.Recipient()})
-	s.ok(err)
+	must.Do(s.t, err)
 	plain := must.Get(unpack(file, []age.Identity{s.key}))(t)
 	return plain, name
 }

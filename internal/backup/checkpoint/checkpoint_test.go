@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 type master struct {
@@ -25,17 +26,10 @@ func newMaster(t *testing.T) master {
 	return m
 }
 
-func (m master) must(err error) {
-	m.Helper()
-	if err != nil {
-		m.Fatal(err)
-	}
-}
-
 func (m master) set(text string, names ...string) {
 	m.Helper()
 	for _, name := range names {
-		m.must(atomicfile.MkdirWrite(m.Under(name), []byte(text), 0o600, 0o700))
+		must.Do(m.T, atomicfile.MkdirWrite(m.Under(name), []byte(text), 0o600, 0o700))
 	}
 }
 
@@ -43,16 +37,15 @@ func (m master) all() files {
 	m.Helper()
 	keys, err := readKeys(m.Layout)
 	config, err2 := readConfig(m.Layout)
-	m.must(errors.Join(err, err2))
+	must.Do(m.T, errors.Join(err, err2))
 	maps.Copy(keys, config)
 	return keys
 }
 
 func (m master) returnsTo(clusterID string, want files) {
 	m.Helper()
-	c, err := Open(m.Layout, clusterID)
-	m.must(err)
-	m.must(c.PutBack())
+	c := must.Get(Open(m.Layout, clusterID))(m.T)
+	must.Do(m.T, c.PutBack())
 	if got := m.all(); !maps.EqualFunc(got, want, file.equal) {
 		m.Errorf("back in %s: %v, want %v", clusterID, got, want)
 	}
@@ -63,20 +56,20 @@ func (m master) returnsTo(clusterID string, want files) {
 func TestFilesThatDoNotFitTheDataAreNeverSaved(t *testing.T) {
 	m := newMaster(t)
 	old := m.all()
-	m.must(Begin(m.Layout, "a", "first"))
+	must.Do(m.T, Begin(m.Layout, "a", "first"))
 	m.set("restored", append(shared(), leaf, machine.ConfigFile(), filepath.Join(machine.ConfigDropIns(), "more.yaml"))...)
 	restored := m.all()
-	m.must(Begin(m.Layout, "a", "second"))
-	m.must(Begin(m.Layout, "", "second")) // it is joining
+	must.Do(m.T, Begin(m.Layout, "a", "second"))
+	must.Do(m.T, Begin(m.Layout, "", "second")) // it is joining
 	if c, pending := Pending(m.Layout); !pending || c.Back != "a" || c.Backup != "second" {
 		t.Errorf("pending: %+v, %v", c, pending)
 	}
-	m.must(Finish(m.Layout))
+	must.Do(m.T, Finish(m.Layout))
 
-	m.must(BeginUndo(m.Layout, "b", "a"))
+	must.Do(m.T, BeginUndo(m.Layout, "b", "a"))
 	m.set("old", leaf, shared()[0])
-	m.must(BeginUndo(m.Layout, "b", "a"))
-	m.must(BeginUndo(m.Layout, "a", "a"))
+	must.Do(m.T, BeginUndo(m.Layout, "b", "a"))
+	must.Do(m.T, BeginUndo(m.Layout, "a", "a"))
 	m.returnsTo("a", old)
 	m.returnsTo("b", restored)
 }
@@ -84,10 +77,10 @@ func TestFilesThatDoNotFitTheDataAreNeverSaved(t *testing.T) {
 func TestAFinishedChangeFreesItsCopy(t *testing.T) {
 	for _, finish := range []func(layout.Layout) error{Finish, AwaitStart} {
 		m := newMaster(t)
-		m.must(errors.Join(Begin(m.Layout, "a", "given up"), finish(m.Layout)))
+		must.Do(m.T, errors.Join(Begin(m.Layout, "a", "given up"), finish(m.Layout)))
 		m.set("rotated", shared()...)
 		rotated := m.all()
-		m.must(Begin(m.Layout, "a", "next"))
+		must.Do(m.T, Begin(m.Layout, "a", "next"))
 		m.set("restored", shared()...)
 		m.returnsTo("a", rotated)
 	}
@@ -95,11 +88,11 @@ func TestAFinishedChangeFreesItsCopy(t *testing.T) {
 
 func TestWhatIsNotPutBack(t *testing.T) {
 	m := newMaster(t)
-	m.must(errors.Join(Begin(m.Layout, "a", "backup"), Finish(m.Layout)))
+	must.Do(m.T, errors.Join(Begin(m.Layout, "a", "backup"), Finish(m.Layout)))
 	m.set("renewed", leaf)
 	m.returnsTo("a", m.all())
 
-	m.must(errors.Join(os.Remove(m.Under(shared()[0])), os.Remove(m.ConfigFile()), Begin(m.Layout, "lost", "backup")))
+	must.Do(m.T, errors.Join(os.Remove(m.Under(shared()[0])), os.Remove(m.ConfigFile()), Begin(m.Layout, "lost", "backup")))
 	m.set("restored", append(shared(), machine.ConfigFile())...)
 	m.returnsTo("lost", m.all())
 
@@ -116,7 +109,7 @@ func TestWhatIsNotPutBack(t *testing.T) {
 func TestOnlyAnAbandonedRestoreLosesItsCopy(t *testing.T) {
 	for startsIn, kept := range map[string]bool{"a": false, "restored": true, "": true} {
 		m := newMaster(t)
-		m.must(errors.Join(Begin(m.Layout, "a", "backup"), Settle(m.Layout, startsIn)))
+		must.Do(m.T, errors.Join(Begin(m.Layout, "a", "backup"), Settle(m.Layout, startsIn)))
 		_, pending := Pending(m.Layout)
 		if _, err := Open(m.Layout, "a"); (err == nil) != kept || pending {
 			t.Errorf("started in %q: the copy: %v; pending: %v", startsIn, err, pending)

@@ -155,7 +155,7 @@ func BenchmarkCatchUp(b *testing.B) {
 				compareCapacity(b, s)
 			}
 			_, c := s.open(s.full()[0], s.target)
-			s.ok(c.Gap())
+			must.Do(s.t, c.Gap())
 			b.Logf("the chain has reached revision %d of %d", c.End(), last)
 		})
 	}

@@ -30,14 +30,14 @@ func TestAWriteLeavesWithinTheGoal(t *testing.T) {
 	const revision = 2
 	byHand := &term{Writer: w, id: id, keys: s.keys, read: revision - 1, heartbeats: heartbeats{w.cfg.Prefix, map[string][sha256.Size]byte{}}}
 	write := &mvccpb.KeyValue{Key: []byte("/registry/k"), CreateRevision: revision, ModRevision: revision, Version: 1}
-	s.ok(byHand.add(t.Context(), chain.Revision{Number: revision, Events: []*mvccpb.Event{{Kv: write}}}))
+	must.Do(s.t, byHand.add(t.Context(), chain.Revision{Number: revision, Events: []*mvccpb.Event{{Kv: write}}}))
 
 	s.etcd.Members[0].Stop()
 	must.Get(byHand.tick(t.Context()))(t)
 	if byHand.uploaded == nil {
 		t.Fatal("the tick has begun no upload")
 	}
-	s.ok(<-byHand.uploaded)
+	must.Do(s.t, <-byHand.uploaded)
 	if pieces, err := chain.List(t.Context(), chain.FolderOf(s.target, id), revision); len(pieces) != 1 || err != nil {
 		t.Errorf("the destination has %v, %v", pieces, err)
 	}

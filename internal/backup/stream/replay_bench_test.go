@@ -80,10 +80,10 @@ func (s *site) invent(id string, revision int64, changes int) {
 			kv.ModRevision, kv.Version = revision, kv.Version+1
 			_, _ = source.Read(kv.Value[:200]) // it never fails
 			last = chain.Revision{Number: revision, Time: time.Now(), Events: []*mvccpb.Event{{Kv: kv}}}
-			s.ok(d.Add(last))
+			must.Do(s.t, d.Add(last))
 		}
 		name, file, err := sealer.Seal(d, s.keys.Recipients)
-		s.ok(err)
-		s.ok(chain.FolderOf(s.target, id).Put(s.t.Context(), name.String(), file))
+		must.Do(s.t, err)
+		must.Do(s.t, chain.FolderOf(s.target, id).Put(s.t.Context(), name.String(), file))
 	}
 }

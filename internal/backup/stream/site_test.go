@@ -64,7 +64,7 @@ func newSite(t testing.TB, members int, o etcdtest.Options) *site {
 	s.client = s.etcd.Client()
 	c, l := config.Default(), layout.Layout{Root: t.TempDir()}
 	c.Name, c.Etcd.Backup.To = "prod", []string{url}
-	s.ok(l.MkdirAll())
+	must.Do(s.t, l.MkdirAll())
 	s.ledger = s.ledgerOn(s.client)
 	s.keys.Files = map[string][]byte{"etc/file": []byte("content")}
 	s.job = job.New(job.Config{
@@ -77,11 +77,6 @@ func newSite(t testing.TB, members int, o etcdtest.Options) *site {
 	s.keys.Identities = must.Get(backup.ParseIdentities(key))(t)
 	s.keys.Recipients = must.Get(backup.Recipients(key, nil))(t)
 	return s
-}
-
-func (s *site) ok(err error) {
-	s.t.Helper()
-	must.Do(s.t, err)
 }
 
 func (s *site) eventually(what string, f func(context.Context) error) {
@@ -261,10 +256,10 @@ func (s *site) open(base backup.Entry, in backup.Target) (string, *chain.Chain) 
 	r := must.Get(backup.NewReader(f, s.keys.Identities...))(s.t)
 	defer r.Close()
 	var snapshot bytes.Buffer
-	s.ok(r.Snapshot(&snapshot))
+	must.Do(s.t, r.Snapshot(&snapshot))
 	database := must.Get(io.ReadAll(etcdrestore.StripHash(&snapshot)))(s.t)
 	file := filepath.Join(s.t.TempDir(), "db")
-	s.ok(os.WriteFile(file, database, 0o600))
+	must.Do(s.t, os.WriteFile(file, database, 0o600))
 	c := must.Get(chain.Open(s.t.Context(), in, r.Manifest, r.Files, []age.Identity{s.keys.Identities[0]}))(s.t)
 	return file, c
 }
@@ -275,7 +270,7 @@ func (s *site) restores(base backup.Entry, in backup.Target, want state) string 
 	file, c := s.open(base, in)
 	count := must.Get(etcdrestore.Advance(file, *c.Changes(s.t.Context(), want.revision)))(s.t)
 	var got []*mvccpb.KeyValue
-	s.ok(etcddata.ViewDatabase(file, func(tx *bolt.Tx) error {
+	must.Do(s.t, etcddata.ViewDatabase(file, func(tx *bolt.Tx) error {
 		return tx.Bucket(schema.Key.Name()).ForEach(func(row, value []byte) error {
 			if mvcc.IsTombstone(row) {
 				return nil
@@ -284,7 +279,7 @@ func (s *site) restores(base backup.Entry, in backup.Target, want state) string 
 			return proto.Unmarshal(value, got[len(got)-1])
 		})
 	}))
-	s.ok(want.differs(got))
+	must.Do(s.t, want.differs(got))
 	if last, err := etcddata.LastRevision(file); last != want.revision || count != int64(len(got)) {
 		s.t.Errorf("it has revision %d and %d keys, want %d and %d: %v", last, count, want.revision, len(got), err)
 	}

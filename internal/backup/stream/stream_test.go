@@ -239,7 +239,7 @@ func TestReplayIsNoClient(t *testing.T) {
 		s.stored(s.put("/registry/k", ""))
 		_, c = s.open(base, s.target)
 		ttl := int64(0)
-		s.ok(c.Read(t.Context(), last.revision, func(r chain.Revision) error {
+		must.Do(s.t, c.Read(t.Context(), last.revision, func(r chain.Revision) error {
 			if string(r.Events[0].Kv.Key) == "/registry/events/b" {
 				ttl = r.Leases[int64(long.ID)]
 			}
@@ -251,7 +251,7 @@ func TestReplayIsNoClient(t *testing.T) {
 		return nil
 	})
 	restored := must.Get(etcdrestore.Restore(member, etcdrestore.Source{Database: database, Changes: c.Changes(t.Context(), last.revision), Cause: etcddata.Restoring}))(t)
-	s.ok(etcddata.ViewDatabase(filepath.Join(member.DataDir, "member/snap/db"), func(tx *bolt.Tx) error {
+	must.Do(s.t, etcddata.ViewDatabase(filepath.Join(member.DataDir, "member/snap/db"), func(tx *bolt.Tx) error {
 		var lease leasepb.Lease
 		err := proto.Unmarshal(etcddata.Value(tx, schema.Lease, binary.BigEndian.AppendUint64(nil, uint64(long.ID))), &lease)
 		if lease.ID != int64(long.ID) || lease.TTL != long.TTL {
@@ -262,7 +262,7 @@ func TestReplayIsNoClient(t *testing.T) {
 	m := must.Get(etcdrestore.StartTestMember(t.Context(), member.DataDir))(t)
 	defer m.Close()
 	got := must.Get(m.Get(t.Context(), "\x00", clientv3.WithFromKey()))(t)
-	s.ok(last.differs(slices.DeleteFunc(got.Kvs, func(kv *mvccpb.KeyValue) bool { return strings.HasPrefix(string(kv.Key), layout.KeyGenerations) })))
+	must.Do(s.t, last.differs(slices.DeleteFunc(got.Kvs, func(kv *mvccpb.KeyValue) bool { return strings.HasPrefix(string(kv.Key), layout.KeyGenerations) })))
 	if restored.Revision != last.revision || got.Header.Revision < last.revision+etcdrestore.RevisionBump {
 		t.Errorf("it restored revision %d, and continues with %d", restored.Revision, got.Header.Revision)
 	}
@@ -351,10 +351,10 @@ func TestAnotherHistoryGetsAnotherID(t *testing.T) {
 		old := must.Get(s.ledger.ID(t.Context()))(t)
 		number := s.put("/registry/k", "ours") + ahead
 		d := &chain.Draft{Header: chain.Header{ID: old}}
-		s.ok(d.Add(chain.Revision{Number: number, Time: time.Now(), Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("theirs"), ModRevision: number}}}}))
+		must.Do(s.t, d.Add(chain.Revision{Number: number, Time: time.Now(), Events: []*mvccpb.Event{{Kv: &mvccpb.KeyValue{Key: []byte("theirs"), ModRevision: number}}}}))
 		name, file, err := new(chain.Sealer).Seal(d, s.keys.Recipients)
-		s.ok(err)
-		s.ok(chain.FolderOf(s.target, old).Put(t.Context(), name.String(), file))
+		must.Do(s.t, err)
+		must.Do(s.t, chain.FolderOf(s.target, old).Put(t.Context(), name.String(), file))
 
 		w = s.start(s.etcd.Members[0])
 		want := s.put("/registry/k", "later")

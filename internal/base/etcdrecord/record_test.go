@@ -24,8 +24,7 @@ func counter(client *clientv3.Client) etcdrecord.Key[int] {
 func TestWritesAreConditional(t *testing.T) {
 	ctx, client := t.Context(), etcdtest.Shared(t).Client()
 	k := counter(client)
-	first, err := k.PutIf(ctx, k.At(0), 1)
-	must.Do(t, err)
+	first := must.Get(k.PutIf(ctx, k.At(0), 1))(t)
 	if _, err := k.PutIf(ctx, k.At(0), 2); !errors.Is(err, etcdrecord.ErrChanged) {
 		t.Errorf("created twice: %v", err)
 	}
@@ -49,8 +48,7 @@ func TestWritesAreConditional(t *testing.T) {
 	if e, err := k.Get(ctx); e.Value != 0 || e.Revision != 0 || err != nil {
 		t.Errorf("after the deletion: %+v, %v", e, err)
 	}
-	_, err = client.Put(ctx, k.Name, "rubbish")
-	must.Do(t, err)
+	must.Get(client.Put(ctx, k.Name, "rubbish"))(t)
 	if _, err := k.Update(ctx, func(*int, int64) error { return nil }); err == nil {
 		t.Error("a value that cannot be decoded was overwritten")
 	}
@@ -120,10 +118,8 @@ func TestFollowSurvivesACompaction(t *testing.T) {
 	f.await("the first value", is(1)) // it has read, and does not watch yet
 	must.Do(t, k.Put(ctx, 2))
 	must.Do(t, k.Put(ctx, 3))
-	e, err := k.Get(ctx)
-	must.Do(t, err)
-	_, err = client.Compact(ctx, e.Revision)
-	must.Do(t, err)
+	e := must.Get(k.Get(ctx))(t)
+	must.Get(client.Compact(ctx, e.Revision))(t)
 	f.answers <- false
 	f.await("the compaction", func(c call) bool { return errors.Is(c.err, rpctypes.ErrCompacted) })
 	f.answers <- false

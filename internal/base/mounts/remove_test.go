@@ -19,12 +19,10 @@ func TestRemovalEntersNoMountAndFollowsNoLink(t *testing.T) {
 	own := mountstest.Volume(t, dir)
 	share, backups, elsewhere := filepath.Join(dir, "a/share"), filepath.Join(dir, "b/backups"), t.TempDir()
 	precious := []string{mountstest.Volume(t, share), filepath.Join(backups, "1"), filepath.Join(elsewhere, "1")}
-	if err := errors.Join(
+	must.Do(t, errors.Join(
 		os.MkdirAll(backups, 0o700), os.MkdirAll(filepath.Join(dir, "c/d"), 0o700), os.Symlink(elsewhere, filepath.Join(dir, "c/link")),
 		os.WriteFile(precious[1], nil, 0o600), os.WriteFile(precious[2], nil, 0o600),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	if kept, err := RemoveAll(dir); err != nil || !slices.Equal(kept, []string{dir}) {
 		t.Errorf("RemoveAll of a mount point kept %v, %v", kept, err)
 	}

@@ -91,10 +91,8 @@ func TestWithoutPressureStallInformation(t *testing.T) {
 	} {
 		proc := procWith(t, "")
 		stat := fmt.Sprintf("cpu  1 0 1 %d %d 0 0 %d 0 0\ncpu0 1 0 1 1 0 0 0 0 0 0\ncpu1 1 0 1 1 0 0 0 0 0 0\n", c.idle, c.idle, c.stolen)
-		if err := errors.Join(os.WriteFile(filepath.Join(proc, "stat"), []byte(stat), 0o644),
-			os.WriteFile(filepath.Join(proc, "loadavg"), fmt.Appendf(nil, "%.2f 0.00 0.00 1/100 7\n", c.load), 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, errors.Join(os.WriteFile(filepath.Join(proc, "stat"), []byte(stat), 0o644),
+			os.WriteFile(filepath.Join(proc, "loadavg"), fmt.Appendf(nil, "%.2f 0.00 0.00 1/100 7\n", c.load), 0o644)))
 		now = now.Add(10 * time.Second)
 		if err := m.read(proc, now); (err != nil) != c.busy {
 			t.Errorf("reading %d: %v", i, err)

@@ -41,8 +41,7 @@ func TestImportedClustersAreUsable(t *testing.T) {
 		for i := range r.Cluster.Masters {
 			r.Cluster.Masters[i].Address = fmt.Sprint("192.0.2.", 21+i)
 		}
-		text, err := config.Brief(r.Cluster)
-		must.Do(t, err)
+		text := must.Get(config.Brief(r.Cluster))(t)
 		said := strings.Join(append(r.Left, r.Notes...), "\n")
 		if !strings.Contains(string(text), c.has) || c.lacks != "" && strings.Contains(string(text), c.lacks) || !strings.Contains(said, c.says) || c.says == "" && said != "" {
 			t.Errorf("%s\nbecomes\n%s%s", c.file, text, said)

@@ -1,7 +1,6 @@
 package networks
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -11,24 +10,18 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, os.WriteFile(path, []byte(text), 0o600))
-}
-
 // configure writes and reads the master's cluster.yaml.
 func configure(t *testing.T, l layout.Layout, format, kubernetes string) *config.Cluster {
 	t.Helper()
-	write(t, l.ConfigFile(), "apiVersion: hactl/"+format+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\nmastersAsNodes: none\nkubernetes: {"+kubernetes+"}\n")
-	c := must.Get(config.Load(l))(t)
-	return c
+	must.WriteFile(t, l.ConfigFile(), "apiVersion: hactl/"+format+"\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.1}]\nmastersAsNodes: none\nkubernetes: {"+kubernetes+"}\n")
+	return must.Get(config.Load(l))(t)
 }
 
 func running(t *testing.T, format, kubernetes string) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
 	must.Do(t, l.MkdirAll())
-	write(t, filepath.Join(l.PKI(), "ca.crt"), "a CA")
+	must.WriteFile(t, filepath.Join(l.PKI(), "ca.crt"), "a CA")
 	must.Do(t, Record(l, configure(t, l, format, kubernetes)))
 	return l
 }
@@ -73,7 +66,7 @@ func TestWhatARunningClusterBears(t *testing.T) {
 func TestTheRecordOfAnotherClusterDoesNotCount(t *testing.T) {
 	l := running(t, "v1", "")
 	c := configure(t, l, "v1", "clusterDomain: example.org")
-	write(t, filepath.Join(l.PKI(), "ca.crt"), "the CA from a backup")
+	must.WriteFile(t, filepath.Join(l.PKI(), "ca.crt"), "the CA from a backup")
 	if faults, _ := Check(l, c); len(faults) > 0 {
 		t.Error(faults)
 	}

@@ -204,9 +204,7 @@ func TestAWorkspaceEndsWithItsDialog(t *testing.T) {
 	m, parent := fakePrograms(t, nil), t.TempDir()
 	d := m.begin(t.Context(), shell("workspace", parent)...)
 	dir, err := d.line()
-	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600), d.Close()); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, os.WriteFile(filepath.Join(dir, "file"), nil, 0o600), d.Close()))
 	if left, err := os.ReadDir(parent); err != nil || len(left) > 0 {
 		t.Errorf("%v, %v", left, err)
 	}

@@ -18,8 +18,7 @@ import (
 const oneMaster = "masters: [{name: m1, address: 10.0.0.11}], "
 
 func clusterOf(t *testing.T, machines string) *config.Cluster {
-	c := must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}")))(t)
-	return c
+	return must.Get(config.Parse("cluster.yaml", []byte("{apiVersion: hactl/v1, kind: Cluster, name: prod, "+machines+"}")))(t)
 }
 
 // hostFunc is a remote.Runner.

@@ -50,11 +50,8 @@ func readyNode(t *testing.T) string {
 	}))
 	t.Cleanup(api.Close)
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir})
-	if err == nil {
-		_, err = store.EnsureCAs()
-	}
-	must.Do(t, err)
+	store := must.Get(pki.New(pki.Config{Dir: dir}))(t)
+	must.Get(store.EnsureCAs())(t)
 	text, err := pki.Kubeconfig{
 		Cluster: "c", User: "u", Server: api.URL, CA: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw}),
 		CertFile: filepath.Join(dir, "ca.crt"), KeyFile: filepath.Join(dir, "ca.key"),

@@ -19,14 +19,8 @@ func home(t *testing.T) func(string) string {
 	return func(name string) string { return map[string]string{"HOME": dir}[name] }
 }
 
-func write(t *testing.T, path, text string) string {
-	t.Helper()
-	must.Do(t, errors.Join(os.MkdirAll(filepath.Dir(path), 0o700), os.WriteFile(path, []byte(text), 0o600)))
-	return path
-}
-
 func clusterFile(t *testing.T, address, ssh string) string {
-	return write(t, filepath.Join(t.TempDir(), "cluster.yaml"),
+	return must.WriteFile(t, filepath.Join(t.TempDir(), "cluster.yaml"),
 		fmt.Sprintf("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nssh: {%s}\nmasters: [{name: m1, address: %s}]\n", ssh, address))
 }
 
@@ -96,7 +90,7 @@ func TestANameStaysWithItsCluster(t *testing.T) {
 
 func TestFilesThatPeopleWrite(t *testing.T) {
 	env := home(t)
-	write(t, Path(env), "\ufeff# ours\r\ncurrent: 17\r\ncontexts:\r\n  17: shops/17.yaml\r\n")
+	must.WriteFile(t, Path(env), "\ufeff# ours\r\ncurrent: 17\r\ncontexts:\r\n  17: shops/17.yaml\r\n")
 	want := Context{Name: "17", File: filepath.Join(filepath.Dir(Path(env)), "shops", "17.yaml"), Current: true}
 	if all, err := List(env); err != nil || len(all) != 1 || all[0] != want {
 		t.Errorf("%+v, %v", all, err)
@@ -105,7 +99,7 @@ func TestFilesThatPeopleWrite(t *testing.T) {
 		t.Errorf("a missing cluster.yaml: %v", err)
 	}
 	for _, bad := range []string{"contexts: [a]", "context: {a: b}", "contexts: {a: }", "contexts: {'a b': c}", "contexts: {a: b, a: c}"} {
-		write(t, Path(env), bad)
+		must.WriteFile(t, Path(env), bad)
 		err := Add(env, "x", clusterFile(t, "192.0.2.1", ""), false)
 		if after, _ := os.ReadFile(Path(env)); exitcode.Of(err) != exitcode.Usage || string(after) != bad {
 			t.Errorf("%s: %v; it is now %q", bad, err, after)
@@ -115,7 +109,7 @@ func TestFilesThatPeopleWrite(t *testing.T) {
 
 func TestAKeyNextToTheFileIsFound(t *testing.T) {
 	file := clusterFile(t, "192.0.2.1", "key: keys/id")
-	key := write(t, filepath.Join(filepath.Dir(file), "keys", "id"), "")
+	key := must.WriteFile(t, filepath.Join(filepath.Dir(file), "keys", "id"), "")
 	if c, err := (Context{File: file}).Cluster(); err != nil || c.Machines()[0].SSH.Key != key {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -139,10 +133,10 @@ func TestNoSimultaneousChangeIsLost(t *testing.T) {
 
 func TestAFileThatAPersonWrote(t *testing.T) {
 	env := home(t)
-	file := write(t, env("HOME")+"/[prod]/cluster.yaml", "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\n")
-	write(t, file+".d/ssh.yaml", "ssh: {user: ada}\n")
+	file := must.WriteFile(t, env("HOME")+"/[prod]/cluster.yaml", "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\n")
+	must.WriteFile(t, file+".d/ssh.yaml", "ssh: {user: ada}\n")
 	const known = "contexts: {prod: '~/[prod]/cluster.yaml'}\n"
-	write(t, Path(env), "---\ncurrent: prod\n"+known+"---\n")
+	must.WriteFile(t, Path(env), "---\ncurrent: prod\n"+known+"---\n")
 	if c, err := resolve(env, ""); err != nil || c.SSH.User != "ada" {
 		t.Errorf("%+v, %v", c, err)
 	}
@@ -150,7 +144,7 @@ func TestAFileThatAPersonWrote(t *testing.T) {
 		"current: Prod\n" + known:                 `contexts.yaml: current is "Prod"`,
 		known + "---\ncontexts: {test: a.yaml}\n": "a second document",
 	} {
-		write(t, Path(env), text)
+		must.WriteFile(t, Path(env), text)
 		if _, err := Get(env, ""); exitcode.Of(err) != exitcode.Usage || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v, want %s", err, want)
 		}

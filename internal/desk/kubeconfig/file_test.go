@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/remotetest"
 )
 
@@ -24,16 +25,16 @@ func write(t *testing.T, o Options, wantChanged bool) *api.Config {
 	if changed, err := Write(o); err != nil || changed != wantChanged {
 		t.Fatalf("changed %v, %v; want changed %v", changed, err, wantChanged)
 	}
-	f := must(clientcmd.LoadFromFile(o.Path))
-	if err := clientcmd.Validate(*f); err != nil || must(os.Stat(o.Path)).Mode() != 0o600 {
-		t.Fatalf("%v, mode %v", err, must(os.Stat(o.Path)).Mode())
+	f := must.Get(clientcmd.LoadFromFile(o.Path))(t)
+	if err := clientcmd.Validate(*f); err != nil || must.Get(os.Stat(o.Path))(t).Mode() != 0o600 {
+		t.Fatalf("%v, mode %v", err, must.Get(os.Stat(o.Path))(t).Mode())
 	}
 	return f
 }
 
 func TestTheServer(t *testing.T) {
 	k := newKeys(t)
-	endpoint := must(net.Listen("tcp", "127.203.39.9:0"))
+	endpoint := must.Get(net.Listen("tcp", "127.203.39.9:0"))(t)
 	defer endpoint.Close()
 	open := endpoint.Addr().(*net.TCPAddr).Port
 	remotetest.FakeSSH(t)
@@ -54,7 +55,7 @@ func TestTheServer(t *testing.T) {
 		if got := f.Clusters[f.CurrentContext].Server; !strings.HasPrefix(got, c.server) || !strings.HasPrefix(entry(f.Clusters, "prod-via-ssh").Server, c.viaSSH) {
 			t.Errorf("%s: %s, %+v", name, got, f.Clusters["prod-via-ssh"])
 		}
-		if printed := must(Render(o)); bytes.Contains(printed, []byte(Command)) || bytes.Contains(printed, []byte("gate")) {
+		if printed := must.Get(Render(o))(t); bytes.Contains(printed, []byte(Command)) || bytes.Contains(printed, []byte("gate")) {
 			t.Errorf("%s: a printed file needs this machine", name)
 		}
 	}
@@ -83,7 +84,7 @@ func TestItIsWrittenOnlyIfNeeded(t *testing.T) {
 
 	// What the user has set stays, and a master that has gone goes.
 	f.Contexts["prod"].Namespace, f.Clusters["other"] = "shop", &api.Cluster{Server: "https://other.test"}
-	must(0, clientcmd.WriteToFile(*f, o.Path))
+	must.Do(t, clientcmd.WriteToFile(*f, o.Path))
 	write(t, o, false)
 	o.Cluster.Masters[2].Name = "m4"
 	g := write(t, o, true)
@@ -98,7 +99,7 @@ func TestItIsWrittenOnlyIfNeeded(t *testing.T) {
 func TestACertificateIsReplacedNearItsEnd(t *testing.T) {
 	k := newKeys(t)
 	issue := func(name string, days time.Duration) pki.Kubeconfig {
-		p := must(k.IssuePerson(pki.Person{Name: name, TTL: days * 24 * time.Hour}))
+		p := must.Get(k.IssuePerson(pki.Person{Name: name, TTL: days * 24 * time.Hour}))(t)
 		return pki.Kubeconfig{Cert: p.Cert, Key: p.Key}
 	}
 	got := []bool{
@@ -114,29 +115,29 @@ func TestNoKeyIsLost(t *testing.T) {
 	k := newKeys(t)
 	o := k.options(t)
 	write(t, o, true)
-	own := must(os.ReadFile(o.Path))
+	own := must.Get(os.ReadFile(o.Path))(t)
 	for name, text := range map[string][]byte{
 		"a master's": k.admin(), "no kubeconfig": []byte("SECRET: [\n"), "another cluster's": bytes.ReplaceAll(own, []byte("prod"), []byte("test")),
 	} {
-		must(0, os.WriteFile(o.Path, text, 0o600))
+		must.Do(t, os.WriteFile(o.Path, text, 0o600))
 		_, err := Write(o)
-		if exitcode.Of(err) != exitcode.Refused || Check(o.Path, "prod") == nil || strings.Contains(err.Error(), "SECRET") || !bytes.Equal(must(os.ReadFile(o.Path)), text) {
+		if exitcode.Of(err) != exitcode.Refused || Check(o.Path, "prod") == nil || strings.Contains(err.Error(), "SECRET") || !bytes.Equal(must.Get(os.ReadFile(o.Path))(t), text) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
-	must(0, os.WriteFile(o.Path, own, 0o600))
+	must.Do(t, os.WriteFile(o.Path, own, 0o600))
 	o.Admin = []byte("Welcome!")
-	if _, err := Write(o); err == nil || !bytes.Equal(must(os.ReadFile(o.Path)), own) {
+	if _, err := Write(o); err == nil || !bytes.Equal(must.Get(os.ReadFile(o.Path))(t), own) {
 		t.Errorf("from a master that prints nonsense: %v", err)
 	}
 
 	// A new cluster with the same name, written through a link.
 	target := o.Path
 	o.Admin, o.Path = newKeys(t).admin(), filepath.Join(t.TempDir(), "link")
-	must(0, os.Symlink(target, o.Path))
+	must.Do(t, os.Symlink(target, o.Path))
 	write(t, o, true)
-	copies := must(filepath.Glob(target + "?*"))
-	if len(copies) != 1 || !bytes.Equal(must(os.ReadFile(copies[0])), own) || must(os.Readlink(o.Path)) != target {
+	copies := must.Get(filepath.Glob(target + "?*"))(t)
+	if len(copies) != 1 || !bytes.Equal(must.Get(os.ReadFile(copies[0]))(t), own) || must.Get(os.Readlink(o.Path))(t) != target {
 		t.Errorf("copies: %v", copies)
 	}
 }

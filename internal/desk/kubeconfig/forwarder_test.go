@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,9 +35,9 @@ type desk struct {
 
 func newDesk(t *testing.T, o Options) desk {
 	write(t, o, true)
-	conf := must(clientcmd.BuildConfigFromFlags("", o.Path))
+	conf := must.Get(clientcmd.BuildConfigFromFlags("", o.Path))(t)
 	conf.Timeout = time.Minute
-	d := desk{t, o.Path, loopback(conf.Host), must(rest.HTTPClientFor(conf))}
+	d := desk{t, o.Path, loopback(conf.Host), must.Get(rest.HTTPClientFor(conf))(t)}
 	t.Cleanup(d.kill)
 	return d
 }
@@ -58,10 +59,7 @@ func (d desk) kill() {
 // watch returns the master that serves a watch, and a function that returns when that has ended.
 func (d desk) watch() (master string, end func()) {
 	d.t.Helper()
-	resp, err := d.client.Get("https://" + d.address + "/watch")
-	if err != nil {
-		d.t.Fatal(err)
-	}
+	resp := must.Get(d.client.Get("https://" + d.address + "/watch"))(d.t)
 	d.t.Cleanup(func() { resp.Body.Close() })
 	line, _ := bufio.NewReader(resp.Body).ReadString('\n')
 	master, user, _ := strings.Cut(line, " ")
@@ -127,7 +125,7 @@ func TestThroughSSH(t *testing.T) {
 	for _, s := range k.serveAll(t, o) { // their own addresses refuse
 		s.Close()
 	}
-	must(0, os.Symlink(must(os.Executable()), filepath.Join(bin, "ssh")))
+	must.Do(t, os.Symlink(must.Get(os.Executable())(t), filepath.Join(bin, "ssh")))
 	t.Setenv("PATH", bin)
 	t.Setenv("BEHIND_second", k.serve(t, "m2", "127.0.0.1:0").Addr().String())
 	o.Cluster.Masters[0].SSH.Host, o.Cluster.Masters[1].SSH.Host = "first", "second"
@@ -154,7 +152,7 @@ func TestPluginsShareOneForwarderAndReplaceAKilledOne(t *testing.T) {
 		d.kill()
 	}
 	other := &http.Server{}
-	go other.Serve(must(net.Listen("tcp", d.address)))
+	go other.Serve(must.Get(net.Listen("tcp", d.address))(t))
 	defer other.Close()
 	if err, _ := errors.AsType[*exitcode.Error](d.credential()); err == nil || !errors.Is(err, errTaken) || !strings.HasPrefix(err.Hint, "kubectl config set-cluster prod ") {
 		t.Errorf("with the port taken: %v", err)
@@ -167,14 +165,12 @@ func TestAnExpiredCertificateIsNamed(t *testing.T) {
 		o := k.options(t)
 		write(t, o, true)
 		time.Sleep(7 * pki.DefaultRenewBefore)
-		if err := (desk{t: t, path: o.Path}).credential(); err == nil || !strings.Contains(err.Error(), "it expired at") {
-			t.Error(err)
-		}
+		must.Fail(t, (desk{t: t, path: o.Path}).credential(), "it expired at")
 	})
 }
 
 func TestAnIdleForwarderLeaves(t *testing.T) {
-	(&forwarder{idle: time.Millisecond}).run(t.Context(), must(net.Listen("tcp", "127.0.0.1:0")))
+	(&forwarder{idle: time.Millisecond}).run(t.Context(), must.Get(net.Listen("tcp", "127.0.0.1:0"))(t))
 	if t.Context().Err() != nil || lease >= idleLimit {
 		t.Error("a client may count on a forwarder that has left")
 	}

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyTheClustersOwnServersShowThatItLives(t *testing.T) {
@@ -35,7 +37,7 @@ func TestAFileForOtherMastersIsKept(t *testing.T) {
 	if _, err := os.Stat(o.Path + ".before-hactl"); err == nil {
 		t.Error("a copy was kept, although a master stays")
 	}
-	before := must(os.ReadFile(o.Path))
+	before := must.Get(os.ReadFile(o.Path))(t)
 	o.Cluster.Masters[0].Address = "127.203.39.7"
 	write(t, o, true)
 	if kept, err := os.ReadFile(o.Path + ".before-hactl"); !bytes.Equal(kept, before) {

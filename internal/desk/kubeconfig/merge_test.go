@@ -12,17 +12,18 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // mergeBehind returns the path of a user's file into which kubectl's loader has merged hactl's.
 func mergeBehind(t *testing.T, cluster, context, hactls string) string {
 	path := filepath.Join(t.TempDir(), "config")
-	must(0, clientcmd.WriteToFile(api.Config{
+	must.Do(t, clientcmd.WriteToFile(api.Config{
 		Clusters:  map[string]*api.Cluster{cluster: {Server: "https://cloud.test", CertificateAuthorityData: []byte("its CA")}},
 		AuthInfos: map[string]*api.AuthInfo{"me": {Token: "secret"}},
 		Contexts:  map[string]*api.Context{context: {Cluster: cluster, AuthInfo: "me"}}, CurrentContext: context,
 	}, path))
-	must(0, clientcmd.WriteToFile(*must((&clientcmd.ClientConfigLoadingRules{Precedence: []string{path, hactls}}).Load()), path))
+	must.Do(t, clientcmd.WriteToFile(*must.Get((&clientcmd.ClientConfigLoadingRules{Precedence: []string{path, hactls}}).Load())(t), path))
 	return path
 }
 
@@ -31,8 +32,8 @@ func TestAMergedFileKeepsTheUsersEntries(t *testing.T) {
 	original, hactls := write(t, o, true), o.Path
 	for _, names := range [][2]string{{"prod", "cloud"}, {"cloud", "prod"}, {"prod", "prod"}, {"prod-m3", "cloud"}} {
 		o.Path = mergeBehind(t, names[0], names[1], hactls)
-		before := must(os.ReadFile(o.Path))
-		if _, err := Write(o); exitcode.Of(err) != exitcode.Refused || !bytes.Equal(must(os.ReadFile(o.Path)), before) {
+		before := must.Get(os.ReadFile(o.Path))(t)
+		if _, err := Write(o); exitcode.Of(err) != exitcode.Refused || !bytes.Equal(must.Get(os.ReadFile(o.Path))(t), before) {
 			t.Errorf("the user's own cluster and context are called %s: %v", names, err)
 		}
 	}
@@ -60,9 +61,9 @@ func TestALostAccessIsAnnounced(t *testing.T) {
 		o.Warnings = &said
 		f := write(t, o, true)
 		change(&o, f)
-		must(0, clientcmd.WriteToFile(*f, o.Path))
+		must.Do(t, clientcmd.WriteToFile(*f, o.Path))
 		write(t, o, true)
-		copies := must(filepath.Glob(o.Path + "?*"))
+		copies := must.Get(filepath.Glob(o.Path + "?*"))(t)
 		if !strings.Contains(said.String(), want) || (said.Len() == 0) != (want == "") || (len(copies) == 0) != (want == "") {
 			t.Errorf("it said %q and kept %v, want %q", &said, copies, want)
 		}
@@ -71,10 +72,10 @@ func TestALostAccessIsAnnounced(t *testing.T) {
 
 func TestMastersOfAnyReleaseNameTheSameUser(t *testing.T) {
 	for _, user := range []string{"ada", "ada@prod"} {
-		older := must(pki.Kubeconfig{Cluster: "prod", User: user, Server: "https://k8s.test", CA: []byte("a"), Cert: []byte("b"), Key: []byte("c")}.Marshal())
+		older := must.Get(pki.Kubeconfig{Cluster: "prod", User: user, Server: "https://k8s.test", CA: []byte("a"), Cert: []byte("b"), Key: []byte("c")}.Marshal())(t)
 		newer := bytes.ReplaceAll(older, []byte(": "+user+"\n"), []byte(": "+user+"@prod\n"))
 		for _, printed := range [][]byte{older, newer} {
-			if got := must(parsePrinted(printed)).User; got != user {
+			if got := must.Get(parsePrinted(printed))(t).User; got != user {
 				t.Errorf("got %s, want %s, from\n%s", got, user, printed)
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // TestMain also plays hactl, for the plugin and the forwarder, and ssh -W.
@@ -38,24 +39,18 @@ func TestMain(m *testing.M) {
 	}
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // keys are those of a cluster.
 type keys struct {
 	*pki.Store
+	t   *testing.T
 	dir string
 }
 
 func newKeys(t *testing.T) keys {
-	k := keys{dir: t.TempDir()}
-	k.Store = must(pki.New(pki.Config{Dir: filepath.Join(k.dir, "pki"), Cluster: "prod"}))
-	must(k.EnsureCAs())
-	must(k.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))
+	k := keys{t: t, dir: t.TempDir()}
+	k.Store = must.Get(pki.New(pki.Config{Dir: filepath.Join(k.dir, "pki"), Cluster: "prod"}))(t)
+	must.Get(k.EnsureCAs())(t)
+	must.Get(k.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
 	return k
 }
 
@@ -63,8 +58,8 @@ func newKeys(t *testing.T) keys {
 func (k keys) admin() []byte {
 	file := filepath.Join(k.dir, "admin.conf")
 	os.Remove(file)
-	must(k.EnsureKubeconfigs(k.dir, "https://127.0.0.1:6443"))
-	return must(os.ReadFile(file))
+	must.Get(k.EnsureKubeconfigs(k.dir, "https://127.0.0.1:6443"))(k.t)
+	return must.Get(os.ReadFile(file))(k.t)
 }
 
 func (k keys) options(t *testing.T) Options {
@@ -87,8 +82,8 @@ type server struct {
 func (k keys) serve(t *testing.T, name, address string) *server {
 	file := func(name string) string { return filepath.Join(k.dir, "pki", name) }
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(must(os.ReadFile(file("ca.crt"))))
-	s := &server{Listener: must(net.Listen("tcp", address))}
+	roots.AppendCertsFromPEM(must.Get(os.ReadFile(file("ca.crt")))(t))
+	s := &server{Listener: must.Get(net.Listen("tcp", address))(t)}
 	s.http = &http.Server{
 		ErrorLog:  log.New(io.Discard, "", 0),
 		TLSConfig: &tls.Config{ClientCAs: roots, ClientAuth: tls.VerifyClientCertIfGiven},

@@ -25,11 +25,8 @@ type shell struct {
 func newShell(t *testing.T) (*machine, *shell) {
 	s := &shell{dir: t.TempDir(), mutate: strings.NewReplacer()}
 	for _, name := range []string{"sh", "cat", "sync", "rm", "flock", "mkfifo", "base64", "tr"} {
-		path, err := exec.LookPath(name)
-		if err == nil {
-			err = os.Symlink(path, s.file(name))
-		}
-		must.Do(t, err)
+		path := must.Get(exec.LookPath(name))(t)
+		must.Do(t, os.Symlink(path, s.file(name)))
 	}
 	s.write(t, "systemctl", "#!/bin/sh\necho \"$@\" >>asked\n")
 	s.write(t, "boot_id", "first\n")

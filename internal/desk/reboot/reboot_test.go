@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 var patch = Options{Command: "apt-get -y upgrade"}
@@ -72,11 +73,7 @@ func TestEveryMachineInTurn(t *testing.T) {
 		if !slices.Equal(w.calls[:len(first)], first) || !r.Changed || !slices.Equal(r.LeftOut, []string{"stranger"}) || w.mostAway != 1 {
 			t.Errorf("calls %q, result %+v, %d away at a time", w.calls, r, w.mostAway)
 		}
-		for _, line := range []string{"m1: | claim: m1 is in maintenance\n", "w2: | 1 upgraded [2J\n", "w2: | no newline\n"} {
-			if !strings.Contains(w.progress.String(), line) {
-				t.Errorf("the progress lacks %q:\n%s", line, &w.progress)
-			}
-		}
+		must.Contain(t, w.progress.String(), "m1: | claim: m1 is in maintenance\n", "w2: | 1 upgraded [2J\n", "w2: | no newline\n")
 		expect(t, w, patch, exitcode.OK, "", "22222") // a finished run is forgotten
 	})
 	story(t, "in batches, but never masters", func(t *testing.T, w *world) {

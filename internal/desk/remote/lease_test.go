@@ -13,11 +13,8 @@ import (
 // The input stays open, as it does when a connection is lost without a word.
 func TestSilenceEndsALeasedCommand(t *testing.T) {
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", tethered(time.Second/10), "sh", "sleep", "3600")
-	input, err := cmd.StdinPipe()
-	if err == nil {
-		err = cmd.Start()
-	}
-	must.Do(t, err)
+	input := must.Get(cmd.StdinPipe())(t)
+	must.Do(t, cmd.Start())
 	io.WriteString(input, mark+"\n\n")
 	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != 128+15 {
 		t.Errorf("%v, want the exit code of SIGTERM", err)

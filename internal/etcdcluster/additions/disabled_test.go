@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // Each addition that a member has leaves no trace if it is off, and the others work on.
@@ -23,7 +24,7 @@ func TestDisabledAdditions(t *testing.T) {
 	t.Parallel()
 	for _, off := range []config.Addition{config.EarlyElection, config.RepeatWrites, config.Detour} {
 		t.Run(string(off), func(t *testing.T) {
-			var log membertest.LockedBuffer
+			var log testwait.Log
 			ms := membertest.MakeCalm(membertest.NewMasters(t, 3))
 			registries := map[*membertest.Master]*prometheus.Registry{}
 			for _, m := range ms {
@@ -48,9 +49,7 @@ func TestDisabledAdditions(t *testing.T) {
 				t.Errorf("clients take a detour: %v", away)
 			}
 			release()
-			if err := <-ended; err != nil {
-				t.Fatal(err)
-			}
+			must.Do(t, <-ended)
 
 			if off != config.EarlyElection { // TestNobodyMissesALostLeader shows the other case
 				return

@@ -100,10 +100,7 @@ func newFive(t *testing.T) *five {
 	for m := range f.others {
 		m.WaitServing()
 	}
-	var err error
-	if f.api, err = clientv3.New(clientv3.Config{Endpoints: []string{"http://" + f.own.Cfg.LocalAddress}, Logger: zap.NewNop()}); err != nil {
-		t.Fatal(err)
-	}
+	f.api = must.Get(clientv3.New(clientv3.Config{Endpoints: []string{"http://" + f.own.Cfg.LocalAddress}, Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { _ = f.api.Close() })
 	return f
 }

@@ -12,9 +12,5 @@ func calmMasters(t *testing.T, n int) []*membertest.Master {
 }
 
 func adminOf(ms []*membertest.Master) *Admin {
-	var eps []string
-	for _, m := range ms {
-		eps = append(eps, m.Cfg.ClientURL)
-	}
-	return New(Config{Endpoints: eps})
+	return New(Config{Endpoints: membertest.Endpoints(ms)})
 }

@@ -20,9 +20,7 @@ import (
 // withOwnSocket returns the only member of a cluster, with so many MiB of values, once it has its socket.
 func withOwnSocket(t *testing.T, mib int) *membertest.Master {
 	t.Helper()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	m := ms[0]
+	m := membertest.Sole(t)
 	for i := range mib {
 		membertest.MustPut(t, m, fmt.Sprint("k", i), strings.Repeat("v", 1<<20))
 	}

@@ -15,11 +15,8 @@ import (
 func TestEntriesBeforeAForeignSnapshotDoNotCount(t *testing.T) {
 	var tail logTail
 	take := func(kind int64, m proto.Message) {
-		data, err := proto.Marshal(m)
-		if err == nil {
-			err = tail.take(&walpb.Record{Type: &kind, Data: data})
-		}
-		must.Do(t, err)
+		data := must.Get(proto.Marshal(m))(t)
+		must.Do(t, tail.take(&walpb.Record{Type: &kind, Data: data}))
 	}
 	for index := range uint64(3) {
 		take(wal.EntryType, &raftpb.Entry{Term: new(uint64(2)), Index: new(index + 1), Data: []byte("x")})

@@ -56,8 +56,7 @@ func TestWriteIntentRefusesData(t *testing.T) {
 	dir := t.TempDir()
 	data := filepath.Join(dir, "etcd")
 	db := filepath.Join(data, "member", "snap", "db")
-	must.Do(t, os.MkdirAll(filepath.Dir(db), 0o700))
-	must.Do(t, os.WriteFile(db, []byte("x"), 0o600))
+	must.WriteFile(t, db, "x")
 	if err := WriteIntent(dir, data, NewIntent("prod", "m1", examplePeers())); !errors.Is(err, ErrIntentExists) {
 		t.Fatalf("got %v, want ErrIntentExists", err)
 	}

@@ -79,8 +79,7 @@ func TestWhichOldDataAreWhich(t *testing.T) {
 	membertest.StopEach(m)
 	own := func() etcddata.Generation {
 		t.Helper()
-		g := must.Get(etcddata.ReadGeneration(m.Cfg.StateDir))(t)
-		return g
+		return must.Get(etcddata.ReadGeneration(m.Cfg.StateDir))(t)
 	}
 	restore := func(from string) (Restored, etcddata.Generation) {
 		t.Helper()

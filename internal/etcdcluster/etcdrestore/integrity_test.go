@@ -24,14 +24,13 @@ import (
 // stoppedDatabase returns a member that has run, and its database, which has several levels of pages.
 func stoppedDatabase(t *testing.T) (*membertest.Master, []byte) {
 	t.Helper()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
+	m := membertest.Sole(t)
 	for i := range 30 {
-		membertest.MustPut(t, ms[0], fmt.Sprint("key", i), strings.Repeat("v", 900))
+		membertest.MustPut(t, m, fmt.Sprint("key", i), strings.Repeat("v", 900))
 	}
-	membertest.StopEach(ms[0])
-	db := must.Get(os.ReadFile(filepath.Join(ms[0].Cfg.DataDir, etcddata.MemberDir, "snap", "db")))(t)
-	return ms[0], db
+	membertest.StopEach(m)
+	db := must.Get(os.ReadFile(filepath.Join(m.Cfg.DataDir, etcddata.MemberDir, "snap", "db")))(t)
+	return m, db
 }
 
 // A member's database has no checksum. Whatever happened to one of its pages, a restore refuses it

@@ -240,9 +240,5 @@ func TestStripHashReturnsErrorOfSource(t *testing.T) {
 }
 
 func adminOf(ms []*membertest.Master) *etcdadmin.Admin {
-	var eps []string
-	for _, m := range ms {
-		eps = append(eps, m.Cfg.ClientURL)
-	}
-	return etcdadmin.New(etcdadmin.Config{Endpoints: eps})
+	return etcdadmin.New(etcdadmin.Config{Endpoints: membertest.Endpoints(ms)})
 }

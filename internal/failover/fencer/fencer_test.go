@@ -52,13 +52,8 @@ type machine struct {
 	beforeSave func()
 }
 
-func (m *machine) ok(err error) {
-	m.t.Helper()
-	must.Do(m.t, err)
-}
-
 func (m *machine) write(path, text string) {
-	m.ok(atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
+	must.Do(m.t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 }
 
 func (m *machine) spawn(pid int, name, cgroup string, flags int) {
@@ -73,11 +68,9 @@ func newMachine(t *testing.T) *machine {
 	l := m.layout
 	m.clock.Store(int64(time.Hour))
 	m.write(l.ConfigFile(), "{apiVersion: hactl/v1alpha1, kind: Cluster, name: prod, masters: [{name: m1, address: 127.0.0.1}]}")
-	m.ok(errors.Join(os.MkdirAll(l.State(), 0o700), os.MkdirAll(filepath.Dir(gateFile(l)), 0o700), os.MkdirAll(l.Under("/dev"), 0o700)))
-	m.ok(syscall.Mkfifo(l.Under("/dev/watchdog0"), 0o600))
-	var err error
-	m.device, err = syscall.Open(l.Under("/dev/watchdog0"), syscall.O_RDWR|syscall.O_NONBLOCK, 0)
-	m.ok(err)
+	must.Do(m.t, errors.Join(os.MkdirAll(l.State(), 0o700), os.MkdirAll(filepath.Dir(gateFile(l)), 0o700), os.MkdirAll(l.Under("/dev"), 0o700)))
+	must.Do(m.t, syscall.Mkfifo(l.Under("/dev/watchdog0"), 0o600))
+	m.device = must.Get(syscall.Open(l.Under("/dev/watchdog0"), syscall.O_RDWR|syscall.O_NONBLOCK, 0))(m.t)
 	m.spawn(10, "kubelet", "/kube.slice", 0)
 	m.write(l.Under("/proc/10/cmdline"), "/usr/bin/kubelet\x00--config=a\x00")
 	m.spawn(13, "kubelet", "/user.slice", 0)
@@ -97,13 +90,13 @@ func newMachine(t *testing.T) *machine {
 
 // start replaces the fencer's process.
 func (m *machine) start() {
-	m.ok(m.dog.close())
+	must.Do(m.t, m.dog.close())
 	m.fencer = &fencer{
 		layout: m.layout, node: "n1", log: slog.New(slog.DiscardHandler), witnesses: m, connect: m.connect,
 		now: func() time.Duration { return time.Duration(m.clock.Load()) },
 		processes: processes{m.layout.Under("/proc"), func(pid int) {
 			if m.killed = append(m.killed, pid); !m.unkillable {
-				m.ok(os.RemoveAll(m.layout.Under(fmt.Sprint("/proc/", pid))))
+				must.Do(m.t, os.RemoveAll(m.layout.Under(fmt.Sprint("/proc/", pid))))
 			}
 		}},
 	}
@@ -191,7 +184,7 @@ func promised(t *testing.T) *machine {
 			t.Error("it writes a promise before it is bound by it")
 		}
 	}
-	m.ok(m.reconcile(t.Context(), ""))
+	must.Do(m.t, m.reconcile(t.Context(), ""))
 	m.with(func() { m.beforeSave = nil })
 	if p, ok := failover.ParsePromise(m.annotation(failover.PromiseAnnotation)); !ok || p.Seconds != 11 {
 		t.Fatalf("it promises %v", p)
@@ -226,7 +219,7 @@ func TestANodeThatIsAloneStopsItsExclusivePods(t *testing.T) {
 		m.want("given up", false, 10, 21, 24)
 	}
 	m.with(func() { m.object.Spec.Taints = nil })
-	m.ok(m.reconcile(t.Context(), ""))
+	must.Do(m.t, m.reconcile(t.Context(), ""))
 	m.pass(time.Second)
 	m.want("taken back", true, 10, 21, 24)
 }
@@ -241,7 +234,7 @@ func TestAPodThatSurvivesResetsTheMachine(t *testing.T) {
 	if m.start(); m.dog != nil {
 		t.Fatal("a new process feeds it by opening it")
 	}
-	m.ok(os.Remove(stateFile(m.layout)))
+	must.Do(m.t, os.Remove(stateFile(m.layout)))
 	m.unkillable = false
 	m.start()
 	if ondisk.Exists(gateFile(m.layout)) {
@@ -279,7 +272,7 @@ func TestANetworkVolumeResetsTheMachine(t *testing.T) {
 	m := promised(t)
 	resets := func(spec string) bool {
 		m.with(func() { m.dbSpec = spec })
-		m.ok(m.reconcile(t.Context(), ""))
+		must.Do(m.t, m.reconcile(t.Context(), ""))
 		p, _ := failover.ParsePromise(m.annotation(failover.PromiseAnnotation))
 		return p.Reset
 	}
@@ -295,7 +288,7 @@ func TestANetworkVolumeResetsTheMachine(t *testing.T) {
 	if m.dog != nil {
 		t.Fatal("a new process feeds it by opening it")
 	}
-	m.ok(errors.Join(os.Remove(stateFile(m.layout)), os.RemoveAll(m.layout.Under("/proc/23"))))
+	must.Do(m.t, errors.Join(os.Remove(stateFile(m.layout)), os.RemoveAll(m.layout.Under("/proc/23"))))
 	m.start()
 	if !m.pass(time.Minute) {
 		t.Fatal("after the boot, it resets the machine again")
@@ -325,7 +318,7 @@ func TestANodeThatCannotFenceItselfSaysWhy(t *testing.T) {
 		m := promised(t)
 		m.pass(time.Second)
 		cause(m)
-		m.ok(m.reconcile(t.Context(), ""))
+		must.Do(m.t, m.reconcile(t.Context(), ""))
 		if got := m.annotation(failover.ProblemAnnotation); !strings.Contains(got, problem) || m.annotation(failover.PromiseAnnotation) != "" {
 			t.Errorf("it says %q, want %q and no promise", got, problem)
 		}

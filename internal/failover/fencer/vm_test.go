@@ -75,11 +75,7 @@ func TestVMWatchdog(t *testing.T) {
 				if err != nil || len(alive) == 0 || strings.Contains(console, "has failed") {
 					t.Fatalf("the guest was not reset after the fault, or before it (%v):\n%s", err, console)
 				}
-				for _, want := range []string{"for 2 s it takes " + c.quick, "device=/dev/watchdog0 timeout=" + c.promised.String()} {
-					if !strings.Contains(console, want) {
-						t.Errorf("the console lacks %q:\n%s", want, console)
-					}
-				}
+				must.Contain(t, console, "for 2 s it takes "+c.quick, "device=/dev/watchdog0 timeout="+c.promised.String())
 				lived, err := time.ParseDuration(alive[len(alive)-1][1])
 				// The fencer may have fed the device just before its lease ended.
 				latest := failover.Promise{Seconds: int((failover.Lease + c.promised).Seconds())}.Wait() - failover.Lease - tickEvery

@@ -100,12 +100,7 @@ func (m *machine) all(f func(*target) bool) bool {
 
 func (m *machine) await(f func(*target) bool) {
 	m.tb.Helper()
-	testwait.For(m.tb, "an answer", time.Minute, func() error {
-		if !m.all(f) {
-			return errors.New("none")
-		}
-		return nil
-	})
+	testwait.Until(m.tb, "an answer", time.Minute, func() bool { return m.all(f) })
 }
 
 func (m *machine) silent() bool {

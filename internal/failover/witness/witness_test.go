@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/failover"
+	"github.com/hactl/hactl/test/must"
 )
 
 type authority struct {
@@ -25,26 +26,18 @@ type authority struct {
 	key  *ecdsa.PrivateKey
 }
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 func newAuthority(tb testing.TB) authority {
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	ca := &x509.Certificate{Subject: pkix.Name{CommonName: "ca"}, NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
-	return authority{tb, must(x509.ParseCertificate(must(x509.CreateCertificate(rand.Reader, ca, ca, key.Public(), key)))), key}
+	cert, key := must.CA(tb, "ca")
+	return authority{tb, cert, key}
 }
 
 func (a authority) issue(usage x509.ExtKeyUsage, name string, groups ...string) *Trust {
 	leaf := &x509.Certificate{Subject: pkix.Name{CommonName: name, Organization: groups}, NotAfter: a.cert.NotAfter, ExtKeyUsage: []x509.ExtKeyUsage{usage}}
-	key := must(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))
-	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must(x509.CreateCertificate(rand.Reader, leaf, a.cert, key.Public(), a.key))}),
-		pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: must(x509.MarshalECPrivateKey(key))})...)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(a.tb)
+	text := append(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: must.Get(x509.CreateCertificate(rand.Reader, leaf, a.cert, key.Public(), a.key))(a.tb)}),
+		pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: must.Get(x509.MarshalECPrivateKey(key))(a.tb)})...)
 	file := filepath.Join(a.tb.TempDir(), "pair.pem")
-	must(0, os.WriteFile(file, text, 0o600))
+	must.Do(a.tb, os.WriteFile(file, text, 0o600))
 	return &Trust{file, file, func() []*x509.Certificate { return []*x509.Certificate{a.cert} }}
 }
 
@@ -57,9 +50,9 @@ func (a authority) master() *Trust { return a.issue(x509.ExtKeyUsageServerAuth, 
 func (a authority) serve(t *Trust, node string) failover.Witness { return a.serveAs(t, node, nil) }
 
 func (a authority) serveAs(t *Trust, node string, master Master) failover.Witness {
-	ln, ended := must(net.Listen("tcp", "127.0.0.1:0")), make(chan error)
+	ln, ended := must.Get(net.Listen("tcp", "127.0.0.1:0"))(a.tb), make(chan error)
 	go func() { ended <- Serve(a.tb.Context(), ln, t, master) }()
-	a.tb.Cleanup(func() { must(0, <-ended) })
+	a.tb.Cleanup(func() { must.Do(a.tb, <-ended) })
 	return failover.Witness{Node: node, Address: ln.Addr().String()}
 }
 
@@ -113,7 +106,7 @@ func TestAMasterRefusesANodeThatIsGone(t *testing.T) {
 		if vouch := n1.Vouch(t.Context(), w); (err == nil) != answers || (vouch == nil) != answers {
 			t.Errorf("without %s: the terms: %v; the heartbeat: %v", master, err, vouch)
 		}
-		must(0, ca.client(ca.master()).ask(t.Context(), w, http.MethodGet, "/quiet/n1", new(time.Duration)))
+		must.Do(t, ca.client(ca.master()).ask(t.Context(), w, http.MethodGet, "/quiet/n1", new(time.Duration)))
 	}
 }
 
@@ -121,12 +114,12 @@ func TestAHeartbeatEndsTheQuiet(t *testing.T) {
 	ca := newAuthority(t)
 	peer, master := ca.serve(ca.node("n2"), "n2"), ca.client(ca.master())
 	quiet := func(node string) (d time.Duration) {
-		must(0, master.ask(t.Context(), peer, http.MethodGet, "/quiet/"+node, &d))
+		must.Do(t, master.ask(t.Context(), peer, http.MethodGet, "/quiet/"+node, &d))
 		return d
 	}
 	quiet("n1") // it has started
 	began := time.Now()
-	must(0, ca.client(ca.node("n1")).Vouch(t.Context(), peer))
+	must.Do(t, ca.client(ca.node("n1")).Vouch(t.Context(), peer))
 	if d := quiet("n1"); d > time.Since(began) || quiet("n3") <= d {
 		t.Errorf("quiet for %v", d)
 	}
@@ -145,13 +138,13 @@ func BenchmarkHeartbeats(b *testing.B) {
 			master, clients := ca.serve(ca.master(), ""), []*Client{}
 			for i := range nodes {
 				clients = append(clients, ca.client(ca.node(fmt.Sprint(i))))
-				must(0, clients[i].Vouch(b.Context(), master))
+				must.Do(b, clients[i].Vouch(b.Context(), master))
 			}
 			var before, after syscall.Rusage
 			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &before)
 			for b.Loop() {
 				for _, c := range clients {
-					must(0, c.Vouch(b.Context(), master))
+					must.Do(b, c.Vouch(b.Context(), master))
 				}
 			}
 			_ = syscall.Getrusage(syscall.RUSAGE_SELF, &after)

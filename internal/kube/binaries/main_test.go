@@ -13,11 +13,7 @@ import (
 // wants checks that the output has all of subs.
 func wants(t *testing.T, out fmt.Stringer, subs ...string) {
 	t.Helper()
-	for _, sub := range subs {
-		if !strings.Contains(out.String(), sub) {
-			t.Errorf("no %q in:\n%s", sub, out)
-		}
-	}
+	must.Contain(t, out.String(), subs...)
 }
 
 // newStore returns a Store, and its stderr.

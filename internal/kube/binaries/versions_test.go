@@ -43,9 +43,7 @@ func TestVersionsBesideThoseInUse(t *testing.T) {
 		t.Error("it uses what is not there")
 	}
 	says("kube-apiserver", "v1.36.3")
-	if err := os.Remove(filepath.Join(Kept(dir, "v1.35.4"), Names()[0])); err != nil { // left by a killed Forget
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(filepath.Join(Kept(dir, "v1.35.4"), Names()[0]))) // left by a killed Forget
 	must.Do(t, Forget(dir, "v1.36.1"))
 	if got := versionsNamed(dir); !slices.Equal(got, []string{"v1.36.1", "v1.36.3"}) {
 		t.Errorf("it keeps %v", got)

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestOnlyVolumesOfOneNodeCannotMove(t *testing.T) {
@@ -26,10 +28,8 @@ func TestOnlyVolumesOfOneNodeCannotMove(t *testing.T) {
 		{"", "Bound", false},
 	} {
 		var v Volume
-		if err := json.Unmarshal(fmt.Appendf(nil, `{"spec": {"claimRef": {"namespace": "shop", "name": "db"},
-			"nodeAffinity": {"required": {"nodeSelectorTerms": [%s]}}}, "status": {"phase": %q}}`, c.terms, c.phase), &v); err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, json.Unmarshal(fmt.Appendf(nil, `{"spec": {"claimRef": {"namespace": "shop", "name": "db"},
+			"nodeAffinity": {"required": {"nodeSelectorTerms": [%s]}}}, "status": {"phase": %q}}`, c.terms, c.phase), &v))
 		if got := ClaimsOn([]Volume{v, {}}, "w1"); (fmt.Sprint(got) == "[shop/db]") != c.stays {
 			t.Errorf("%s, %s: %q", c.terms, c.phase, got)
 		}

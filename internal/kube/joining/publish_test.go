@@ -145,11 +145,7 @@ func TestPublish(t *testing.T) {
 func TestKubeletConfiguration(t *testing.T) {
 	k := config.Default().Kubernetes
 	text := must.Get(yaml.Marshal(kubeletConfiguration(k)))(t)
-	for _, want := range []string{"rotateCertificates: true", "serverTLSBootstrap: true", "clusterDNS:\n- 10.96.0.10\n", "anonymous:\n    enabled: false"} {
-		if !strings.Contains(string(text), want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
+	must.Contain(t, string(text), "rotateCertificates: true", "serverTLSBootstrap: true", "clusterDNS:\n- 10.96.0.10\n", "anonymous:\n    enabled: false")
 	k.ServiceCIDR = "10.96.0.0/29"
 	if _, has := kubeletConfiguration(k)["clusterDNS"]; has {
 		t.Error("the cluster's DNS is outside of the services' range")

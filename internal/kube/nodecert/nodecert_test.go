@@ -47,8 +47,7 @@ func (a authority) sign(t *testing.T, template *x509.Certificate, key *ecdsa.Pri
 		parent = template
 	}
 	der := must.Get(x509.CreateCertificate(rand.Reader, template, parent, key.Public(), a.key))(t)
-	cert := must.Get(x509.ParseCertificate(der))(t)
-	return cert
+	return must.Get(x509.ParseCertificate(der))(t)
 }
 
 // kubelet creates the files of a kubelet whose certificates are signed by a.

@@ -46,8 +46,7 @@ func apiServer(t *testing.T) *x509.Certificate {
 		IPAddresses: []net.IP{net.ParseIP("127.0.0.1"), net.ParseIP("10.96.0.1"), net.ParseIP("10.0.0.1"), net.ParseIP("10.0.0.2")},
 	}
 	der := must.Get(x509.CreateCertificate(rand.Reader, template, template, key.Public(), key))(t)
-	cert := must.Get(x509.ParseCertificate(der))(t)
-	return cert
+	return must.Get(x509.ParseCertificate(der))(t)
 }
 
 func node(name string, addresses ...string) Node {

@@ -12,6 +12,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	cbor "k8s.io/apimachinery/pkg/runtime/serializer/cbor/direct"
 	"sigs.k8s.io/yaml"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestKeysAndTheirNames(t *testing.T) {
@@ -71,32 +73,21 @@ func TestWhichTypeANameMeans(t *testing.T) {
 
 // service returns a stored Service, with more bytes in its spec and in its status.
 func service(t testing.TB, spec, status []byte) []byte {
-	must := func(data []byte, err error) []byte {
-		if err != nil {
-			t.Fatal(err)
-		}
-		return data
-	}
 	var raw []byte
 	for i, part := range [][]byte{
-		must((&metav1.ObjectMeta{Name: "web", UID: "u1"}).Marshal()), append(must((&corev1.ServiceSpec{ClusterIP: "10.96.0.9"}).Marshal()), spec...), status,
+		must.Get((&metav1.ObjectMeta{Name: "web", UID: "u1"}).Marshal())(t), append(must.Get((&corev1.ServiceSpec{ClusterIP: "10.96.0.9"}).Marshal())(t), spec...), status,
 	} {
 		raw = protowire.AppendBytes(protowire.AppendTag(raw, protowire.Number(i+1), protowire.BytesType), part)
 	}
-	return append([]byte(protobufMagic), must((&runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Service"}, Raw: raw}).Marshal())...)
+	return append([]byte(protobufMagic), must.Get((&runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Service"}, Raw: raw}).Marshal())(t)...)
 }
 
 const serviceAsJSON = `{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "uid": "u1"}, "spec": {"clusterIP": "10.96.0.9"}}`
 
 func encodings(t testing.TB) [][]byte {
 	o, _, err := Decode([]byte(serviceAsJSON))
-	if err != nil {
-		t.Fatal(err)
-	}
-	asCBOR, err := cbor.Marshal(o.Object)
-	if err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, err)
+	asCBOR := must.Get(cbor.Marshal(o.Object))(t)
 	return [][]byte{service(t, nil, nil), []byte(serviceAsJSON), append([]byte(cborMagic), asCBOR...)}
 }
 
@@ -128,14 +119,9 @@ func TestANewerFieldIsNoticed(t *testing.T) {
 
 func TestADefinitionIsConverted(t *testing.T) {
 	decode := func(version, spec string) map[string]any {
-		text, err := yaml.YAMLToJSON([]byte("{apiVersion: apiextensions.k8s.io/" + version + ", kind: CustomResourceDefinition, spec: " + spec + "}"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := must.Get(yaml.YAMLToJSON([]byte("{apiVersion: apiextensions.k8s.io/" + version + ", kind: CustomResourceDefinition, spec: " + spec + "}")))(t)
 		o, _, err := Decode(text)
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		return o.Object
 	}
 	got := decode("v1beta1", `{version: a, preserveUnknownFields: false, validation: {openAPIV3Schema: {type: object}}, additionalPrinterColumns: [{JSONPath: .x}],

@@ -70,8 +70,7 @@ func look(t *testing.T, changes objects) *View {
 		w.Write(body)
 	}))
 	t.Cleanup(server.Close)
-	v := must.Get(Look(t.Context(), apiclient.Over(server.Client(), server.URL)))(t)
-	return v
+	return must.Get(Look(t.Context(), apiclient.Over(server.Client(), server.URL)))(t)
 }
 
 func TestStranded(t *testing.T) {

@@ -314,8 +314,7 @@ func TestOutOfDescriptors(t *testing.T) {
 	beats := func() int {
 		fmt.Fprintln(in)
 		lines.Scan()
-		n := must.Get(strconv.Atoi(lines.Text()))(t)
-		return n
+		return must.Get(strconv.Atoi(lines.Text()))(t)
 	}
 	before, start := beats(), time.Now()
 	for range 100 {

@@ -79,8 +79,7 @@ func listenTCP(tb testing.TB) *net.TCPListener {
 
 func targetOf(tb testing.TB, name string, ln net.Listener) *Target {
 	tb.Helper()
-	t := must.Get(NewTarget(name, ln.Addr().(*net.TCPAddr).AddrPort()))(tb)
-	return t
+	return must.Get(NewTarget(name, ln.Addr().(*net.TCPAddr).AddrPort()))(tb)
 }
 
 // server handles each connection with handle until the test ends.
@@ -170,20 +169,13 @@ func listenAtCopy(e *Engine, fd int) error {
 // runUntilEnd runs e until the returned function is called, or the test ends.
 func runUntilEnd(tb testing.TB, e *Engine) (halt func()) {
 	tb.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- e.Run(ctx) }()
-	halt = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			tb.Error(err)
-		}
+	return must.Run(tb, func(ctx context.Context) error {
+		err := e.Run(ctx)
 		if n := e.Open(); n != 0 {
 			tb.Errorf("%d connections open after the end", n)
 		}
+		return err
 	})
-	tb.Cleanup(halt)
-	return halt
 }
 
 // inLoop returns the result of f, which it calls in l's goroutine.
@@ -282,16 +274,10 @@ func wantEOF(tb testing.TB, c net.Conn) {
 
 func eventually(tb testing.TB, what string, ok func() bool) {
 	tb.Helper()
-	testwait.For(tb, what, patience, func() error {
-		if !ok() {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	testwait.Until(tb, what, patience, ok)
 }
 
 func mustTarget(tb testing.TB, name, addr string) *Target {
 	tb.Helper()
-	t := must.Get(NewTarget(name, netip.MustParseAddrPort(addr)))(tb)
-	return t
+	return must.Get(NewTarget(name, netip.MustParseAddrPort(addr)))(tb)
 }

@@ -19,8 +19,7 @@ func unixServer(t *testing.T, handle func(*net.UnixConn)) *Target {
 	path := filepath.Join(t.TempDir(), "s")
 	ln := must.Get(net.ListenUnix("unix", &net.UnixAddr{Name: path, Net: "unix"}))(t)
 	serve(t, ln, handle)
-	target := must.Get(NewUnixTarget("u", path))(t)
-	return target
+	return must.Get(NewUnixTarget("u", path))(t)
 }
 
 // A server on a unix socket speaks first and closes before the loop has seen the connection.

@@ -147,13 +147,11 @@ func reservePort(t *testing.T) string {
 	t.Helper()
 	fd := must.Get(syscall.Socket(syscall.AF_INET6, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0))(t)
 	t.Cleanup(func() { _ = syscall.Close(fd) })
-	if err := errors.Join(
+	must.Do(t, errors.Join(
 		syscall.SetsockoptInt(fd, syscall.IPPROTO_IPV6, syscall.IPV6_V6ONLY, 0),
 		syscall.Bind(fd, &syscall.SockaddrInet6{}),
 		syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	at, err := syscall.Getsockname(fd)
 	six, ok := at.(*syscall.SockaddrInet6)
 	if !ok {

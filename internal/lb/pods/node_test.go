@@ -26,6 +26,7 @@ import (
 	"github.com/vishvananda/netns"
 
 	"github.com/hactl/hactl/internal/lb"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -122,9 +123,9 @@ func onNodes(t *testing.T, test func(*node)) {
 
 func newNode(t *testing.T, names []string) *node {
 	n := &node{T: t, names: strings.NewReplacer(names...), self: &link{}, pod: &link{}, lan: &link{}, admin: filepath.Join(t.TempDir(), "s")}
-	n.ok(onThread(func() (err error) { n.self.inside, err = netns.Get(); return err }))
+	must.Do(n.T, onThread(func() (err error) { n.self.inside, err = netns.Get(); return err }))
 	for peer, l := range map[string]*link{"pod": n.pod, "lan": n.lan} {
-		n.ok(onThread(func() (err error) { l.inside, err = netns.New(); return err }))
+		must.Do(n.T, onThread(func() (err error) { l.inside, err = netns.New(); return err }))
 		n.sh(l, "echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad")
 		n.sh(n.self, fmt.Sprintf("echo 0 >/proc/sys/net/ipv6/conf/default/accept_dad; ip link add %s up type veth peer name eth0 netns /proc/%d/fd/%d", peer, os.Getpid(), l.inside))
 	}
@@ -139,7 +140,7 @@ func newNode(t *testing.T, names []string) *node {
 	n.greet(n.lan, "[$M2]:6444", "m2")
 	n.balancer = n.greet(n.self, balancerAt.String(), "balancer")
 	admin, err := net.Listen("unix", n.admin)
-	n.ok(err)
+	must.Do(n.T, err)
 	go http.Serve(admin, http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		if s := n.status.Load(); s != nil {
 			_ = json.NewEncoder(w).Encode(s)
@@ -147,16 +148,9 @@ func newNode(t *testing.T, names []string) *node {
 	}))
 	n.settings = "$PODS 1h"
 	n.systemd, err = net.ListenUnixgram("unixgram", &net.UnixAddr{Name: "@systemd"}) // abstract, so in this namespace
-	n.ok(err)
+	must.Do(n.T, err)
 	n.usable("$NODE", "$M1", "$M2") // as on a master
 	return n
-}
-
-func (n *node) ok(err error) {
-	n.Helper()
-	if err != nil {
-		n.Fatal(err)
-	}
 }
 
 func (n *node) sh(where *link, script string) string {
@@ -181,7 +175,7 @@ func (n *node) usable(addresses ...string) {
 
 // greet starts a server. It resets a connection on which it reads "reset".
 func (n *node) greet(where *link, address, name string) (ln net.Listener) {
-	n.ok(where.within(func() (err error) { ln, err = net.Listen("tcp", n.names.Replace(address)); return err }))
+	must.Do(n.T, where.within(func() (err error) { ln, err = net.Listen("tcp", n.names.Replace(address)); return err }))
 	go func() {
 		for c, err := ln.Accept(); err == nil; c, err = ln.Accept() {
 			go func() {
@@ -208,7 +202,7 @@ func (n *node) start() {
 		cmd.Env, cmd.ExtraFiles = append(cmd.Env, "LISTEN_FDS=1"), []*os.File{n.stored}
 	}
 	cmd.Stderr = os.Stderr
-	n.ok(cmd.Start())
+	must.Do(n.T, cmd.Start())
 	n.Cleanup(func() { _, _ = cmd.Process.Kill(), cmd.Wait() })
 	n.daemon = cmd
 	n.notified("STATUS=through the balancer")
@@ -218,7 +212,7 @@ func (n *node) start() {
 // notified waits for a message to systemd, and returns its control message.
 func (n *node) notified(words string) []byte {
 	n.Helper()
-	n.ok(n.systemd.SetDeadline(time.Now().Add(waitLimit)))
+	must.Do(n.T, n.systemd.SetDeadline(time.Now().Add(waitLimit)))
 	for text, control := make([]byte, 4096), make([]byte, 64); ; {
 		size, controlSize, _, _, err := n.systemd.ReadMsgUnix(text, control)
 		if err != nil {
@@ -233,13 +227,11 @@ func (n *node) notified(words string) []byte {
 // suspend is the first half of systemctl restart.
 func (n *node) suspend() {
 	n.Helper()
-	n.ok(n.daemon.Process.Signal(syscall.SIGUSR2))
-	messages, err := syscall.ParseSocketControlMessage(n.notified("FDSTORE=1"))
-	n.ok(err)
-	fds, err := syscall.ParseUnixRights(&messages[0])
-	n.ok(err)
+	must.Do(n.T, n.daemon.Process.Signal(syscall.SIGUSR2))
+	messages := must.Get(syscall.ParseSocketControlMessage(n.notified("FDSTORE=1")))(n.T)
+	fds := must.Get(syscall.ParseUnixRights(&messages[0]))(n.T)
 	n.stored = os.NewFile(uintptr(fds[0]), "parcel")
-	n.ok(n.daemon.Wait())
+	must.Do(n.T, n.daemon.Wait())
 }
 
 // addresses waits until new connections are addressed to a server.
@@ -300,8 +292,7 @@ func (n *node) echoes(c net.Conn) {
 	n.Helper()
 	text := strings.Repeat("x", 40_000) + "\n"
 	fmt.Fprint(c, text)
-	_, err := io.ReadFull(c, make([]byte, len(text)))
-	n.ok(err)
+	must.Get(io.ReadFull(c, make([]byte, len(text))))(n.T)
 }
 
 func (n *node) isReset(c net.Conn) {

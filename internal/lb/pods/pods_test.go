@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -28,7 +29,7 @@ func TestOnlyTheNodeAndItsPodsAreDiverted(t *testing.T) {
 		n.echoes(c)
 
 		fmt.Fprintln(c, "last")
-		n.ok(c.CloseWrite())
+		must.Do(n.T, c.CloseWrite())
 		if rest, err := io.ReadAll(c); err != nil || string(rest) != "last\n" {
 			n.Errorf("after a half-close: %q, %v", rest, err)
 		}
@@ -122,8 +123,7 @@ func (n *node) allow(hook, destinations string) {
 func (n *node) dropped() (packets int) {
 	n.Helper()
 	_, counter, _ := strings.Cut(n.sh(n.self, "nft list chain inet netpol judge"), "counter packets")
-	_, err := fmt.Sscan(counter, &packets)
-	n.ok(err)
+	must.Get(fmt.Sscan(counter, &packets))(n.T)
 	return packets
 }
 
@@ -145,7 +145,7 @@ func TestAPolicyMayNameEitherPort(t *testing.T) {
 		n.sh(n.pod, "echo 40000 40000 >/proc/sys/net/ipv4/ip_local_port_range")
 		for range 3 { // a port that is used again is no repeated SYN
 			c := n.reachesAtOnce("balancer")
-			n.ok(errors.Join(c.SetLinger(0), c.Close())) // after the client's reset, the kernel tracks the next one anew
+			must.Do(n.T, errors.Join(c.SetLinger(0), c.Close())) // after the client's reset, the kernel tracks the next one anew
 		}
 		n.sh(n.pod, "echo 41000 60000 >/proc/sys/net/ipv4/ip_local_port_range")
 
@@ -171,7 +171,7 @@ func TestAPolicyMayNameEitherPort(t *testing.T) {
 		n.usable("$M2") // m1 is lost, and then the balancer
 		n.addresses("$M2")
 		n.reachesAtOnce("balancer")
-		n.ok(n.balancer.Close())
+		must.Do(n.T, n.balancer.Close())
 		n.reachesAtOnce("m2")
 
 		n.allow("forward", "$M2 . 6444") // another pod gets the address
@@ -225,7 +225,7 @@ func TestFlushesAndKills(t *testing.T) {
 
 		for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
 			c = n.reaches(n.pod, "balancer")
-			n.ok(n.daemon.Process.Signal(signal))
+			must.Do(n.T, n.daemon.Process.Signal(signal))
 			if err := n.daemon.Wait(); err != nil && signal == syscall.SIGTERM {
 				n.Fatal(err)
 			}
@@ -242,8 +242,8 @@ func TestFlushesAndKills(t *testing.T) {
 		// The mutant's table has no owner: it outlives the process, and is flushed.
 		n.start()
 		n.sh(n.self, "nft list table $IP hactl-pods | sed '1s/hactl-pods/mutant/; /flags owner/d' | nft -f -")
-		n.ok(n.daemon.Process.Signal(syscall.SIGTERM))
-		n.ok(n.daemon.Wait())
+		must.Do(n.T, n.daemon.Process.Signal(syscall.SIGTERM))
+		must.Do(n.T, n.daemon.Wait())
 		n.reaches(n.pod, "m1")
 		if left := n.sh(n.self, "nft flush ruleset; nft list tables"); left != "" {
 			n.Errorf("the mutant is not caught:\n%s", left)
@@ -272,8 +272,7 @@ func TestARestartGoesUnnoticed(t *testing.T) {
 		for range 2 {
 			n.suspend()
 			n.sh(n.self, "nft flush ruleset\n"+kubeProxy)
-			meanwhile, err := n.connect(n.Context(), n.pod)
-			n.ok(err)
+			meanwhile := must.Get(n.connect(n.Context(), n.pod))(n.T)
 			n.start()
 			var who string
 			if _, err := fmt.Fscanln(meanwhile, &who); who != "balancer" {
@@ -292,7 +291,7 @@ func TestARestartGoesUnnoticed(t *testing.T) {
 			n.echoes(c)
 		}
 
-		n.ok(n.daemon.Process.Kill()) // systemd still has the parcel
+		must.Do(n.T, n.daemon.Process.Kill()) // systemd still has the parcel
 		n.isReset(idle[0])
 	})
 }
@@ -349,7 +348,7 @@ func TestAMasterIsLostAndThenTheBalancer(t *testing.T) {
 		n.soonReaches("m2")
 		n.usable("$M2")
 		n.soonReaches("balancer")
-		n.ok(n.balancer.Close())
+		must.Do(n.T, n.balancer.Close())
 		n.reaches(n.pod, "m2")
 	})
 }

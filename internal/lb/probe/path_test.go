@@ -52,12 +52,7 @@ func TestLostPacketsAreReported(t *testing.T) {
 	drop(t, conn, true)
 	late := make(chan Result)
 	go func() { late <- get() }()
-	testwait.For(t, "a retransmission", 20*time.Second, func() error {
-		if tcpInfo(conn).Total_retrans == before {
-			return errors.New("none yet")
-		}
-		return nil
-	})
+	testwait.Until(t, "a retransmission", 20*time.Second, func() bool { return tcpInfo(conn).Total_retrans != before })
 	drop(t, conn, false)
 	if r := <-late; r.Answer != pool.OK || !r.Lost {
 		t.Errorf("with a loss: %+v", r)

@@ -288,9 +288,7 @@ func TestEnlistOutlivesItsLease(t *testing.T) {
 		return errors.New("it has none yet")
 	})
 	must.Do(t, dead.Withdraw(t.Context()))
-	if err := <-enlisted; err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, <-enlisted)
 }
 
 // A name that is in use on another host may belong to a dead process, so the second candidate

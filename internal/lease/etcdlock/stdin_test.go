@@ -13,31 +13,24 @@ import (
 )
 
 func TestAnOpenKeyFollowsRenewalsUntilItIsDeleted(t *testing.T) {
-	ok := func(_ any, err error) {
-		t.Helper()
-		must.Do(t, err)
-	}
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir})
-	ok(store, err)
+	store := must.Get(pki.New(pki.Config{Dir: dir}))(t)
 	leaves := pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}
-	ok(store.EnsureCAs())
-	ok(store.EnsureLeaves(leaves))
-	file, err := os.Open(filepath.Join(dir, pki.LeasesFile))
-	ok(file, err)
+	must.Get(store.EnsureCAs())(t)
+	must.Get(store.EnsureLeaves(leaves))(t)
+	file := must.Get(os.Open(filepath.Join(dir, pki.LeasesFile)))(t)
 	defer file.Close()
 	open := fmt.Sprintf("/dev/fd/%d", file.Fd())
-	before, err := tls.LoadX509KeyPair(open, open)
-	ok(before, err)
+	before := must.Get(tls.LoadX509KeyPair(open, open))(t)
 
-	ok(store.Renew(pki.Renewal{NewKeys: true}))
+	must.Get(store.Renew(pki.Renewal{NewKeys: true}))(t)
 	if now, err := tls.LoadX509KeyPair(open, open); err != nil || now.Leaf.Equal(before.Leaf) || deleted(open) {
 		t.Errorf("it does not follow a renewal with a new key: %v, deleted: %v", err, deleted(open))
 	}
-	ok(nil, os.Remove(file.Name()))
+	must.Do(t, os.Remove(file.Name()))
 	ctx, stop := UntilDeleted(t.Context(), open, slog.New(slog.DiscardHandler))
 	defer stop()
 	<-ctx.Done()
-	ok(store.EnsureLeaves(leaves))
-	ok(tls.LoadX509KeyPair(file.Name(), file.Name()))
+	must.Get(store.EnsureLeaves(leaves))(t)
+	must.Get(tls.LoadX509KeyPair(file.Name(), file.Name()))(t)
 }

@@ -122,9 +122,7 @@ func newChildTest(t *testing.T, script string, edit func(*ChildConfig)) *childTe
 	if edit != nil {
 		edit(&cfg)
 	}
-	if s.child, err = NewChild(cfg); err != nil {
-		t.Fatal(err)
-	}
+	s.child = must.Get(NewChild(cfg))(t)
 	return s
 }
 
@@ -156,12 +154,7 @@ func (s *childTest) lines(n int) []string {
 func (s *childTest) pid() int {
 	s.t.Helper()
 	pid := atoi(s.t, s.lines(1)[0])
-	testwait.For(s.t, "the start to be known", 20*time.Second, func() error {
-		if s.child.PID() == 0 {
-			return errors.New("no pid")
-		}
-		return nil
-	})
+	testwait.Until(s.t, "the start to be known", 20*time.Second, func() bool { return s.child.PID() != 0 })
 	return pid
 }
 
@@ -184,8 +177,7 @@ func awaitDeath(t *testing.T, pid int) {
 
 func atoi(t *testing.T, s string) int {
 	t.Helper()
-	n := must.Get(strconv.Atoi(s))(t)
-	return n
+	return must.Get(strconv.Atoi(s))(t)
 }
 
 const forever = `while :; do sleep 0.02; done`
@@ -316,12 +308,7 @@ func TestSuspendedCommand(t *testing.T) {
 	// Somebody continues it. The next order, which comes all the time, suspends it again.
 	idle := text()
 	must.Do(t, syscall.Kill(-g.pid, syscall.SIGCONT))
-	testwait.For(t, "it to continue, because there is no order", time.Minute, func() error {
-		if text() == idle {
-			return errors.New("it writes nothing")
-		}
-		return nil
-	})
+	testwait.Until(t, "it to continue, because there is no order", time.Minute, func() bool { return text() != idle })
 	testwait.For(t, "it to be suspended again", time.Minute, func() error {
 		order(supervisorOrder{Deadline: deadline})
 		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", g.pid))
@@ -427,12 +414,7 @@ func TestUnhealthyIsRestarted(t *testing.T) {
 		}
 	})
 	s.lines(1)
-	testwait.For(t, "a good probe", 10*time.Second, func() error {
-		if probed.Load() == 0 {
-			return errors.New("none")
-		}
-		return nil
-	})
+	testwait.Until(t, "a good probe", 10*time.Second, func() bool { return probed.Load() != 0 })
 	sick.Store(true)
 	testwait.For(t, "the end of the sick one", 10*time.Second, func() error {
 		data, _ := os.ReadFile(s.out)

@@ -18,7 +18,6 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/leasetest"
-	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
@@ -229,7 +228,7 @@ func TestGateThatCannotStart(t *testing.T) {
 	program := filepath.Join(t.TempDir(), "no-program")
 	must.Do(t, os.WriteFile(program, []byte("\x00"), 0o755))
 	good := g.self
-	var said membertest.LockedBuffer
+	var said testwait.Log
 	g.log = slog.New(slog.NewTextHandler(&said, nil))
 	during(t, time.Minute, func(term *lease.Term) {
 		for round := 1; round <= 2; round++ {

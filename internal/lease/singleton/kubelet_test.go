@@ -85,9 +85,7 @@ const schedulerPod = "apiVersion: v1\nkind: Pod\nmetadata: {name: kube-scheduler
 
 func manifestFile(t *testing.T, text string) string {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "pod.yaml")
-	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
-	return file
+	return must.WriteFile(t, filepath.Join(t.TempDir(), "pod.yaml"), text)
 }
 
 func TestKubeletConfirms(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -78,9 +77,7 @@ func TestManifestComesAndGoes(t *testing.T) {
 	s.want("two")
 	must.Do(t, os.Remove(s.dst))
 	s.want("two")
-	if err := os.Remove(s.src); err != nil { // the pod continues
-		t.Fatal(err)
-	}
+	must.Do(t, os.Remove(s.src)) // the pod continues
 	s.stop()
 	s.want("")
 	if !s.released() {
@@ -91,13 +88,11 @@ func TestManifestComesAndGoes(t *testing.T) {
 // If the destination cannot be read, that is an error: it is not overwritten, and the lease
 // continues.
 func TestUnreadableManifestIsAnError(t *testing.T) {
-	var said membertest.LockedBuffer
+	var said testwait.Log
 	s := newManifestTest(t, func(c *ManifestConfig) { c.Logger = slog.New(slog.NewTextHandler(&said, nil)) })
 	s.want("one")
 	loop := s.dst + ".loop"
-	if err := os.Symlink(filepath.Base(s.dst), loop); err != nil { // a link to itself
-		t.Fatal(err)
-	}
+	must.Do(t, os.Symlink(filepath.Base(s.dst), loop)) // a link to itself
 	must.Do(t, os.Rename(loop, s.dst))
 	testwait.For(t, "three attempts to read it", 20*time.Second, func() error {
 		if n := strings.Count(said.String(), "read installed manifest"); n < 3 {

@@ -12,7 +12,6 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/leasetest"
-	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -123,7 +122,7 @@ func TestStatusText(t *testing.T) {
 
 func TestNotifierRuns(t *testing.T) {
 	n := notifier(t)
-	var sent membertest.LockedBuffer
+	var sent testwait.Log
 	n.Send = func(s string) error { _, err := fmt.Fprintln(&sent, s); return err }
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/lease"
-	"github.com/hactl/hactl/test/membertest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
 	"github.com/hactl/hactl/test/testwait"
@@ -27,7 +26,7 @@ func TestAStandbyServesOneLease(t *testing.T) {
 	if parallel.InChild(t) {
 		return
 	}
-	var log membertest.LockedBuffer
+	var log testwait.Log
 	s := newChildTest(t, standsBy, func(c *ChildConfig) { c.CrashBudget, c.Logger = 1, slog.New(slog.NewTextHandler(&log, nil)) })
 	w := NewWarm(s.child)
 	w.rest = 0

@@ -106,12 +106,10 @@ func cluster() *config.Cluster {
 // newerNode returns a node as a newer API server stores it: with fields of many types, and one that is unknown.
 func newerNode(t *testing.T) string {
 	var n corev1.Node
-	if err := yaml.UnmarshalStrict([]byte(`
+	must.Do(t, yaml.UnmarshalStrict([]byte(`
 metadata: {name: w1, creationTimestamp: "2027-01-01T00:00:00Z", managedFields: [{manager: kubelet, fieldsV1: {"f:status": {}}}]}
 spec: {podCIDRs: [10.244.3.0/24], taints: [{key: a, effect: NoSchedule}]}
-status: {capacity: {memory: 4Gi}, conditions: [{type: Ready, status: "True"}], nodeInfo: {kubeletVersion: v1.99.1}}`), &n); err != nil {
-		t.Fatal(err)
-	}
+status: {capacity: {memory: 4Gi}, conditions: [{type: Ready, status: "True"}], nodeInfo: {kubeletVersion: v1.99.1}}`), &n))
 	const field15 = "\x7a\x03new"
 	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Node"}, Raw: append(must.Get(n.Marshal())(t), field15...)}
 	return protobufMagic + string(must.Get(envelope.Marshal())(t))

@@ -2,13 +2,11 @@ package gossip
 
 import (
 	"bytes"
-	"context"
 	"fmt"
 	"log/slog"
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -45,7 +43,7 @@ var key = bytes.Repeat([]byte{7}, 32)
 type testNode struct {
 	tb   testing.TB
 	cfg  Config
-	log  *meshtest.Log
+	log  *testwait.Log
 	node *Node
 	stop func()
 }
@@ -66,7 +64,7 @@ func newNodes(tb testing.TB, n int, w *meshtest.Wire) []*testNode {
 
 func newNode(tb testing.TB, self Seed, seeds []Seed, w *meshtest.Wire) *testNode {
 	tb.Helper()
-	t := &testNode{tb: tb, log: &meshtest.Log{}}
+	t := &testNode{tb: tb, log: &testwait.Log{}}
 	t.cfg = Config{
 		Name: self.Name, Cluster: "prod", Bind: self.Address, Key: key, Peers: seeds,
 		Meta: Meta{Version: "v1", APIServer: strings.Replace(self.Address, ":7946", ":6444", 1)}, RejoinEvery: 200 * time.Millisecond,
@@ -81,17 +79,8 @@ func newNode(tb testing.TB, self Seed, seeds []Seed, w *meshtest.Wire) *testNode
 func (t *testNode) start() {
 	t.tb.Helper()
 	node := must.Get(New(t.cfg.withRegistry()))(t.tb)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
 	t.node = node
-	t.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.tb.Errorf("run %s: %v", t.cfg.Name, err)
-		}
-	})
-	t.tb.Cleanup(t.stop)
+	t.stop = must.Run(t.tb, node.Run)
 }
 
 func (t *testNode) peer(name string) Peer {
@@ -254,12 +243,10 @@ func TestStrangersAreIgnored(t *testing.T) {
 	host, _, err := net.SplitHostPort(meshtest.FreeAddress(t, 7946))
 	must.Do(t, err)
 	plain.Name, plain.Label, plain.BindAddr, plain.BindPort, plain.AdvertisePort = "x3", "prod", host, 7946, 7946
-	plain.LogOutput = &meshtest.Log{}
-	ml, err := memberlist.Create(plain)
-	must.Do(t, err)
+	plain.LogOutput = &testwait.Log{}
+	ml := must.Get(memberlist.Create(plain))(t)
 	defer func() { _ = ml.Shutdown() }()
-	conn, err := net.Dial("udp", nodes[0].cfg.Bind)
-	must.Do(t, err)
+	conn := must.Get(net.Dial("udp", nodes[0].cfg.Bind))(t)
 	defer conn.Close()
 
 	testwait.For(t, "the strangers' messages to be refused", patience, func() error {

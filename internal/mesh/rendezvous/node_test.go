@@ -41,7 +41,7 @@ var key = bytes.Repeat([]byte{7}, 32)
 type machine struct {
 	tb  testing.TB
 	cfg Config
-	log *meshtest.Log
+	log *testwait.Log
 
 	mu      sync.Mutex
 	card    Card
@@ -69,7 +69,7 @@ func machines(tb testing.TB, count int, w *meshtest.Wire) []*machine {
 }
 
 func newMachine(tb testing.TB, name, address string, c *config.Cluster, w *meshtest.Wire) *machine {
-	m := &machine{tb: tb, log: &meshtest.Log{}, config: c}
+	m := &machine{tb: tb, log: &testwait.Log{}, config: c}
 	m.card = Card{Name: name, Address: address, Machine: newID(16), Release: "v1", Kubernetes: c.Kubernetes.Version, Phase: Fresh}
 	m.cfg = Config{
 		Name: name, Cluster: c.Name, Bind: net.JoinHostPort(address, "7947"), Key: key,
@@ -126,17 +126,8 @@ func (m *machine) start() {
 	m.tb.Helper()
 	m.cfg.Registerer = prometheus.NewRegistry()
 	node := must.Get(New(m.cfg))(m.tb)
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan error, 1)
-	go func() { done <- node.Run(ctx) }()
 	m.node = node
-	m.stop = sync.OnceFunc(func() {
-		cancel()
-		if err := <-done; err != nil {
-			m.tb.Errorf("run %s: %v", m.cfg.Name, err)
-		}
-	})
-	m.tb.Cleanup(m.stop)
+	m.stop = must.Run(m.tb, node.Run)
 }
 
 func start(ms ...*machine) {

@@ -293,12 +293,10 @@ func TestUsersKeepTheNamesThatWereTheirs(t *testing.T) {
 		}
 	}
 	set := must.Get(manifest.Read([]string{"-"}, strings.NewReader(web)))(t)
-	if _, err := c.store.Update(t.Context(), config.AddonStorage, set.Unstructured(), func(spec *addons.Spec) error {
+	must.Get(c.store.Update(t.Context(), config.AddonStorage, set.Unstructured(), func(spec *addons.Spec) error {
 		spec.BuiltIn, spec.Enabled = true, true
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))(t)
 	for w, text := range map[wish]string{enabled: web, removed: ""} {
 		if _, err := c.do(w, text, Options{Name: config.AddonStorage}); exitcode.Of(err) != exitcode.Usage {
 			t.Errorf("the built-in one was there first: %v", err)

@@ -81,9 +81,7 @@ func (d *desk) record() addons.Addon {
 func (d *desk) broken() string {
 	password := func() string { return fmt.Sprint(d.running[0].Object["data"]) }
 	byHand := func() addons.Addon {
-		if _, err := d.do(enabled, string(chart("mine")[0][0].Text), Options{Name: d.name}); err != nil {
-			d.Fatal(err)
-		}
+		must.Get(d.do(enabled, string(chart("mine")[0][0].Text), Options{Name: d.name}))(d.T)
 		return d.record()
 	}
 	if mine := byHand(); d.apply(Request{Remove: true}).Generation != mine.Generation {

@@ -90,7 +90,7 @@ func TestClientsAreTriedBeforeTheNextTurn(t *testing.T) {
 func TestNodesAreTriedBeforeTheFirstTurn(t *testing.T) {
 	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
 	cfg.File = cfg.Layout.ConfigFile()
-	put(t, cfg.File, "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}")
+	must.WriteFile(t, cfg.File, "{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}]}")
 	given := must.Get(local.LoadConfig(cfg.File, cfg.Layout))(t)
 	b := before{Master: "m1", Stage: untouched}
 	b.Elections.Join(given)

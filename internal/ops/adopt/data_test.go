@@ -53,9 +53,9 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 				must.Do(t, os.Symlink(l.Under(c.link), l.Under(c.at)))
 			}
 			log := filepath.Join(l.Under(c.data), "member/wal/0")
-			put(t, log, "log")
+			must.WriteFile(t, log, "log")
 			if c.file != "" {
-				put(t, l.Under(c.file), "the user's")
+				must.WriteFile(t, l.Under(c.file), "the user's")
 			}
 
 			var p plan.Plan
@@ -74,9 +74,9 @@ func TestEtcdsDataSurvivesWhereverItIs(t *testing.T) {
 			}
 
 			backup := filepath.Join(l.State(), "backups/1")
-			put(t, backup, "the user's")
-			put(t, l.EventsFile(), "{}")
-			put(t, l.BackendsFile(), "{}")
+			must.WriteFile(t, backup, "the user's")
+			must.WriteFile(t, l.EventsFile(), "{}")
+			must.WriteFile(t, l.BackendsFile(), "{}")
 			must.Do(t, b.removeAdded(l))
 			for file, stays := range map[string]bool{log: true, backup: true, l.EventsFile(): false, filepath.Dir(l.BackendsFile()): false} {
 				if exists(file) != stays {
@@ -102,7 +102,7 @@ func TestTheLinkToEtcdsDiskIsMadeAndRemovedAfterAnyKill(t *testing.T) {
 			l := layout.Layout{Root: t.TempDir()}
 			b := before{Pods: map[string]staticPod{plan.Etcd: {Data: "/var/lib/etcd"}}, Disk: l.Under("/var/lib/etcd/hactl")}
 			log := l.Under("/var/lib/etcd/member/wal/0")
-			put(t, log, "log")
+			must.WriteFile(t, log, "log")
 			var err error
 			if c.empty {
 				err = os.Mkdir(l.State(), 0o700)
@@ -130,11 +130,11 @@ func TestTheLinkReplacesNothing(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	b := before{Pods: map[string]staticPod{plan.Etcd: {Data: "/data/etcd"}}, Disk: l.Under("/data/hactl")}
 	notes := filepath.Join(l.State(), "notes")
-	put(t, notes, "the user's")
+	must.WriteFile(t, notes, "the user's")
 	if b.linkState(l) == nil || exists(b.Disk) {
 		t.Error("hactl's directory was made although the disk is not mounted")
 	}
-	put(t, l.Under("/data/etcd/member/wal/0"), "log")
+	must.WriteFile(t, l.Under("/data/etcd/member/wal/0"), "log")
 	if b.linkState(l) == nil || b.removeAdded(l) != nil || !exists(notes) {
 		t.Error("the user's directory was replaced")
 	}
@@ -167,7 +167,7 @@ func TestAClosedDirectoryAboveTheDataIsRefused(t *testing.T) {
 func TestAnyFileOfHAProxyIsRead(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	const file = "/etc/haproxy/haproxy.cfg"
-	put(t, l.Under(file), "listen http\nbind :80\nserver w1 192.0.2.21:30080\nlisten https\nbind :443\nserver w1 192.0.2.21:30443\n")
+	must.WriteFile(t, l.Under(file), "listen http\nbind :80\nserver w1 192.0.2.21:30080\nlisten https\nbind :443\nserver w1 192.0.2.21:30443\n")
 	var f plan.Facts
 	if err := readEndpointConfigs(l, &f); err != nil || len(f.Doors[file].Servers) != 2 {
 		t.Errorf("%+v, %v", f.Doors[file], err)

@@ -98,8 +98,7 @@ func serve(t *testing.T, host string) netip.AddrPort {
 
 func dial(t *testing.T, address netip.AddrPort) net.Conn {
 	t.Helper()
-	c, err := net.DialTimeout("tcp", address.String(), time.Minute)
-	must.Do(t, err)
+	c := must.Get(net.DialTimeout("tcp", address.String(), time.Minute))(t)
 	t.Cleanup(func() { c.Close() })
 	must.Do(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	return c

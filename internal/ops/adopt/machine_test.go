@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/backup"
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -31,17 +30,12 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
-func put(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
-}
-
 func TestTheDataIsInOnePlace(t *testing.T) {
 	theirs, ours := t.TempDir(), filepath.Join(t.TempDir(), "etcd")
 	if moveMember(ours, theirs) == nil {
 		t.Error("an etcd would be started without data")
 	}
-	put(t, filepath.Join(theirs, "member/wal/0"), "log")
+	must.WriteFile(t, filepath.Join(theirs, "member/wal/0"), "log")
 	for range 2 {
 		if err := moveMember(theirs, ours); err != nil || putBarrier(theirs) != nil {
 			t.Fatal(err)
@@ -55,7 +49,7 @@ func TestTheDataIsInOnePlace(t *testing.T) {
 			t.Fatal("the data is not back:", err)
 		}
 	}
-	put(t, filepath.Join(ours, "member/wal/0"), "another log")
+	must.WriteFile(t, filepath.Join(ours, "member/wal/0"), "another log")
 	if moveMember(theirs, ours) == nil {
 		t.Error("one of two copies was chosen")
 	}
@@ -82,8 +76,8 @@ func TestAMemberOnlyStopsWhileAllOthersAreHealthy(t *testing.T) {
 func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	ca := filepath.Join(l.PKI(), "ca.crt")
-	put(t, ca, "old")
-	put(t, kube.EncryptionFile(l), noEncryption)
+	must.WriteFile(t, ca, "old")
+	must.WriteFile(t, kube.EncryptionFile(l), noEncryption)
 	b := before{Etcd: plan.EtcdRelease}
 	if err := b.capture(l, nil); err != nil || b.undoBlockers(l) != nil {
 		t.Fatal(err, b.undoBlockers(l))
@@ -92,8 +86,8 @@ func TestRotatedKeysEndTheWayBack(t *testing.T) {
 	if err != nil {
 		t.Fatal("hactl secrets rotate could not begin:", err)
 	}
-	put(t, ca, "new")
-	put(t, kube.EncryptionFile(l), string(used))
+	must.WriteFile(t, ca, "new")
+	must.WriteFile(t, kube.EncryptionFile(l), string(used))
 	if got := b.undoBlockers(l); !slices.Equal(got, []string{kube.EncryptionFile(l), ca}) {
 		t.Error(got)
 	}
@@ -111,8 +105,8 @@ func installed(t *testing.T, l layout.Layout, more string) {
 func TestAnUndoLeavesTheUsersFilesAndNoOthers(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	named, unnamed := filepath.Join(l.Kubernetes(), "audit-policy.yaml"), filepath.Join(l.Kubernetes(), "authentication.yaml")
-	put(t, named, "the user's")
-	put(t, unnamed, "the user's")
+	must.WriteFile(t, named, "the user's")
+	must.WriteFile(t, unnamed, "the user's")
 	var b before
 	must.Do(t, b.capture(l, nil))
 	installed(t, l, fmt.Sprintf(", apiServer: {extraArgs: {audit-policy-file: %q}}", named))
@@ -142,7 +136,7 @@ func TestAnUndoGivesBackWhatTheUnitsHaveWritten(t *testing.T) {
 	s := &session{Runner: steps.NewRunner(&said, nil), layout: l, cluster: config.Default()}
 	s.cluster.APIServer.ExtraArgs = map[string]string{"audit-log-path": l.Under("/var/log/api.log")}
 	for _, file := range []string{"lib/hactl/etcd/member/wal/0", "log/hactl/audit.log", "log/api.log", "log/api-2026-01-02T03-04-05.678.log.gz", "log/api-gateway.log"} {
-		put(t, l.Under("/var/"+file), "")
+		must.WriteFile(t, l.Under("/var/"+file), "")
 	}
 	s.giveBack(t.Context())
 	if got := strings.Join(regexp.MustCompile(`<.*?>`).FindAllString(said.String(), -1), ""); got != "<etcd><hactl><api.log><api-2026-01-02T03-04-05.678.log.gz>" {
@@ -165,7 +159,7 @@ func TestExpiredCertificatesEndTheWayBack(t *testing.T) {
 
 func TestTheElectionsAreInADropIn(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	put(t, l.ConfigFile(), `{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}],
+	must.WriteFile(t, l.ConfigFile(), `{apiVersion: hactl/v1alpha1, kind: Cluster, name: a, masters: [{name: m1, address: 192.0.2.1}],
   singletons: [{name: kube-scheduler}, {name: kube-controller-manager, extraArgs: {v: "2"}}, {name: own, command: [/bin/own], ttl: 9s}]}`)
 	c := must.Get(config.Load(l))(t)
 	plan.Elections{plan.Scheduler: {"leader-elect": "true"}, plan.ControllerManager: {"leader-elect": "true"}}.Join(c)
@@ -175,7 +169,7 @@ func TestTheElectionsAreInADropIn(t *testing.T) {
 	if got, _ := config.Marshal(loaded); string(got) != string(want) { // or an interrupted apply could not continue
 		t.Errorf("got:\n%s\nwant:\n%s", got, want)
 	}
-	put(t, filepath.Join(l.ConfigDropIns(), "zzz.yaml"), "singletons: null")
+	must.WriteFile(t, filepath.Join(l.ConfigDropIns(), "zzz.yaml"), "singletons: null")
 	if checkElections(l, c) == nil {
 		t.Error("hactl's controller manager would work beside kubeadm's")
 	}
@@ -190,7 +184,7 @@ func TestANewerEtcdEndsTheWayBack(t *testing.T) {
 
 func TestMastersAndVersionsStayDuringAnAdoption(t *testing.T) {
 	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
-	put(t, cfg.Layout.AdoptionFile(), "{}")
+	must.WriteFile(t, cfg.Layout.AdoptionFile(), "{}")
 	_, reset := retire.ResetMaster(t.Context(), cfg, false)
 	_, leave := retire.LeaveMaster(t.Context(), cfg)
 	for name, err := range map[string]error{"reset": reset, "leave": leave, "upgrade": control.Apply(t.Context(), control.Options{Layout: cfg.Layout})} {
@@ -202,7 +196,7 @@ func TestMastersAndVersionsStayDuringAnAdoption(t *testing.T) {
 
 func TestNoKeyIsRotatedBeforeTheCommit(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	put(t, l.AdoptionFile(), "{}")
+	must.WriteFile(t, l.AdoptionFile(), "{}")
 	if _, err := rotate.Secrets(t.Context(), rotate.Options{Layout: l}); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
 	}
@@ -210,7 +204,7 @@ func TestNoKeyIsRotatedBeforeTheCommit(t *testing.T) {
 
 func TestNoJoinTokenIsMadeBeforeTheCommit(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
-	put(t, l.AdoptionDropIn(), "{}")
+	must.WriteFile(t, l.AdoptionDropIn(), "{}")
 	if err := jointoken.Rotate(t.Context(), jointoken.Options{Layout: l}); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
 	}
@@ -218,7 +212,7 @@ func TestNoJoinTokenIsMadeBeforeTheCommit(t *testing.T) {
 
 func TestResetSparesAMasterThatKubeadmHasBack(t *testing.T) {
 	cfg := converge.Config{Layout: layout.Layout{Root: t.TempDir()}, DryRun: true}
-	put(t, filepath.Join(manifestDir(cfg.Layout), "kube-apiserver.yaml"), "{}")
+	must.WriteFile(t, filepath.Join(manifestDir(cfg.Layout), "kube-apiserver.yaml"), "{}")
 	if _, err := retire.ResetMaster(t.Context(), cfg, false); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
 	}
@@ -242,8 +236,8 @@ func TestEveryUndoKeepsItsRecoveryKey(t *testing.T) {
 	for undos := 1; undos <= 3; undos++ {
 		key, err := backup.NewRecoveryKey("prod")
 		must.Do(t, err)
-		put(t, s.layout.AdoptionFile(), "{}")
-		put(t, filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile), string(key))
+		must.WriteFile(t, s.layout.AdoptionFile(), "{}")
+		must.WriteFile(t, filepath.Join(s.layout.PKI(), pki.RecoveryKeyFile), string(key))
 		// It is interrupted, and runs again, after each of its removals.
 		err = errors.Join(s.keepRecoveryKeys(), os.RemoveAll(s.layout.PKI()), s.keepRecoveryKeys(), os.RemoveAll(undone), s.keepRecoveryKeys(), s.finish(undone))
 		must.Do(t, err)

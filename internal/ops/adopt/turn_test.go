@@ -57,9 +57,9 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 	s.before = &before{Pods: map[string]staticPod{}}
 	for _, name := range []string{plan.APIServer, plan.Etcd} {
 		s.before.Pods[name] = staticPod{File: filepath.Join(t.TempDir(), "pod.yaml"), Argv: []string{"kubeadm's " + name}, Data: "/var/lib/etcd"}
-		put(t, s.before.Pods[name].File, "a manifest")
+		must.WriteFile(t, s.before.Pods[name].File, "a manifest")
 	}
-	put(t, l.Under("/var/lib/etcd/member/wal/0"), "log")
+	must.WriteFile(t, l.Under("/var/lib/etcd/member/wal/0"), "log")
 	must.Get(master.EnsureSecrets(l, m.Cluster))(t)
 	must.Do(t, s.converge(t.Context(), converge.Written()))
 	must.Do(t, h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}))
@@ -92,7 +92,7 @@ func fill(t *testing.T, dir string) {
 	t.Helper()
 	must.Do(t, unix.Mount("tmpfs", dir, "tmpfs", 0, "size=4k,mode=0700"))
 	t.Cleanup(func() { _ = unix.Unmount(dir, unix.MNT_DETACH) })
-	put(t, filepath.Join(dir, "filler"), "takes the only page")
+	must.WriteFile(t, filepath.Join(dir, "filler"), "takes the only page")
 }
 
 func TestNothingStopsOnAFullDisk(t *testing.T) {
@@ -171,7 +171,7 @@ func (unanswering) State(context.Context, string) (units.State, error) {
 func TestAServingMemberIsNotStoppedBecauseItsStartFailed(t *testing.T) {
 	s := withKeys(t, kubeadms("192.0.2.1"))
 	s.cluster.Masters, s.before.Etcd, s.cfg.Host = nil, "3.6", unanswering{} // no member answers
-	put(t, filepath.Join(s.layout.EtcdData(), "member/wal/0"), "log")
+	must.WriteFile(t, filepath.Join(s.layout.EtcdData(), "member/wal/0"), "log")
 	if needed, err := s.prepareDowngrade(t.Context()); !needed || err != nil {
 		t.Error(needed, err)
 	}

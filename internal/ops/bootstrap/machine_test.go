@@ -38,9 +38,7 @@ func newMachines(t *testing.T, n int) (all []*machine) {
 const m1, m2, m3 = "m1", "m2", "m3"
 
 func (m *machine) write(file, text string) {
-	if err := atomicfile.MkdirWrite(file, []byte(text), 0o600, 0o700); err != nil {
-		m.T.Fatal(err)
-	}
+	must.Do(m.T, atomicfile.MkdirWrite(file, []byte(text), 0o600, 0o700))
 }
 
 func (m *machine) configure(c *config.Cluster) {

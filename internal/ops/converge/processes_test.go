@@ -44,8 +44,7 @@ func TestRelaunchTakesNoUnitsTurn(t *testing.T) {
 func TestAnOutdatedProcessRestartsInItsTurn(t *testing.T) {
 	client, manager := etcdtest.Start(t, 1, etcdtest.Options{}).Client(), &ownProcess{}
 	locked := func() bool {
-		taken := must.Get(restart.Taken(t.Context(), client))(t)
-		return taken
+		return must.Get(restart.Taken(t.Context(), client))(t)
 	}
 	other, probes := errors.New("m2 is down"), 0
 	p := Processes{

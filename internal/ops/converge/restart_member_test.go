@@ -54,9 +54,7 @@ func TestAnUpgradeRendersOnlyItsUnitsWithTheEmulation(t *testing.T) {
 	r := duringBootstrap(t, sd, 1)
 	r.Name, c.Name, c.Masters = m1, "prod", r.Cluster.Masters
 	text, err := config.Marshal(c)
-	if err = errors.Join(err, os.WriteFile(r.File, text, 0o600), config.RecordEmulation(r.Layout, config.Emulating("v1.36.3"))); err != nil {
-		t.Fatal(err)
-	}
+	must.Do(t, errors.Join(err, os.WriteFile(r.File, text, 0o600), config.RecordEmulation(r.Layout, config.Emulating("v1.36.3"))))
 	want := []string{apiServerUnit, "podmaster@kube-controller-manager.service", "podmaster@kube-scheduler.service"}
 	if err := errors.Join(r.Identify(), r.render(t.Context(), want)); err != nil || !slices.Equal(sd.installed, want) || !slices.Equal(r.Journal.Restart, want) {
 		t.Fatalf("%v: installed %v, to be restarted %v", err, sd.installed, r.Journal.Restart)

@@ -20,11 +20,7 @@ func TestVIPUnits(t *testing.T) {
 	c.Name, c.Masters, c.FrontDoor.VIP = "prod", []config.Master{{Name: "m1", Address: "10.0.0.1"}}, "10.0.0.10,fd00::10"
 	files := must.Get(RenderUnits(c, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{}))(t)
 	unit, socket := string(units.ByName(files)[vipUnit]), string(units.ByName(files)[Socket])
-	for _, want := range []string{"CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW CAP_DAC_OVERRIDE\n", "AF_PACKET", "hactl-lb.service", "-/etc/kubernetes/pki/ca.key"} {
-		if !strings.Contains(unit, want) {
-			t.Errorf("the unit lacks %q:\n%s", want, unit)
-		}
-	}
+	must.Contain(t, unit, "CapabilityBoundingSet=CAP_NET_ADMIN CAP_NET_RAW CAP_DAC_OVERRIDE\n", "AF_PACKET", "hactl-lb.service", "-/etc/kubernetes/pki/ca.key")
 	if strings.Contains(unit, "PrivateUsers") || !strings.Contains(unit, "StandardInput=file:/etc/kubernetes/pki/hactl/podmaster.pem\n") {
 		t.Errorf("its capabilities would not count on the host, or it cannot see its key:\n%s", unit)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/downtime"
 	"github.com/hactl/hactl/test/etcdtest"
+	"github.com/hactl/hactl/test/must"
 )
 
 var (
@@ -214,9 +215,7 @@ var stories = map[string]func(*world){
 	},
 	"records from a backup, or damaged": func(w *world) {
 		for name, text := range map[string]string{"m1": `{"role":"master","state":"ready","cluster":"1"}`, "m3": "?"} {
-			if _, err := w.etcd.Put(w.Context(), layout.KeyMaintenance+name, text); err != nil {
-				w.Fatal(err)
-			}
+			must.Get(w.etcd.Put(w.Context(), layout.KeyMaintenance+name, text))(w.T)
 			w.want(name + ":ending " + untouched)
 			w.must(end, Options{Machine: name})
 		}

@@ -174,10 +174,7 @@ func (w *world) must(command func(*session, context.Context) (*Result, error), o
 // want compares the records, the cordoned nodes and the pods of w1 with a text.
 func (w *world) want(state string) {
 	w.Helper()
-	all, err := downtime.Read(w.Context(), w.etcd)
-	if err != nil {
-		w.Fatal(err)
-	}
+	all := must.Get(downtime.Read(w.Context(), w.etcd))(w.T)
 	var words []string
 	for _, r := range all.Records {
 		words = append(words, r.Machine+":"+r.State)

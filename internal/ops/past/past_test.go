@@ -176,12 +176,10 @@ func (s story) archive(t testing.TB, parts ...part) (*Archive, *strings.Builder)
 func history(t *testing.T, a *Archive, q Query) string {
 	t.Helper()
 	var all strings.Builder
-	if _, err := a.History(t.Context(), q, func(e Event) error {
+	must.Get(a.History(t.Context(), q, func(e Event) error {
 		fmt.Fprintf(&all, "%d %s %d %s %s%s\n%s", e.Revision, e.Precision, e.Time.Minute(), e.Change, e.Object, e.Note, e.Diff)
 		return nil
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))(t)
 	return all.String()
 }
 

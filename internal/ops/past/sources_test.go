@@ -103,9 +103,7 @@ func BenchmarkLargeBackup(b *testing.B) {
 	s.From = s.save("prod", "0000000a", database, int64(len(all)))
 	debug.FreeOSMemory()
 	fi, err := os.Stat(database)
-	if err := errors.Join(err, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0)); err != nil { // resets the peak
-		b.Fatal(err)
-	}
+	must.Do(b, errors.Join(err, os.WriteFile("/proc/self/clear_refs", []byte("5"), 0))) // resets the peak
 	for b.Loop() {
 		a := must.Get(Open(b.Context(), s.Config))(b)
 		if found, err := a.BeforeDeletion(b.Context(), stored.Selector{Type: "ns", Name: "shop"}, ""); err != nil || len(found.State) != len(all) {

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestBlocked(t *testing.T) {
@@ -68,7 +69,7 @@ func insideFirewall() (any, error) {
 func TestFirewallRules(t *testing.T) {
 	c := good(t).Cluster
 	c.Masters[2].Address = "2001:db8::13"
-	golden(t, "firewall.txt", FirewallRules(c))
+	must.Golden(t, "firewall.txt", FirewallRules(c), *update)
 	// A rule exists for each port that others must reach, whatever its number.
 	c.Agent.Port, c.FrontDoor.Port = 19443, 443
 	text := FirewallRules(c)

@@ -213,14 +213,10 @@ func TestPrograms(t *testing.T) {
 		words = append(words, fmt.Sprintf("%s %s %v", filepath.Base(p.Path), p.Version, p.Err))
 	}
 	text := strings.Join(words, "\n")
-	for _, want := range []string{
+	must.Contain(t, text,
 		"hactl v9 go1 <nil>", "podmaster v9 go1 <nil>", "kube-apiserver v1.36.3 <nil>",
 		"kube-scheduler is not an executable file (mode -rw-r--r--)", "does not run: exit status 3: broken",
-	} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no %q in\n%s", want, text)
-		}
-	}
+	)
 	got, _ = lookPrograms(t.Context(), Config{Cluster: c, Podmaster: filepath.Join(dir, "none")})
 	if len(got) != 5 || got[0].Err != nil || got[0].Version == "" || !errors.Is(got[1].Err, os.ErrNotExist) {
 		t.Errorf("%+v", got)
@@ -615,9 +611,7 @@ func insideOldCluster() (any, error) {
 // port counts as free.
 func TestAReleasedPortIsFree(t *testing.T) {
 	fd := must.Get(unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0))(t)
-	if err := unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil { // bound but not listening, so no table contains it
-		t.Fatal(err)
-	}
+	must.Do(t, unix.Bind(fd, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}})) // bound but not listening, so no table contains it
 	local := must.Get(unix.Getsockname(fd))(t)
 	ports := []PortUse{{Port: config.Port{Address: "127.0.0.1", Port: local.(*unix.SockaddrInet4).Port}, Net: "tcp"}}
 	if unknown := lookAtPorts(t.Context(), ports); !unknown || !ports[0].Taken {

@@ -395,11 +395,7 @@ func TestCheckIgnore(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{`"Rot", "Port-", "Port-x"`, "all, Config, Name", "Port-NUMBER", "Swap"} {
-		if !strings.Contains(err.Error(), want) {
-			t.Errorf("%v\nlacks %s", err, want)
-		}
-	}
+	must.Contain(t, err.Error(), `"Rot", "Port-", "Port-x"`, "all, Config, Name", "Port-NUMBER", "Swap")
 	if strings.Contains(err.Error(), `"Root"`) {
 		t.Errorf("names a known check: %v", err)
 	}

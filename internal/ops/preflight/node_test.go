@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/finding"
+	"github.com/hactl/hactl/test/must"
 )
 
 // A master without the package hactl-node learns all that it lacks before anything is changed.
@@ -33,7 +34,7 @@ func TestFirewallRulesForNodes(t *testing.T) {
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11", SecondAddress: "fd00::11"}}
 	c.Workers = []config.Worker{{Name: "w1", Address: "10.0.0.21", SecondAddress: "fd00::21"}}
 	c.Kubernetes.ClusterCIDR, c.MastersAsNodes, c.Addons.Monitoring.Enabled = "10.244.0.0/16,fd00:244::/56", config.MastersNone, true
-	golden(t, "firewall-nodes.txt", FirewallRules(c))
+	must.Golden(t, "firewall-nodes.txt", FirewallRules(c), *update)
 	c.MastersAsNodes = config.MastersSchedulable
 	if got := FirewallRules(c); !strings.Contains(got, "ip6 saddr { fd00::11, fd00::21 } udp dport { 8472 }") || strings.Contains(got, "8132") {
 		t.Error(got)
@@ -82,9 +83,5 @@ func TestFirewallRulesLetSpeakersGossip(t *testing.T) {
 	c.Masters, c.Workers = []config.Master{{Name: "m1", Address: "10.0.0.11"}}, []config.Worker{{Name: "w1", Address: "10.0.0.21"}}
 	c.MastersAsNodes, c.Addons.LoadBalancer.Addresses = config.MastersNone, []string{"10.0.0.50"}
 	got := RulesFor(c, false, "nftables")
-	for _, want := range []string{"{ 10.0.0.21 } tcp dport { 7472, 10250 }", "{ 10.0.0.21 } udp dport { 7472, 8472 }", "{ 10.0.0.11 } tcp dport { 10250 }"} {
-		if !strings.Contains(got, want) {
-			t.Errorf("no %s in\n%s", want, got)
-		}
-	}
+	must.Contain(t, got, "{ 10.0.0.21 } tcp dport { 7472, 10250 }", "{ 10.0.0.21 } udp dport { 7472, 8472 }", "{ 10.0.0.11 } tcp dport { 10250 }")
 }

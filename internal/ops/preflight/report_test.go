@@ -4,8 +4,6 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -27,18 +25,6 @@ func faulty(t *testing.T) Facts {
 	return f
 }
 
-func golden(t *testing.T, name, got string) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		must.Do(t, os.WriteFile(path, []byte(got), 0o644))
-	}
-	want := must.Get(os.ReadFile(path))(t)
-	if got != string(want) {
-		t.Errorf("%s differs (-update rewrites it after a look):\n%s", path, got)
-	}
-}
-
 func TestReportsAreAsDocumented(t *testing.T) {
 	reports := map[string]*Report{
 		"faulty":  NewReport(faulty(t), nil),
@@ -53,8 +39,8 @@ func TestReportsAreAsDocumented(t *testing.T) {
 		enc.SetIndent("", "  ")
 		enc.SetEscapeHTML(false)
 		must.Do(t, enc.Encode(r))
-		golden(t, name+".table", table.String())
-		golden(t, name+".json", js.String())
+		must.Golden(t, name+".table", table.String(), *update)
+		must.Golden(t, name+".json", js.String(), *update)
 	}
 }
 

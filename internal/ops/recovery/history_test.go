@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/drill/history"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -103,12 +104,10 @@ func TestTheNewestDataAreElsewhere(t *testing.T) {
 	if now := m5.data(); now.ClusterID != before.ClusterID || now.MemberID != before.MemberID {
 		t.Errorf("m5 had %+v, and has %+v", before, now)
 	}
-	if err := past.Recovered(kept, func() (int64, error) {
+	must.Do(t, past.Recovered(kept, func() (int64, error) {
 		r, err := Run(t.Context(), on4)
 		return r.Raised, err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	progress("after the recovery")
 	testwait.For(t, "m5 to join", patience, func() error {
 		ms, err := etcdadmin.New(etcdadmin.Config{Endpoints: []string{c.Masters[3].EtcdClientURL()}, TLS: clientTLS(t, m4)}).Members(t.Context())

@@ -89,14 +89,6 @@ func startAgent(t *testing.T, c *config.Cluster, h *host) *supervised {
 	t.Helper()
 	m := &supervised{host: h}
 	a := must.Get(agent.New(agent.Config{Cluster: c, Name: h.name, Layout: h.l, Manager: m, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)).With("master", h.name)}))(t)
-	ctx, stop := context.WithCancel(context.Background())
-	ended := make(chan error, 1)
-	go func() { ended <- a.Run(ctx) }()
-	t.Cleanup(func() {
-		stop()
-		if err := <-ended; err != nil {
-			t.Errorf("the agent of %s: %v", h.name, err)
-		}
-	})
+	must.Run(t, a.Run)
 	return m
 }

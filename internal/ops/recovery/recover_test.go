@@ -373,12 +373,7 @@ func TestNewerDataComeBackMeanwhile(t *testing.T) {
 	storeKey(t, c, m5, "both")
 	m5.end(syscall.SIGKILL)
 	put(t, cl, "m4 alone")
-	testwait.For(t, "m4 to have more", patience, func() error {
-		if !m4.data().Newer(m5.data()) {
-			return errors.New("not yet")
-		}
-		return nil
-	})
+	testwait.Until(t, "m4 to have more", patience, func() bool { return m4.data().Newer(m5.data()) })
 	kill(hosts)
 	away := m4.l.EtcdData() + ".unmounted"
 	must.Do(t, os.Rename(m4.l.EtcdData(), away))
@@ -451,9 +446,7 @@ func endedByItsUser(t *testing.T, cfg Config) {
 	ctx, end := context.WithCancel(t.Context())
 	defer end()
 	m := &ended{end: end, scratch: scratchDir(cfg.Layout)}
-	if err := os.MkdirAll(m.scratch, 0o700); err != nil { // left by a killed one
-		t.Fatal(err)
-	}
+	must.Do(t, os.MkdirAll(m.scratch, 0o700)) // left by a killed one
 	cfg.Manager = m
 	if _, err := Run(ctx, cfg); !errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("ended by its user: %v", err)

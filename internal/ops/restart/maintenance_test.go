@@ -66,9 +66,7 @@ func TestAwaitWaitsForMaintenance(t *testing.T) {
 	}
 	lock, err := Await(ctx, r)
 	lock.Release()
-	if err == nil || !strings.Contains(err.Error(), "m3 is in maintenance") {
-		t.Errorf("got %v", err)
-	}
+	must.Fail(t, err, "m3 is in maintenance")
 }
 
 // threeMasters returns a healthy cluster in which m1 holds everything.

@@ -85,9 +85,7 @@ func TestBudgetIsShared(t *testing.T) {
 			t.Errorf("%s: kept for %d s, %v; want as long as the window, 600 s", kv.Key, ttl.GrantedTTL, err)
 		}
 	}
-	if _, err := client.Revoke(t.Context(), clientv3.LeaseID(log.Kvs[0].Lease)); err != nil { // it has expired
-		t.Fatal(err)
-	}
+	must.Get(client.Revoke(t.Context(), clientv3.LeaseID(log.Kvs[0].Lease)))(t) // it has expired
 	release, err := permitsOf(client, 3, 0, budget, "").Permit(t.Context(), hungAPIServer)
 	if err != nil {
 		t.Fatalf("when the oldest is over: %v", err)
@@ -230,12 +228,7 @@ func TestRestartsKeepTheQuorum(t *testing.T) {
 		t.Errorf("with two others at work: %v", err)
 	}
 	etcd.Members[2].Stop()
-	testwait.For(t, "a refusal while m3 is away", time.Minute, func() error {
-		if p.May(t.Context(), Etcd, Hung) == nil {
-			return errors.New("it is permitted")
-		}
-		return nil
-	})
+	testwait.Until(t, "a refusal while m3 is away", time.Minute, func() bool { return p.May(t.Context(), Etcd, Hung) != nil })
 	etcd.Members[1].Stop()
 	testwait.For(t, "nothing left to lose", time.Minute, func() error { return p.May(t.Context(), Etcd, Hung) })
 	for _, urgency := range []Urgency{Optional, Planned} {

@@ -23,8 +23,8 @@ func TestInterruptedWhileReplacingTheKeys(t *testing.T) {
 	o, key, _ := rotatedMaster(t, databaseOf(t, 1))
 	l := o.Machine.Layout
 	own := filepath.Join(layout.Layout{}.PKI(), "own.yaml")
-	put(t, l.Under(own), "only here")
-	put(t, filepath.Join(l.ConfigDropIns(), "own.yaml"), "apiServer: {extraArgs: {admission-control-config-file: "+own+", audit-policy-file: /etc/new/audit.yaml}}\n")
+	must.WriteFile(t, l.Under(own), "only here")
+	must.WriteFile(t, filepath.Join(l.ConfigDropIns(), "own.yaml"), "apiServer: {extraArgs: {admission-control-config-file: "+own+", audit-policy-file: /etc/new/audit.yaml}}\n")
 	o.Source.Files = map[string][]byte{"etc/new/audit.yaml": []byte("restored")}
 
 	blocked := o

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
@@ -31,11 +30,6 @@ func catches[T any](t *testing.T, rules map[string]T, judge func(*testing.T, T) 
 			}
 		})
 	}
-}
-
-func put(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
 }
 
 func contentOf(path string) string {
@@ -72,7 +66,7 @@ func TestNamedFilesMutants(t *testing.T) {
 	}, func(t *testing.T, plan planner) string {
 		l, c := layout.Layout{Root: t.TempDir()}, config.Default()
 		c.APIServer.ExtraArgs = map[string]string{"admission-control-config-file": "/etc/admission.yaml", "audit-policy-file": "/etc/audit.yaml"}
-		put(t, l.Under("/etc/admission.yaml"), "plugins: []")
+		must.WriteFile(t, l.Under("/etc/admission.yaml"), "plugins: []")
 		p, err := plan(l, c, master.Archived{
 			"etc/admission.yaml": []byte("plugins: [{path: /etc/cron.d/extra}]"), "etc/audit.yaml": []byte("named"),
 			"etc/cron.d/extra": []byte("a job"), "etc/kubernetes/manifests/pod.yaml": []byte("a pod"),
@@ -95,14 +89,16 @@ func TestCompleteBackupMutants(t *testing.T) {
 		"extraArgs name no files": func(_ *testing.T, c *config.Cluster, _ string) {
 			delete(c.APIServer.ExtraArgs, "encryption-provider-config")
 		},
-		"singletons name no files":   func(_ *testing.T, c *config.Cluster, _ string) { c.Singletons = nil },
-		"a file names no other file": func(t *testing.T, _ *config.Cluster, dir string) { put(t, dir+"/admission.yaml", "plugins: []") },
+		"singletons name no files": func(_ *testing.T, c *config.Cluster, _ string) { c.Singletons = nil },
+		"a file names no other file": func(t *testing.T, _ *config.Cluster, dir string) {
+			must.WriteFile(t, dir+"/admission.yaml", "plugins: []")
+		},
 	}, func(t *testing.T, mislead misleader) string {
 		l, c, dir := layout.Layout{Root: t.TempDir()}, config.Default(), t.TempDir()
 		c.Name = "prod"
 		named := map[string]string{"key.yaml": "a key", "admission.yaml": "plugins: [{path: plugin.yaml}]", "plugin.yaml": "a plugin", "scheduler.yaml": "profiles: []"}
 		for name, text := range named {
-			put(t, filepath.Join(dir, name), text)
+			must.WriteFile(t, filepath.Join(dir, name), text)
 		}
 		c.APIServer.ExtraArgs = map[string]string{"encryption-provider-config": dir + "/key.yaml", "admission-control-config-file": dir + "/admission.yaml"}
 		c.Singletons = []config.Singleton{{Name: config.KubeScheduler, ExtraArgs: map[string]string{"config": dir + "/scheduler.yaml"}}}

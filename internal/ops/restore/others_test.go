@@ -68,12 +68,12 @@ func TestAnOldMasterIsFoundByItsAPI(t *testing.T) {
 func TestADropInCannotLeadAPracticeCopyToTheOriginal(t *testing.T) {
 	m := newMachines(t, 1)[0]
 	text := must.Get(config.Marshal(m.Cluster.ForPractice()))(t)
-	put(t, m.Layout.ConfigFile(), string(text))
+	must.WriteFile(t, m.Layout.ConfigFile(), string(text))
 	r := &run{session: newSession(Options{Machine: m.Config(nil)}), src: sourceOf("prod-1", nil, nil)}
 	if err := r.plan(); strings.Contains(fmt.Sprint(err), "practice") {
 		t.Fatal(err)
 	}
-	put(t, filepath.Join(m.Layout.ConfigDropIns(), "left.yaml"), "etcd: {backup: {to: ['s3://backups/prod']}}")
+	must.WriteFile(t, filepath.Join(m.Layout.ConfigDropIns(), "left.yaml"), "etcd: {backup: {to: ['s3://backups/prod']}}")
 	if err := r.plan(); !strings.Contains(fmt.Sprint(err), "could reach the real cluster") {
 		t.Error(err)
 	}

@@ -65,7 +65,7 @@ func TestSameCommandAfterANewBackup(t *testing.T) {
 
 func TestNothingIsRestoredDuringAnAdoption(t *testing.T) {
 	r := run{session: session{layout: layout.Layout{Root: t.TempDir()}}, src: &Source{close: func() {}}}
-	put(t, r.layout.AdoptionFile(), "{}")
+	must.WriteFile(t, r.layout.AdoptionFile(), "{}")
 	if err := r.plan(); exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "adoption") {
 		t.Error(err)
 	}

@@ -42,7 +42,7 @@ func TestARestoreOfAnOlderReleaseContinues(t *testing.T) {
 			old, aside := must.Get(local.Generation(l))(t).ClusterID, len(etcdrestore.ListAside(l.EtcdData()))
 			must.Do(t, errors.Join(restore(true, step+":done"), checkpoint.Finish(l)))
 			for name, text := range files {
-				put(t, filepath.Join(l.State(), name), strings.NewReplacer("$STEP", step, "$OLD", old).Replace(text))
+				must.WriteFile(t, filepath.Join(l.State(), name), strings.NewReplacer("$STEP", step, "$OLD", old).Replace(text))
 			}
 			err := restore(replaced, "") // without the journal, this would replace the data twice, or never
 			_, pending := checkpoint.Pending(l)
@@ -64,9 +64,9 @@ func TestAMomentSurvivesASecondInterruption(t *testing.T) {
 		{"backup", "another", ""},
 		{"backup", "prod-1", "noon"}, // 0.4.0 was interrupted twice
 	} {
-		put(t, journal.File(m.Layout), fmt.Sprintf(`{"version": 1, "command": "restore", "steps": [{"name": %q}], "restore": {"backup": "prod-1"}}`, c.step))
+		must.WriteFile(t, journal.File(m.Layout), fmt.Sprintf(`{"version": 1, "command": "restore", "steps": [{"name": %q}], "restore": {"backup": "prod-1"}}`, c.step))
 		if c.pending != "" {
-			put(t, filepath.Join(m.Layout.State(), "restore.json"), fmt.Sprintf(`{"stage": "restoring", "backup": %q}`, c.pending))
+			must.WriteFile(t, filepath.Join(m.Layout.State(), "restore.json"), fmt.Sprintf(`{"stage": "restoring", "backup": %q}`, c.pending))
 		}
 		err := m.restore(t.Context(), src, "preflight:begun")
 		if got := continuedMoment(m.Layout, src.from); err != nil || got != c.want {

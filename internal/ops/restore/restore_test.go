@@ -89,7 +89,7 @@ func (m *machine) rotateKey() string {
 	other := layout.Layout{Root: m.T.TempDir()}
 	must.Get(master.EnsureSecrets(other, m.Cluster))(m.T)
 	key := string(must.Get(os.ReadFile(kube.EncryptionFile(other)))(m.T))
-	put(m.T, kube.EncryptionFile(m.Layout), key)
+	must.WriteFile(m.T, kube.EncryptionFile(m.Layout), key)
 	return key
 }
 
@@ -98,18 +98,14 @@ func (m *machine) rotateKey() string {
 func (m *machine) cutWhileMoving(database []byte) {
 	m.T.Helper()
 	cfg, err := etcdconf.FromConfig(m.Cluster, m.Layout, m.Name)
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	must.Do(m.T, err)
 	cfg.NoFsync = true
 	must.Get(etcdrestore.Restore(cfg, etcdrestore.Source{Database: bytes.NewReader(database), Cause: etcddata.Restoring, From: "prod-1"}))(m.T)
 	staging := m.Layout.EtcdData() + ".restoring"
 	err = errors.Join(os.Mkdir(staging, 0o700),
 		os.Rename(filepath.Join(m.Layout.EtcdData(), "member"), filepath.Join(staging, "member")),
 		os.Remove(filepath.Join(m.Layout.State(), "etcd-generation.json"))) // it comes last
-	if err != nil {
-		m.T.Fatal(err)
-	}
+	must.Do(m.T, err)
 }
 
 // databaseOf returns a database with one key and an unfinished upgrade, from a cluster of n masters that no longer exists.

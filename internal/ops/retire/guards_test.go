@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -31,17 +30,12 @@ func testCluster() *config.Cluster {
 	return c
 }
 
-func write(t *testing.T, path, text string) {
-	t.Helper()
-	must.Do(t, atomicfile.MkdirWrite(path, []byte(text), 0o600, 0o700))
-}
-
 // newLayout returns a machine with hactl's directories and this configuration.
 func newLayout(t *testing.T, c *config.Cluster) layout.Layout {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
 	must.Do(t, l.MkdirAll())
-	write(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
+	must.WriteFile(t, l.ConfigFile(), string(must.Get(config.Marshal(c))(t)))
 	return l
 }
 

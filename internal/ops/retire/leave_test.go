@@ -64,7 +64,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 	l := newLayout(t, c)
 	have, want := etcd.TLSFiles(), etcdconf.ClientFiles(l)
 	for from, to := range map[string]string{have.CA: want.CA, have.Cert: want.Cert, have.Key: want.Key} {
-		write(t, to, string(must.Get(os.ReadFile(from))(t)))
+		must.WriteFile(t, to, string(must.Get(os.ReadFile(from))(t)))
 	}
 
 	ms := etcdadmin.Observe(t.Context(), c.EtcdClientURLs(), etcd.TLS())
@@ -73,7 +73,7 @@ func leaver(t *testing.T) (*etcdtest.Cluster, *recorder, converge.Config) {
 	}
 	in := etcddata.NewIntent(c.Name, m1, []etcddata.Peer{{Name: m1, URL: c.Masters[0].EtcdPeerURL()}})
 	in.State, in.MemberID, in.ClusterID = etcddata.Used, ms[0].IDText, ms[0].ClusterID
-	write(t, filepath.Join(l.State(), "etcd-intent.json"), string(must.Get(json.Marshal(in))(t)))
+	must.WriteFile(t, filepath.Join(l.State(), "etcd-intent.json"), string(must.Get(json.Marshal(in))(t)))
 	sd := &recorder{}
 	return etcd, sd, converge.Config{Layout: l, Host: sd}
 }

@@ -24,7 +24,7 @@ func TestResetKeepsMountsAndBackups(t *testing.T) {
 	data := filepath.Join(l.EtcdData(), "member/wal/0")
 	precious := []string{mountstest.Volume(t, l.EtcdData()), mountstest.Volume(t, share), backup, filepath.Join(l.State(), "notes/1")}
 	for _, file := range append(precious[2:], data) {
-		write(t, file, "")
+		must.WriteFile(t, file, "")
 	}
 	var said bytes.Buffer
 	must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)

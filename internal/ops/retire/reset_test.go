@@ -45,13 +45,13 @@ func TestResetLeavesNoKey(t *testing.T) {
 		l := layout.Layout{Root: t.TempDir()}
 		must.Do(t, l.MkdirAll())
 		const secret = "PRIVATE KEY"
-		write(t, l.TokenFile(), c.token)
+		must.WriteFile(t, l.TokenFile(), c.token)
 		for _, path := range []string{
 			"etc/hactl/.token.tmp-1", "etc/kubernetes/encryption.yaml", "etc/kubernetes/.encryption.yaml.tmp-12", "etc/kubernetes/.admin.conf.tmp-3",
 			"etc/kubernetes/pki/ca.key", "etc/kubernetes/pki.before-restore-20261218-004428/ca.key", "etc/kubernetes/pki/.sa.key.tmp-4", "var/lib/hactl/.bootstrap.json.tmp-5", "var/lib/hactl/etcd/member/wal/0.wal",
 			"var/lib/hactl-adopt/before.json", "var/lib/hactl-adopt.committed/pki/ca.key", "var/lib/hactl-adopt.undone/etcd.db",
 		} {
-			write(t, l.Under(path), secret)
+			must.WriteFile(t, l.Under(path), secret)
 		}
 		var said bytes.Buffer
 		must.Get(ResetMaster(t.Context(), converge.Config{Layout: l, Host: bare{}, Progress: &said}, true))(t)
@@ -80,7 +80,7 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	key, former := filepath.Join(l.PKI(), pki.RecoveryKeyFile), filepath.Join(l.PKI()+".before-restore-20261218-004428", pki.RecoveryKeyFile)
 	for _, file := range []string{key, former} {
-		write(t, file, "key")
+		must.WriteFile(t, file, "key")
 	}
 	asked := ""
 	_, err := ResetMaster(t.Context(), converge.Config{
@@ -97,7 +97,7 @@ func TestResetNamesTheRecoveryKey(t *testing.T) {
 func TestResetWarnsOfAnAdoptionsRecoveryKeys(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
 	for _, file := range []string{filepath.Join(l.AdoptionUndone(), filepath.Base(pki.RecoveryKeyFile)), filepath.Join(l.Adopted(), "pki", pki.RecoveryKeyFile)} {
-		write(t, file, "")
+		must.WriteFile(t, file, "")
 		if got := recoveryKeyWarning(l); !strings.Contains(got, file) {
 			t.Errorf("the warning lacks %s: %q", file, got)
 		}
@@ -121,7 +121,7 @@ func TestResetLeavesTheUsersFilesAmongTheKeys(t *testing.T) {
 	issue()
 	users := []string{l.PKI() + "/etcd/prometheus.key", l.PKI() + "/oidc-ca.crt", l.PKI() + "/server.key", l.PKI() + "/webhook/ca.crt", aside + "/oidc-ca.crt"}
 	for _, file := range users {
-		write(t, file, "")
+		must.WriteFile(t, file, "")
 	}
 	for range 2 {
 		var said bytes.Buffer

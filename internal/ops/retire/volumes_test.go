@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/worker"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestLocalVolumesAreNamedBeforeANodeGoes(t *testing.T) {
@@ -16,12 +17,10 @@ func TestLocalVolumesAreNamedBeforeANodeGoes(t *testing.T) {
 		for name, do := range commands {
 			l := node(t, false)
 			record := `{"version": 1, "cluster": "prod", "node": "w1", "settings": ` + settings + "}"
-			if err := errors.Join(
+			must.Do(t, errors.Join(
 				os.WriteFile(filepath.Join(l.State(), layout.WorkerJournalName), []byte(record), 0o600),
 				os.MkdirAll(l.Under(dir+"/pvc-1a-2b_shop_db"), 0o755), os.Mkdir(l.Under(dir+"/lost+found"), 0o755),
-			); err != nil {
-				t.Fatal(err)
-			}
+			))
 			var said strings.Builder
 			o := Options{
 				Layout:  l,

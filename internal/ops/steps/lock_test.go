@@ -51,8 +51,7 @@ func copyOf(t *testing.T, path string) int {
 	for _, fd := range fds {
 		if to, err := os.Readlink(fd); err == nil && to == path {
 			n := must.Get(strconv.Atoi(filepath.Base(fd)))(t)
-			dup := must.Get(unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0))(t)
-			return dup
+			return must.Get(unix.FcntlInt(uintptr(n), unix.F_DUPFD_CLOEXEC, 0))(t)
 		}
 	}
 	t.Fatalf("%s is not open", path)

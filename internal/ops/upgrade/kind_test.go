@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Masters of different releases share the record. Each text is what a release writes: this one must
@@ -14,11 +16,9 @@ func TestRecordsOfEveryRelease(t *testing.T) {
 		pauses = `"canarySeconds":0,"pauseBetweenSeconds":0`
 	)
 	at, m1 := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC), []string{"m1"}
-	must := func(r Record, err error) Record {
+	begun := func(r Record, err error) Record {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		must.Do(t, err)
 		r.By, r.Began = "ann", at
 		return r
 	}
@@ -31,10 +31,10 @@ func TestRecordsOfEveryRelease(t *testing.T) {
 		r.Masters[0].Changed = time.Time{}
 		return r
 	}
-	kubernetes := must(New("v1.36.3", "v1.37.3", m1))
-	hactl := must(NewHactl("v0.2.0", "v0.3.0", m1, map[string]string{"m1": "v0.2.0"}), nil)
-	final := must(NewFinal("v1.36.3", "v1.37.3", m1))
-	firstStep, failed := kubernetes, must(New("v1.36.3", "v1.37.3", m1))
+	kubernetes := begun(New("v1.36.3", "v1.37.3", m1))
+	hactl := begun(NewHactl("v0.2.0", "v0.3.0", m1, map[string]string{"m1": "v0.2.0"}), nil)
+	final := begun(NewFinal("v1.36.3", "v1.37.3", m1))
+	firstStep, failed := kubernetes, begun(New("v1.36.3", "v1.37.3", m1))
 	firstStep.Emulate("v1.36.3")
 	failed.Doing = &Doing{Master: "m1", Part: APIServer}
 	failed.Fail("it exits", "no write", at)
@@ -49,11 +49,11 @@ func TestRecordsOfEveryRelease(t *testing.T) {
 		"a failure": {failed, KindKubernetes, `{"format":1,"from":"v1.36.3","to":"v1.37.3",` +
 			`"masters":[{"name":"m1","ready":"v1.36.3","kubeAPIServer":"","controllers":"v1.36.3","changed":"2026-01-02T03:04:05Z"}],"by":"ann","wayBack":false,` + began + `,` + pauses +
 			`,"failed":{"master":"m1","part":"kube-apiserver","why":"it exits","at":"2026-01-02T03:04:05Z","back":false,"notBack":"no write"}}`},
-		"a rollback of Kubernetes": {must(finished(kubernetes).Rollback("ann", at)), KindKubernetesRollback, `{"format":1,"from":"v1.37.3","to":"v1.36.3",` +
+		"a rollback of Kubernetes": {begun(finished(kubernetes).Rollback("ann", at)), KindKubernetesRollback, `{"format":1,"from":"v1.37.3","to":"v1.36.3",` +
 			`"masters":[{"name":"m1","ready":"v1.37.3","kubeAPIServer":"v1.37.3","controllers":"v1.37.3"}],"by":"ann","wayBack":true,` + began + `,` + pauses + `}`},
 		"hactl": {hactl, KindHactl, `{"format":2,"program":"hactl","from":"v0.2.0","to":"v0.3.0",` +
 			`"masters":[{"name":"m1","ready":"v0.2.0","kubeAPIServer":"","controllers":"","hactl":"v0.2.0"}],"by":"ann","wayBack":false,` + began + `,` + pauses + `}`},
-		"a rollback of hactl": {must(finished(hactl).Rollback("ann", at)), KindHactlRollback, `{"format":2,"program":"hactl","from":"v0.3.0","to":"v0.2.0",` +
+		"a rollback of hactl": {begun(finished(hactl).Rollback("ann", at)), KindHactlRollback, `{"format":2,"program":"hactl","from":"v0.3.0","to":"v0.2.0",` +
 			`"masters":[{"name":"m1","ready":"v0.3.0","kubeAPIServer":"","controllers":"","hactl":"v0.3.0"}],"by":"ann","wayBack":true,` + began + `,` + pauses + `}`},
 		// Since the release with upgrades of two steps. Earlier ones refuse format 3, but read the record once it has ended.
 		"a first step": {firstStep, KindKubernetes, `{"format":3,"from":"v1.36.3","to":"v1.37.3",` +
@@ -62,7 +62,7 @@ func TestRecordsOfEveryRelease(t *testing.T) {
 			`"masters":[{"name":"m1","ready":"v1.37.3","kubeAPIServer":"v1.36.3","controllers":"v1.36.3"}],"by":"ann","wayBack":false,` + began + `,` + pauses + `,"emulates":"v1.36.3","final":true}`},
 		"its end": {finished(final), KindFinalization, `{"format":1,"from":"v1.36.3","to":"v1.37.3",` +
 			`"masters":[{"name":"m1","ready":"v1.37.3","kubeAPIServer":"v1.37.3","controllers":"v1.37.3"}],"by":"ann","wayBack":false,` + began + `,"ended":"2026-01-02T03:04:05Z",` + pauses + `,"emulates":"v1.36.3","final":true}`},
-		"its rollback": {must(final.Rollback("ann", at)), KindKubernetesRollback, `{"format":3,"from":"v1.37.3","to":"v1.36.3",` +
+		"its rollback": {begun(final.Rollback("ann", at)), KindKubernetesRollback, `{"format":3,"from":"v1.37.3","to":"v1.36.3",` +
 			`"masters":[{"name":"m1","ready":"v1.37.3","kubeAPIServer":"v1.37.3","controllers":"v1.37.3"}],"by":"ann","wayBack":true,` + began + `,` + pauses + `,"emulates":"v1.36.3"}`},
 	} {
 		read, err := decode([]byte(c.text))

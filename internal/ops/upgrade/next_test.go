@@ -238,8 +238,7 @@ func TestMistakesAreNoticed(t *testing.T) {
 
 func TestWindow(t *testing.T) {
 	at := func(text string) time.Time {
-		when := must.Get(time.Parse("Mon 2006-01-02 15:04", text))(t)
-		return when
+		return must.Get(time.Parse("Mon 2006-01-02 15:04", text))(t)
 	}
 	for _, c := range []struct{ window, now, opens string }{
 		{"Sat 02:00-05:00", "Fri 2026-12-18 12:00", "Sat 2026-12-19 02:00"},

@@ -60,21 +60,16 @@ type world struct {
 func newWorld(t *testing.T) *world {
 	t.Helper()
 	w := &world{T: t, pki: t.TempDir(), nodes: map[string]map[string]any{}, active: map[string]time.Time{}, units: map[string][]byte{}}
-	store, err := pki.New(pki.Config{Dir: w.pki, Cluster: "prod"})
-	w.ok(err)
-	_, err = store.EnsureCAs()
-	w.ok(err)
-	_, err = store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"})
-	w.ok(err)
-	pair, err := tls.LoadX509KeyPair(filepath.Join(w.pki, "apiserver.crt"), filepath.Join(w.pki, "apiserver.key"))
-	w.ok(err)
+	store := must.Get(pki.New(pki.Config{Dir: w.pki, Cluster: "prod"}))(w.T)
+	must.Get(store.EnsureCAs())(w.T)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(w.T)
+	pair := must.Get(tls.LoadX509KeyPair(filepath.Join(w.pki, "apiserver.crt"), filepath.Join(w.pki, "apiserver.key")))(w.T)
 	server := httptest.NewUnstartedServer(w)
 	server.TLS = &tls.Config{Certificates: []tls.Certificate{pair}, ClientAuth: tls.RequestClientCert, MinVersion: tls.VersionTLS12}
 	server.StartTLS()
 	t.Cleanup(server.Close)
 	w.port = server.Listener.Addr().(*net.TCPAddr).Port
-	ca, err := os.ReadFile(filepath.Join(w.pki, "ca.crt"))
-	w.ok(err)
+	ca := must.Get(os.ReadFile(filepath.Join(w.pki, "ca.crt")))(w.T)
 	w.data = map[string]string{
 		joining.KeyCA: string(ca), joining.KeyVersion: config.Default().Kubernetes.Version,
 		joining.KeyCluster: fmt.Sprintf("%s\napiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 127.0.0.1}]\nfrontDoor: {port: %d}\n", joining.Mark, w.port),
@@ -90,18 +85,10 @@ func newWorld(t *testing.T) *world {
 	return w
 }
 
-func (w *world) ok(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
-}
-
 // runtime serves a container runtime.
 func (w *world) runtime(server runtime.RuntimeServiceServer) (socket string) {
 	socket = filepath.Join(w.TempDir(), "s")
-	ln, err := net.Listen("unix", socket)
-	w.ok(err)
+	ln := must.Get(net.Listen("unix", socket))(w.T)
 	s := grpc.NewServer()
 	runtime.RegisterRuntimeServiceServer(s, server)
 	done := make(chan struct{})
@@ -276,15 +263,15 @@ func (w *world) join() error {
 // quick skips waiting for a serving certificate, which nobody issues here.
 func (w *world) quick() {
 	w.Helper()
-	w.ok(os.MkdirAll(filepath.Dir(OwnSettings(w.cfg.Layout)), 0o755))
-	w.ok(os.WriteFile(OwnSettings(w.cfg.Layout), []byte("serverTLSBootstrap: false\n"), 0o644))
+	must.Do(w.T, os.MkdirAll(filepath.Dir(OwnSettings(w.cfg.Layout)), 0o755))
+	must.Do(w.T, os.WriteFile(OwnSettings(w.cfg.Layout), []byte("serverTLSBootstrap: false\n"), 0o644))
 }
 
 func TestJoin(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
 	w.cfg.Labels = []string{"disk=ssd"}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	l := w.cfg.Layout
 	if _, err := os.Stat(l.Kubeconfig("bootstrap-kubelet")); err == nil {
 		t.Error("the token still lies on the machine")
@@ -301,13 +288,13 @@ func TestJoin(t *testing.T) {
 	// Again, without the token: nothing changes.
 	w.cfg.Ticket, w.cfg.Labels, w.cfg.Name = nil, nil, ""
 	before := w.active[kubeletUnit]
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if slices.ContainsFunc(w.calls, func(c string) bool { return strings.HasPrefix(c, "stop") }) || w.active[kubeletUnit] != before {
 		t.Errorf("the second time: %v", w.calls)
 	}
 	// Changes are passed to the kubelet, and labels are added to the existing node.
 	w.cfg.Labels = []string{"disk=hdd"}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if !slices.Contains(w.calls, "stop "+kubeletUnit) {
 		t.Errorf("new labels: %v", w.calls)
 	}
@@ -320,16 +307,15 @@ func TestJoin(t *testing.T) {
 func TestAllMastersHaveNewAddresses(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	l := w.cfg.Layout
 	now := w.data[joining.KeyCluster]
 	before := strings.Replace(now, "masters:", "apiServer: {port: 1}\nmasters:", 1) // nobody answers there
-	w.ok(os.WriteFile(l.ConfigFile(), []byte(before), 0o644))
-	kubelet, err := os.ReadFile(l.Kubeconfig("kubelet"))
-	w.ok(err)
-	w.ok(os.WriteFile(l.Kubeconfig("kubelet"), bytes.Replace(kubelet, fmt.Appendf(nil, ":%d", w.port), []byte(":1"), 1), 0o600))
+	must.Do(w.T, os.WriteFile(l.ConfigFile(), []byte(before), 0o644))
+	kubelet := must.Get(os.ReadFile(l.Kubeconfig("kubelet")))(w.T)
+	must.Do(w.T, os.WriteFile(l.Kubeconfig("kubelet"), bytes.Replace(kubelet, fmt.Appendf(nil, ":%d", w.port), []byte(":1"), 1), 0o600))
 	w.cfg.NoWait = true // no balancer runs here, through which the kubelet would reach them
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if have, err := os.ReadFile(l.ConfigFile()); err != nil || string(have) != now {
 		t.Errorf("the balancer's list: %v\n%s", err, have)
 	}
@@ -348,11 +334,11 @@ func (w *world) publishNewPort() net.Listener {
 func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	file, port := w.cfg.Layout.Kubeconfig("kubelet"), w.publishNewPort()
 	want := bytes.Replace(must.Get(os.ReadFile(file))(t), fmt.Appendf(nil, "127.0.0.1:%d", w.port), []byte(port.Addr().String()), 1)
-	w.ok(port.Close())
-	w.ok(w.join())
+	must.Do(w.T, port.Close())
+	must.Do(w.T, w.join())
 	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
 		t.Errorf("%v\n%s", err, have)
 	}
@@ -369,7 +355,7 @@ func TestJoinCutAnywhere(t *testing.T) {
 		w := newWorld(t)
 		w.quick()
 		w.interrupt(Join, at)
-		w.ok(w.join())
+		must.Do(w.T, w.join())
 		if len(w.nodes) != 1 || w.active["hactl-lb.service"].IsZero() {
 			t.Errorf("cut at %q: nodes %v, running %v", at, w.nodes, w.active)
 		}
@@ -380,7 +366,7 @@ func TestJoinCutAnywhere(t *testing.T) {
 func (w *world) interrupt(command func(context.Context, Config) (*Result, error), entries ...string) {
 	w.Helper()
 	for _, at := range entries {
-		w.ok(hosttest.Interrupt(at, func(hook func(step, state string)) error {
+		must.Do(w.T, hosttest.Interrupt(at, func(hook func(step, state string)) error {
 			cfg := w.cfg
 			cfg.Journaled = hook
 			_, err := command(w.Context(), cfg)
@@ -394,10 +380,10 @@ func TestJoinKeepsWhatWasThere(t *testing.T) {
 	w.quick()
 	l := w.cfg.Layout
 	for _, file := range []string{kubeletConfigFile(l), l.ConfigFile(), caFile(l), l.Kubeconfig("kubelet")} {
-		w.ok(os.MkdirAll(filepath.Dir(file), 0o755))
-		w.ok(os.WriteFile(file, []byte("somebody's\n"), 0o644))
+		must.Do(w.T, os.MkdirAll(filepath.Dir(file), 0o755))
+		must.Do(w.T, os.WriteFile(file, []byte("somebody's\n"), 0o644))
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	for _, file := range []string{kubeletConfigFile(l), l.ConfigFile(), caFile(l), l.Kubeconfig("kubelet")} {
 		aside, _ := filepath.Glob(file + ".before-hactl-*")
 		if len(aside) != 1 || !strings.Contains(w.talk.String(), aside[0]) {
@@ -426,9 +412,7 @@ func TestJoinRefuses(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			c.change(w)
-			if err := w.join(); err == nil || !strings.Contains(err.Error(), c.words) {
-				t.Errorf("%v, want %q", err, c.words)
-			}
+			must.Fail(t, w.join(), c.words)
 			if !w.active[kubeletUnit].IsZero() {
 				t.Error("the kubelet was started")
 			}
@@ -454,7 +438,7 @@ func TestFetch(t *testing.T) {
 	if _, err := Fetch(ctx, l, w, false); err == nil || !strings.Contains(err.Error(), "has not set up") {
 		t.Errorf("before it joined: %v", err)
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if changed, err := Fetch(ctx, l, w, false); err != nil || changed != nil {
 		t.Errorf("nothing is new: %v, %v", changed, err)
 	}
@@ -484,13 +468,11 @@ func (w *world) serveAsAPIServer() {
 func TestFetchRefusesForgeries(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.serveAsAPIServer()
 	l, genuine := w.cfg.Layout, maps.Clone(w.data)
-	store, err := pki.New(pki.Config{Dir: w.pki, Cluster: "prod"})
-	w.ok(err)
-	stages, err := store.ChangeCA("ca")
-	w.ok(err)
+	store := must.Get(pki.New(pki.Config{Dir: w.pki, Cluster: "prod"}))(w.T)
+	stages := must.Get(store.ChangeCA("ca"))(w.T)
 	for name, c := range map[string]struct{ key, text, words string }{
 		"a second CA":           {joining.KeyCA, genuine[joining.KeyCA] + newWorld(t).data[joining.KeyCA], "may be forged"},
 		"the next CA too early": {joining.KeyCA, string(stages.Alone["ca.crt"]), "do not lead to the cluster"},
@@ -516,13 +498,13 @@ func TestAnAddedCAIsKept(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.quick()
-			w.ok(w.join())
+			must.Do(w.T, w.join())
 			if name == "fetch" {
 				w.serveAsAPIServer()
 			}
 			file, edited := caFile(w.cfg.Layout), w.data[joining.KeyCA]+newWorld(t).data[joining.KeyCA]
-			w.ok(os.WriteFile(file, []byte(edited), 0o644))
-			w.ok(replace(w))
+			must.Do(w.T, os.WriteFile(file, []byte(edited), 0o644))
+			must.Do(w.T, replace(w))
 			copies, _ := filepath.Glob(file + ".before-hactl*")
 			if len(copies) != 1 {
 				t.Fatalf("copies: %v", copies)
@@ -561,13 +543,13 @@ func TestTheMastersListIsKnown(t *testing.T) {
 func TestATaintedNodeLeaves(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.nodes["w1"]["spec"] = map[string]any{"taints": []map[string]string{{"key": "quarantine"}}}
 	_, err := Leave(t.Context(), w.cfg)
 	if said := w.talk.String(); err != nil || !strings.Contains(said, "taint quarantine; on a master: kubectl delete node w1") {
 		t.Errorf("%v; it said\n%s", err, said)
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if labels := w.nodes["w1"]["metadata"].(map[string]any)["labels"].(map[string]any); labels[joining.LeftLabel] != nil {
 		t.Errorf("labels %v", labels)
 	}
@@ -576,12 +558,11 @@ func TestATaintedNodeLeaves(t *testing.T) {
 func TestStaticPodsAreStoppedBeforeTheKubelet(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	inPod := []byte("ExecStart=podmaster __pod --name it")
 	w.units["kube-apiserver.service"], w.units["podmaster@kube-scheduler.service"] = inPod, inPod
 	w.units["podmaster@kube-controller-manager.service"], w.calls = []byte("ExecStart=podmaster -- own"), nil
-	_, err := Leave(t.Context(), w.cfg)
-	w.ok(err)
+	must.Get(Leave(t.Context(), w.cfg))(w.T)
 	if want := []string{"stop podmaster@kube-scheduler.service", "stop kube-apiserver.service", "stop " + kubeletUnit}; !slices.Equal(w.calls[:3], want) {
 		t.Errorf("%q, want first %q", w.calls, want)
 	}
@@ -594,7 +575,7 @@ func TestLeaveAndReset(t *testing.T) {
 	if _, err := Leave(ctx, w.cfg); err == nil || !strings.Contains(err.Error(), "has not set up") {
 		t.Errorf("before it joined: %v", err)
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.interrupt(Leave, hosttest.Entries(StepStop, StepRemove, StepBalancer)...)
 	if len(w.nodes) != 0 || len(w.active) != 0 {
 		t.Errorf("after leave there are nodes %v and units %v", w.nodes, w.active)
@@ -603,12 +584,12 @@ func TestLeaveAndReset(t *testing.T) {
 		t.Errorf("%+v, %v", r, err)
 	}
 	_, err := Reset(ctx, w.cfg)
-	w.ok(err)
+	must.Do(w.T, err)
 	if len(w.units) != 0 {
 		t.Errorf("units are left: %v", slices.Collect(maps.Keys(w.units)))
 	}
 	var left []string
-	w.ok(filepath.WalkDir(l.Root, func(path string, d os.DirEntry, err error) error {
+	must.Do(w.T, filepath.WalkDir(l.Root, func(path string, d os.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			left = append(left, strings.TrimPrefix(path, l.Root))
 		}
@@ -627,8 +608,8 @@ func TestOnlyThisMachinesNodeIsDrainedAndDeleted(t *testing.T) {
 	}{{"127.0.0.1", "ours", 0}, {"192.0.2.7", "ours", 1}, {"127.0.0.1", "another", 1}} {
 		w := newWorld(t)
 		w.quick()
-		w.ok(w.join())
-		w.ok(os.WriteFile(w.cfg.Layout.Under("/etc/machine-id"), []byte("ours\n"), 0o644))
+		must.Do(w.T, w.join())
+		must.Do(w.T, os.WriteFile(w.cfg.Layout.Under("/etc/machine-id"), []byte("ours\n"), 0o644))
 		w.nodes["w1"]["status"] = map[string]any{
 			"addresses": []map[string]string{{"type": "Hostname", "address": "w1"}, {"type": "InternalIP", "address": c.address}},
 			"nodeInfo":  map[string]string{"machineID": c.machine},
@@ -638,8 +619,7 @@ func TestOnlyThisMachinesNodeIsDrainedAndDeleted(t *testing.T) {
 			t.Errorf("%+v: pods %v are left: %v", c, w.pods, err)
 		}
 		w.cfg.Drain = false
-		r, err := Reset(t.Context(), w.cfg)
-		w.ok(err)
+		r := must.Get(Reset(t.Context(), w.cfg))(w.T)
 		if len(w.nodes) != c.left {
 			t.Errorf("%+v: %d nodes are left: %+v", c, len(w.nodes), r.Steps)
 		}
@@ -650,12 +630,11 @@ func TestOnlyThisMachinesNodeIsDrainedAndDeleted(t *testing.T) {
 func TestDrain(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.pods, w.cfg.Drain = []string{"held", "a", "b"}, true
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	r, err := Leave(ctx, w.cfg)
-	w.ok(err)
+	r := must.Get(Leave(ctx, w.cfg))(w.T)
 	if s := r.Steps[0]; s.Name != StepDrain || s.Note != "3 pods moved" || len(w.pods) > 0 {
 		t.Errorf("%+v; left are %v", s, w.pods)
 	}

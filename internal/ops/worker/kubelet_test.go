@@ -24,16 +24,14 @@ func TestKubeletConfiguration(t *testing.T) {
 	}
 	var got, want object
 	must.Do(t, yaml.Unmarshal(text, &got))
-	if err := yaml.Unmarshal([]byte(`
+	must.Do(t, yaml.Unmarshal([]byte(`
 authentication: {anonymous: {enabled: false}, webhook: {enabled: true, cacheTTL: 1m}}
 cgroupDriver: cgroupfs
 containerRuntimeEndpoint: unix:///run/x.sock
 maxPods: 50
 registerWithTaints: [{key: gpu, effect: NoSchedule}]
 resolvConf: /run/resolv.conf
-`), &want); err != nil {
-		t.Fatal(err)
-	}
+`), &want))
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v\nwant %v", got, want)
 	}

@@ -20,8 +20,8 @@ func TestANodeKeepsItsNameIfTheHostIsRenamed(t *testing.T) {
 		r := &run{cfg: w.cfg, kubelet: "/k", record: Record{Node: node}}
 		file, started := dropInFile(w.cfg.Layout), time.Unix(2e6, 0)
 		w.write("/etc/systemd/system/"+dropIn, strings.Replace(string(service(w.cfg.Layout, "/k", r.record)), " --hostname-override="+node, "", 1))
-		w.ok(os.Chtimes(file, time.Unix(1e6, 0), time.Unix(1e6, 0)))
-		w.ok(r.placeDropIn())
+		must.Do(w.T, os.Chtimes(file, time.Unix(1e6, 0), time.Unix(1e6, 0)))
+		must.Do(w.T, r.placeDropIn())
 		w.has("/etc/systemd/system/"+dropIn, "--hostname-override="+node+" ")
 		if changedSince(started, file) != restarts {
 			t.Errorf("node %s of an earlier release on host %s: want a restart: %v", node, host, restarts)
@@ -38,7 +38,7 @@ func TestANewCheckOnlyWarnsARunningNode(t *testing.T) {
 	if report, err := r.checkForAddons(); err != nil || !slices.Equal(report.Findings.Errors(), []string{preflight.CheckModules}) {
 		t.Errorf("a new worker: %+v, %v", report, err)
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if report, err := r.checkForAddons(); err != nil || !report.Ready || !report.Findings.Has(preflight.CheckModules) {
 		t.Errorf("a node: %+v, %v", report, err)
 	}
@@ -48,8 +48,7 @@ func TestTheChecksKnowWhatTheKubeletWillBeTold(t *testing.T) {
 	w, c := newWhole(t), config.DefaultV1()
 	w.write("/etc/resolv.conf", "nameserver 127.0.0.53\n")
 	refused := func() bool {
-		report, err := OnMaster{Layout: w.cfg.Layout}.CheckFiles(c, nil)
-		w.ok(err)
+		report := must.Get(OnMaster{Layout: w.cfg.Layout}.CheckFiles(c, nil))(w.T)
 		return slices.Contains(report.Findings.Errors(), preflight.CheckResolver)
 	}
 	if !refused() {

@@ -55,26 +55,25 @@ func newWhole(t *testing.T) *whole {
 	w.write(layout.CNIPlugins+"/portmap", "theirs")
 	// The path of a socket must be short.
 	root, err := os.MkdirTemp("", "w")
-	w.ok(errors.Join(err, os.Remove(root), os.Symlink(w.cfg.Layout.Root, root)))
-	t.Cleanup(func() { w.ok(os.Remove(root)) })
+	must.Do(w.T, errors.Join(err, os.Remove(root), os.Symlink(w.cfg.Layout.Root, root)))
+	t.Cleanup(func() { must.Do(w.T, os.Remove(root)) })
 	w.cfg.Layout.Root = root
 	socket := w.cfg.Layout.Under(cri.Sockets()[0])
-	w.ok(errors.Join(os.MkdirAll(filepath.Dir(socket), 0o755), os.Symlink(w.cfg.Socket, socket)))
+	must.Do(w.T, errors.Join(os.MkdirAll(filepath.Dir(socket), 0o755), os.Symlink(w.cfg.Socket, socket)))
 	w.cfg.Socket, w.cfg.Name, w.ticket.Prepares = socket, "", true
 	w.cfg.Prove = func(context.Context, netcheck.Config) (string, error) { w.proved++; return "", nil }
 	return w
 }
 
 func (w *whole) publish() {
-	text, err := json.Marshal(w.settings)
-	w.ok(err)
+	text := must.Get(json.Marshal(w.settings))(w.T)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.data[joining.KeySettings] = string(text)
 }
 
 func (w *whole) write(path, text string) {
-	w.ok(atomicfile.MkdirWrite(w.cfg.Layout.Under(path), []byte(text), 0o644, 0o755))
+	must.Do(w.T, atomicfile.MkdirWrite(w.cfg.Layout.Under(path), []byte(text), 0o644, 0o755))
 }
 
 func (w *whole) has(path string, words ...string) {
@@ -91,14 +90,13 @@ func (w *whole) has(path string, words ...string) {
 func (w *whole) rejoins() bool {
 	w.Helper()
 	w.calls = nil
-	_, err := Fetch(w.Context(), w.cfg.Layout, w, false)
-	w.ok(err)
+	must.Get(Fetch(w.Context(), w.cfg.Layout, w, false))(w.T)
 	return slices.Contains(w.calls, "start "+rejoiner)
 }
 
 func TestAJoinPreparesTheMachineAndLeaveUndoesIt(t *testing.T) {
 	w := newWhole(t)
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.has(forwarding, "1")
 	w.has(containerd.ConfigFile, "example.com/pause:1", "/opt/cni/bin", "SystemdCgroup = true")
 	w.has(layout.CNIPlugins+"/bridge", "ours")
@@ -108,7 +106,7 @@ func TestAJoinPreparesTheMachineAndLeaveUndoesIt(t *testing.T) {
 		t.Errorf("the network was checked %d times", w.proved)
 	}
 	w.cfg.Ticket = nil
-	if w.ok(w.join()); slices.ContainsFunc(w.calls, func(c string) bool { return strings.HasPrefix(c, "stop") }) {
+	if must.Do(w.T, w.join()); slices.ContainsFunc(w.calls, func(c string) bool { return strings.HasPrefix(c, "stop") }) {
 		t.Errorf("the second time: %v", w.calls)
 	}
 	w.write(networkDir+"/10-hactl.conflist", "")
@@ -129,7 +127,7 @@ func TestWithoutSettingsNothingIsPrepared(t *testing.T) {
 	w := newWhole(t)
 	delete(w.data, joining.KeySettings)
 	w.cfg.Name, w.ticket.Prepares = "w1", false
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.has(forwarding, "0")
 	service, _ := os.ReadFile(dropInFile(w.cfg.Layout))
 	runtime, _ := os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile))
@@ -141,7 +139,7 @@ func TestWithoutSettingsNothingIsPrepared(t *testing.T) {
 	if _, err := Fetch(t.Context(), w.cfg.Layout, w, false); exitcode.Of(err) != exitcode.Refused {
 		t.Errorf("fetch: %v", err)
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.has(forwarding, "1")
 	if runtime, _ = os.ReadFile(w.cfg.Layout.Under(containerd.ConfigFile)); strings.Contains(string(runtime), "SystemdCgroup") {
 		t.Errorf("%s", runtime)
@@ -150,7 +148,7 @@ func TestWithoutSettingsNothingIsPrepared(t *testing.T) {
 
 func TestAWorkerFollowsTheSettings(t *testing.T) {
 	w := newWhole(t)
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.settings.Machines = append(w.settings.Machines, joining.Machine{Name: "w2", Addresses: "192.0.2.2"})
 	if w.publish(); w.rejoins() {
 		t.Error("it joins again because of another worker")
@@ -164,12 +162,12 @@ func TestAWorkerFollowsTheSettings(t *testing.T) {
 	if err := w.join(); exitcode.Of(err) != exitcode.Refused || !w.rejoins() {
 		t.Errorf("it does not try again after %v", err)
 	}
-	w.ok(units.StopInstalled(t.Context(), w, kubeletUnit))
+	must.Do(w.T, units.StopInstalled(t.Context(), w, kubeletUnit))
 	if w.rejoins() {
 		t.Error("it would start a kubelet that was stopped")
 	}
 	w.write(containerd.ConfigFile, stock)
-	if w.ok(w.join()); w.rejoins() {
+	if must.Do(w.T, w.join()); w.rejoins() {
 		t.Error("it joins again without a change")
 	}
 	w.has("/etc/containerd/certs.d/_default/hosts.toml", "registry.example.com")
@@ -198,7 +196,7 @@ func (h failing) Restart(ctx context.Context, name string, force bool) error {
 // The add-ons use the new port at once, also on a worker that joined just before the masters published it.
 func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 	w := newWhole(t)
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	other := w.publishNewPort()
 	if !w.rejoins() {
 		t.Error("it keeps the old port")
@@ -206,7 +204,7 @@ func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 	if err := w.join(); exitcode.Of(err) != exitcode.Refused || slices.Contains(w.calls, "stop hactl-lb.socket") || !w.rejoins() {
 		t.Errorf("while another program has the port: %v, after %q", err, w.calls)
 	}
-	w.ok(other.Close())
+	must.Do(w.T, other.Close())
 	for _, unit := range []string{balancerName + ".socket", kubeletUnit} {
 		w.cfg.Host = failing{w.world, unit}
 		if err := w.join(); err == nil || !w.rejoins() {
@@ -214,7 +212,7 @@ func TestAWorkerFollowsTheBalancersPort(t *testing.T) {
 		}
 	}
 	w.cfg.Host = w.world
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	if !slices.Contains(w.calls, "stop "+kubeletUnit) {
 		t.Errorf("the kubelet runs with the old port: %q", w.calls)
 	}
@@ -233,7 +231,7 @@ func TestAWorkerNeedsTheFilesThatTheSettingsName(t *testing.T) {
 	}
 	w.write("/etc/login", "me:s3cret\r\n")
 	w.write("/etc/auth.json", `{"auths": {"a.test": {"username": "me", "password": "s3cret"}}}`)
-	if w.ok(w.join()); w.rejoins() {
+	if must.Do(w.T, w.join()); w.rejoins() {
 		t.Error("it joins again without a change")
 	}
 	w.has("/etc/containerd/hactl-proxy.env", "HTTPS_PROXY=http://me:s3cret@proxy:3128\n")
@@ -312,7 +310,7 @@ func TestAJoinWaitsForTheRuntime(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
 	w.cfg.Socket = w.runtime(&startingRuntime{})
-	if w.ok(w.join()); !strings.Contains(w.talk.String(), "it is still starting") {
+	if must.Do(w.T, w.join()); !strings.Contains(w.talk.String(), "it is still starting") {
 		t.Error(w.talk.String())
 	}
 }
@@ -326,7 +324,7 @@ func TestAMasterWaitsForItsOwnToken(t *testing.T) {
 		t.Errorf("a user's token: %v", err)
 	}
 	w.unseen, w.cfg.ownToken = 1, "abcdef"
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 }
 
 func TestCgroupfsOnCgroupV2IsWarnedOf(t *testing.T) {
@@ -334,8 +332,7 @@ func TestCgroupfsOnCgroupV2IsWarnedOf(t *testing.T) {
 	warns := func(driver string) bool {
 		var said strings.Builder
 		w.cfg.Progress = &said
-		r, err := newRun(w.cfg)
-		w.ok(err)
+		r := must.Get(newRun(w.cfg))(w.T)
 		r.driver = driver
 		r.warnOfCgroupfs()
 		return strings.Contains(said.String(), "SystemdCgroup = false")

@@ -14,12 +14,13 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 // kubeletIn writes a program that reports a version, and returns its directory.
 func (w *world) kubeletIn(dir, version string) string {
-	w.ok(os.MkdirAll(dir, 0o755))
-	w.ok(os.WriteFile(filepath.Join(dir, "kubelet"), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755))
+	must.Do(w.T, os.MkdirAll(dir, 0o755))
+	must.Do(w.T, os.WriteFile(filepath.Join(dir, "kubelet"), []byte("#!/bin/sh\necho Kubernetes "+version+"\n"), 0o755))
 	return dir
 }
 
@@ -37,7 +38,7 @@ func TestANodeChangesItsKubeletOnlyWhenItIsTold(t *testing.T) {
 		if fi, err := os.Stat(dropInFile(l)); err == nil { // the file system's clock is coarse
 			w.active[kubeletUnit] = fi.ModTime().Add(-time.Hour)
 			for _, file := range []string{dropInFile(l), kubeletConfigFile(l)} {
-				w.ok(os.Chtimes(file, time.Time{}, w.active[kubeletUnit]))
+				must.Do(w.T, os.Chtimes(file, time.Time{}, w.active[kubeletUnit]))
 			}
 		}
 		w.cfg.Kubelet, w.calls = version, nil
@@ -47,9 +48,9 @@ func TestANodeChangesItsKubeletOnlyWhenItIsTold(t *testing.T) {
 			t.Fatalf("--kubelet %q: %v, %v\n%s", version, err, w.calls, unit)
 		}
 	}
-	w.ok(get("v1.37.4"))
+	must.Do(w.T, get("v1.37.4"))
 	join("", exitcode.OK, "v1.37.4", false)
-	w.ok(errors.Join(get("v1.37.5"), get("v1.38.0")))
+	must.Do(w.T, errors.Join(get("v1.37.5"), get("v1.38.0")))
 	join("", exitcode.OK, "v1.37.4", false)
 	join("v1.38.0", exitcode.Refused, "v1.37.4", false)
 	join("v1.37.9", exitcode.Usage, "v1.37.4", false)
@@ -61,8 +62,7 @@ func TestANodeChangesItsKubeletOnlyWhenItIsTold(t *testing.T) {
 		t.Errorf("later runs would go back to %s", chosen)
 	}
 
-	_, err := Reset(t.Context(), w.cfg)
-	w.ok(err)
+	must.Get(Reset(t.Context(), w.cfg))(w.T)
 	if _, err := os.Stat(l.Under(layout.DownloadedKubelets)); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("the downloads after a reset: %v", err)
 	}

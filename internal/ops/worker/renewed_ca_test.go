@@ -14,23 +14,21 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 // shorten gives the machine certificates with the given times left: one of the cluster's CA, and one for its kubelet as
 // the node called name. The masters keep the CA's present certificate, as after hactl cert renew-ca.
 func (w *world) shorten(caLeft, kubeletLeft time.Duration, name string) {
 	w.Helper()
-	ca, err := tls.LoadX509KeyPair(filepath.Join(w.pki, "ca.crt"), filepath.Join(w.pki, "ca.key"))
-	w.ok(err)
+	ca := must.Get(tls.LoadX509KeyPair(filepath.Join(w.pki, "ca.crt"), filepath.Join(w.pki, "ca.key")))(w.T)
 	kubelet := filepath.Join(w.pki, "apiserver-kubelet-client") // see Start
-	own, err := tls.LoadX509KeyPair(kubelet+".crt", kubelet+".key")
-	w.ok(err)
+	own := must.Get(tls.LoadX509KeyPair(kubelet+".crt", kubelet+".key"))(w.T)
 	own.Leaf.RawSubject, own.Leaf.Subject = nil, pkix.Name{CommonName: "system:node:" + name}
 	ca.Leaf.NotAfter, own.Leaf.NotAfter = time.Now().Add(caLeft), time.Now().Add(kubeletLeft)
 	for file, cert := range map[string]*x509.Certificate{caFile(w.cfg.Layout): ca.Leaf, kubelet + ".crt": own.Leaf} {
-		der, err := x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey.(crypto.Signer))
-		w.ok(err)
-		w.ok(os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644))
+		der := must.Get(x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey.(crypto.Signer)))(w.T)
+		must.Do(w.T, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), 0o644))
 	}
 }
 
@@ -48,7 +46,7 @@ func TestJoinAfterTheCAWasRenewed(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			w.quick()
-			w.ok(w.join())
+			must.Do(w.T, w.join())
 			w.shorten(c.ca, c.kubelet, c.node)
 			w.cfg.NoWait = true // nobody issues a certificate here
 			if err := w.join(); (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {

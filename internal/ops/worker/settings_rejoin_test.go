@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/units"
+	"github.com/hactl/hactl/test/must"
 )
 
 // rejoining is a machine whose rejoiner holds the lock until it has been asked for twice.
@@ -29,13 +30,12 @@ func (h *rejoining) State(ctx context.Context, name string) (units.State, error)
 
 func TestAJoinWaitsForTheRejoiner(t *testing.T) {
 	w := newWhole(t)
-	w.ok(w.join())
-	unlock, err := steps.Lock(w.cfg.Layout.State())
-	w.ok(err)
+	must.Do(w.T, w.join())
+	unlock := must.Get(steps.Lock(w.cfg.Layout.State()))(w.T)
 	w.cfg.Host, w.cfg.NoWait = &rejoining{world: w.world, unlock: unlock}, true
 	if err := w.join(); !errors.Is(err, steps.ErrLocked) {
 		t.Errorf("the rejoiner's own command must not wait for it: %v", err)
 	}
 	w.cfg.NoWait = false
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 }

@@ -50,7 +50,7 @@ func TestAnUpgradedWorkerDropsTheGracePeriod(t *testing.T) {
 	w := newWhole(t)
 	w.settings.Graceful = true
 	w.publish()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	w.settings.Graceful = false
 	w.publish()
 	if !w.rejoins() {

@@ -4,16 +4,17 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestStatusOfAWorker(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want := func(text string) {
 		t.Helper()
-		r, err := Read(w.cfg.Layout)
-		w.ok(err)
+		r := must.Get(Read(w.cfg.Layout))(w.T)
 		s := Check(t.Context(), w.cfg.Layout, r, w)
 		got := []string{string(s.Verdict)}
 		for _, reason := range s.Reasons {
@@ -24,21 +25,20 @@ func TestStatusOfAWorker(t *testing.T) {
 		}
 	}
 	want("healthy")
-	w.ok(w.Stop(t.Context(), follower+".timer"))
+	must.Do(w.T, w.Stop(t.Context(), follower+".timer"))
 	want("degraded process-not-active")
 	w.mu.Lock()
 	clear(w.nodes)
 	w.mu.Unlock()
 	want("down node-not-ready process-not-active")
-	_, err := Leave(t.Context(), w.cfg)
-	w.ok(err)
+	must.Get(Leave(t.Context(), w.cfg))(w.T)
 	want("down node-left")
 }
 
 func TestAnExpiredCertificateNeedsNoReset(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	for left, reset := range map[time.Duration]bool{time.Hour: true, -time.Minute: false} {
 		w.shorten(time.Hour, left, "w1")
 		if hint := rejoinHint(w.cfg.Layout); strings.Contains(hint, "hactl reset") != reset {

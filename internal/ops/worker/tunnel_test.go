@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 func (w *world) Installed(name string) ([]byte, error) { return w.units[name], nil }
@@ -32,29 +33,28 @@ func TestTheTunnelFollowsTheMasters(t *testing.T) {
 			t.Fatalf("%s: settings %q, calls %v", when, text, w.calls)
 		}
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want("not wanted", "")
 
 	w.data[joining.KeyTunnel] = `{"masters":["127.0.0.1:8132"]}`
 	if !lacksTunnel(w.data, w) {
 		t.Error("the timer would not install it")
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want("wanted", w.data[joining.KeyTunnel])
 	if unit := string(w.units[tunnelUnit]); !strings.Contains(unit, " -/var/lib/kubelet/pods ") || strings.Contains(unit, "-/var/lib/kubelet ") {
 		t.Errorf("it must see the kubelet's certificate, but not the pods' Secrets:\n%s", unit)
 	}
 
 	w.data[joining.KeyTunnel] = `{"masters":["127.0.0.2:8132"]}`
-	_, err := Fetch(t.Context(), l, w, false)
-	w.ok(err)
+	must.Get(Fetch(t.Context(), l, w, false))(w.T)
 	want("another master", w.data[joining.KeyTunnel])
-	if w.ok(w.join()); slices.Contains(w.calls, "stop "+tunnelUnit) {
+	if must.Do(w.T, w.join()); slices.Contains(w.calls, "stop "+tunnelUnit) {
 		t.Error("it was restarted without need")
 	}
 
 	delete(w.data, joining.KeyTunnel)
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want("no longer wanted", "")
 }
 
@@ -66,7 +66,7 @@ func TestThePodsUnitFollowsTheSettings(t *testing.T) {
 			t.Fatalf("%s: calls %v", when, w.calls)
 		}
 	}
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want("not wanted", false)
 	w.cfg.Ticket = nil
 	for _, service := range []netip.AddrPort{netip.MustParseAddrPort("10.96.0.1:443"), {}, netip.MustParseAddrPort("10.96.0.1:443")} {
@@ -74,7 +74,7 @@ func TestThePodsUnitFollowsTheSettings(t *testing.T) {
 		if w.publish(); !w.rejoins() {
 			t.Errorf("the timer does not apply %v", service)
 		}
-		w.ok(w.join())
+		must.Do(w.T, w.join())
 		want("changed", service.IsValid())
 	}
 	if w.rejoins() {
@@ -85,12 +85,11 @@ func TestThePodsUnitFollowsTheSettings(t *testing.T) {
 		t.Errorf("it could not work:\n%s", unit)
 	}
 	for _, broken := range []bool{true, false} {
-		if w.ok(w.Start(t.Context(), podsUnit)); broken {
-			w.ok(w.Stop(t.Context(), podsUnit))
+		if must.Do(w.T, w.Start(t.Context(), podsUnit)); broken {
+			must.Do(w.T, w.Stop(t.Context(), podsUnit))
 		}
 		w.rejoins()
-		r, err := Read(w.cfg.Layout)
-		w.ok(err)
+		r := must.Get(Read(w.cfg.Layout))(w.T)
 		s := Check(t.Context(), w.cfg.Layout, r, w)
 		w.mu.Lock()
 		node := fmt.Sprint(w.nodes[r.Node])
@@ -99,7 +98,6 @@ func TestThePodsUnitFollowsTheSettings(t *testing.T) {
 			t.Errorf("broken: %v; status %v, node %s", broken, s.Reasons, node)
 		}
 	}
-	_, err := Leave(t.Context(), w.cfg)
-	w.ok(err)
+	must.Get(Leave(t.Context(), w.cfg))(w.T)
 	want("left", false)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
+	"github.com/hactl/hactl/test/must"
 )
 
 var _ enablingHost = (*systemd.Manager)(nil)
@@ -35,7 +36,7 @@ func TestAJoinReloadsSystemdOnceForEachService(t *testing.T) {
 	w.publish()
 	host := &reloadCounter{Host: w.cfg.Host}
 	w.cfg.Host = host
-	w.ok(w.join())
+	must.Do(w.T, w.join())
 	want := []string{"hactl-lb.socket", "hactl-lb.service", "hactl-config.timer", podsUnit, kubeletUnit}
 	if host.reloads != 4 || !slices.Equal(host.enabled, want) {
 		t.Errorf("%d reloads enabled %v, want 4 for %v", host.reloads, host.enabled, want)

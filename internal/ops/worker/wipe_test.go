@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/mountstest"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestResetKeepsWhatIsOnVolumes(t *testing.T) {
@@ -18,14 +19,14 @@ func TestResetKeepsWhatIsOnVolumes(t *testing.T) {
 			w.quick()
 			l, disk := w.cfg.Layout, t.TempDir()
 			neighbour := filepath.Join(disk, "of-somebody-else")
-			w.ok(os.WriteFile(neighbour, nil, 0o600))
+			must.Do(w.T, os.WriteFile(neighbour, nil, 0o600))
 			if link != "" {
-				w.ok(os.MkdirAll(filepath.Dir(l.Under(link)), 0o755))
-				w.ok(os.Symlink(disk, l.Under(link)))
+				must.Do(w.T, os.MkdirAll(filepath.Dir(l.Under(link)), 0o755))
+				must.Do(w.T, os.Symlink(disk, l.Under(link)))
 			}
-			w.ok(w.join())
+			must.Do(w.T, w.join())
 			dir, err := filepath.EvalSymlinks(l.Under("/var/lib/kubelet"))
-			w.ok(err)
+			must.Do(w.T, err)
 			volume := mountstest.Volume(t, filepath.Join(dir, "pods/a/volumes/data"))
 			_, err = Reset(t.Context(), w.cfg)
 			for _, file := range []string{volume, neighbour} {
@@ -33,7 +34,7 @@ func TestResetKeepsWhatIsOnVolumes(t *testing.T) {
 					t.Errorf("lost: %v", err)
 				}
 			}
-			w.ok(err)
+			must.Do(w.T, err)
 			for _, name := range []string{"pods", "config.yaml"} {
 				if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 					t.Errorf("%s is left", name)
@@ -51,9 +52,8 @@ func TestResetSparesWhatOthersKeepOnItsDisks(t *testing.T) {
 	w.quick()
 	l := w.cfg.Layout
 	precious := []string{mountstest.Volume(t, l.State()), mountstest.Volume(t, l.Under("/var/lib/kubelet"))}
-	w.ok(w.join())
-	_, err := Reset(t.Context(), w.cfg)
-	w.ok(err)
+	must.Do(w.T, w.join())
+	must.Get(Reset(t.Context(), w.cfg))(w.T)
 	for _, file := range precious {
 		if left, _ := os.ReadDir(filepath.Dir(file)); len(left) != 1 || left[0].Name() != filepath.Base(file) {
 			t.Errorf("the disk has %v, want only the file that was there before", left)

@@ -52,8 +52,7 @@ func (c *cluster) store() *Store { return c.storeOf(c.client) }
 
 func (c *cluster) storeOf(client *clientv3.Client) *Store {
 	c.t.Helper()
-	s := must.Get(NewStore(client, bytes.Repeat([]byte{7}, 32), "prod", c.what))(c.t)
-	return s
+	return must.Get(NewStore(client, bytes.Repeat([]byte{7}, 32), "prod", c.what))(c.t)
 }
 
 // agents runs the agents of these masters until the test ends.

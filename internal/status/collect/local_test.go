@@ -1,7 +1,6 @@
 package collect
 
 import (
-	"context"
 	"fmt"
 	"net"
 	"os"
@@ -17,20 +16,6 @@ import (
 	"github.com/hactl/hactl/test/testwait"
 )
 
-// background runs a daemon until the test ends.
-func background(t *testing.T, run func(context.Context) error) {
-	t.Helper()
-	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
-	done := make(chan error, 1)
-	go func() { done <- run(ctx) }()
-	t.Cleanup(func() {
-		cancel()
-		if err := <-done; err != nil {
-			t.Error(err)
-		}
-	})
-}
-
 // A real supervisor is asked through its socket, without an agent.
 func TestLocalProcesses(t *testing.T) {
 	l := layout.Layout{Root: t.TempDir()}
@@ -42,7 +27,7 @@ func TestLocalProcesses(t *testing.T) {
 		Socket: l.SupervisorSocket(), NotifySocket: l.NotifySocket(),
 	})
 	must.Do(t, err)
-	background(t, s.Run)
+	must.Run(t, s.Run)
 	testwait.For(t, "the processes' states", 30*time.Second, func() error {
 		ps, err := Local{Layout: l}.Processes(t.Context())
 		if err != nil {
@@ -83,7 +68,7 @@ func TestLocalBalancer(t *testing.T) {
 		Check: lb.Check{Kind: lb.CheckTCP, Every: 20 * time.Millisecond, Timeout: 400 * time.Millisecond}, AdminSocket: l.LBAdminSocket(), Name: "m1",
 	})
 	must.Do(t, err)
-	background(t, b.Run)
+	must.Run(t, b.Run)
 	testwait.For(t, "the balancer to drain m2", 30*time.Second, func() error {
 		return lb.NewClient(l.LBAdminSocket()).Drain(t.Context(), "m2")
 	})

@@ -50,7 +50,7 @@ func open(chromium context.Context, t *testing.T, url string, width int64, schem
 	ctx, cancel := chromedp.NewContext(chromium)
 	t.Cleanup(cancel)
 	b := tab{ctx, t}
-	if err := chromedp.Listen(ctx, func(e any) {
+	must.Do(t, chromedp.Listen(ctx, func(e any) {
 		switch e := e.(type) {
 		case *runtime.EventExceptionThrown:
 			t.Errorf("the page's script failed: %v", e.ExceptionDetails)
@@ -59,9 +59,7 @@ func open(chromium context.Context, t *testing.T, url string, width int64, schem
 				t.Errorf("the browser complains: %s", e.Entry.Text)
 			}
 		}
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	b.do(chromedp.EmulateViewport(width, 900), chromedp.Func(func(ctx context.Context, at *chromedp.Target) error {
 		_, err := cdp.Call(ctx, at, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{
 			Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},

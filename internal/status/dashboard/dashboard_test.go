@@ -34,11 +34,7 @@ func get(t *testing.T, d *Dashboard, host, path string) (int, string) {
 func shows(t *testing.T, d *Dashboard, path string, wants ...string) string {
 	t.Helper()
 	_, text := get(t, d, "localhost", path)
-	for _, want := range wants {
-		if !strings.Contains(text, want) {
-			t.Errorf("the page lacks %q", want)
-		}
-	}
+	must.Contain(t, text, wants...)
 	if strings.Contains(text, "<script>alert") || strings.Contains(text, "<img src=x") {
 		t.Errorf("text was not escaped:\n%s", text)
 	}

@@ -108,8 +108,7 @@ func TestTheArchiveBeginsWithAList(t *testing.T) {
 	contents := Contents(files, []string{"m2: no answer"})
 	var b bytes.Buffer
 	must.Do(t, Archive(&b, "hactl-support", contents, files))
-	unpacked, err := gzip.NewReader(&b)
-	must.Do(t, err)
+	unpacked := must.Get(gzip.NewReader(&b))(t)
 	in, names := tar.NewReader(unpacked), []string(nil)
 	for {
 		head, err := in.Next()

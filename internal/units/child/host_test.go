@@ -34,8 +34,7 @@ func TestAHostStartsOnlyWhatItIsAskedTo(t *testing.T) {
 	}
 	state := func(name string) units.State {
 		t.Helper()
-		s := must.Get(h.State(ctx, name))(t)
-		return s
+		return must.Get(h.State(ctx, name))(t)
 	}
 	first, second := unitstest.Unit(t, "first"), unitstest.Unit(t, "second")
 	second.After = []string{"first"}

@@ -104,8 +104,7 @@ func TestNotifySocketIsPrivateAndKnowsTheSender(t *testing.T) {
 	if err != nil || info.Mode().Perm() != 0o600 {
 		t.Errorf("mode %v, %v; want 0600", info.Mode(), err)
 	}
-	c, err := net.Dial("unixgram", path)
-	must.Do(t, err)
+	c := must.Get(net.Dial("unixgram", path))(t)
 	defer c.Close()
 	must.Get(c.Write([]byte("READY=1")))(t)
 	if h := next(t, got); h.pid != os.Getpid() || !h.m.ready {

@@ -155,9 +155,7 @@ func TestStopThatNobodyWaitsForGoesOn(t *testing.T) {
 	if err := s.Stop(ctx, "u"); !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Stop = %v, want a deadline", err)
 	}
-	if err := s.Start(t.Context(), "u"); err != nil { // first waits for the end of the old one
-		t.Fatal(err)
-	}
+	must.Do(t, s.Start(t.Context(), "u")) // first waits for the end of the old one
 	if st := stateOf(t, s, "u"); st.MainPID == pid || alive(pid) != nil {
 		t.Errorf("state %+v, old pid %d: %v", st, pid, alive(pid))
 	}

@@ -113,9 +113,7 @@ func readPID(t *testing.T, r *bufio.Reader) int {
 	if err != nil {
 		t.Fatalf("read pid: %v (%q)", err, line)
 	}
-	pid, err := strconv.Atoi(strings.TrimSpace(line))
-	must.Do(t, err)
-	return pid
+	return must.Get(strconv.Atoi(strings.TrimSpace(line)))(t)
 }
 
 func waitDead(t *testing.T, what string, pid int) {
@@ -194,8 +192,7 @@ func TestEnvDirAndFiles(t *testing.T) {
 		Path: "sh", Args: []string{"-c", `read a <&3; echo "$A $a $(pwd)"`}, Dir: dir,
 		Env: []string{"A=b", "PATH=" + os.Getenv("PATH"), MarkEnv + "=inherited"}, ExtraFiles: []*os.File{in},
 	})
-	got, err := io.ReadAll(out)
-	must.Do(t, err)
+	got := must.Get(io.ReadAll(out))(t)
 	if want := "b typed " + dir + "\n"; string(got) != want || !p.Wait().OK() {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -248,9 +245,7 @@ func TestChildDiesWithItsParent(t *testing.T) {
 func TestGroupDiesWithItsLeader(t *testing.T) {
 	p, out := start(t, Config{Path: "sh", Args: []string{"-c", "sleep 1000 >/dev/null & echo $!; wait"}})
 	grandchild := readPID(t, out)
-	if err := p.Signal(syscall.SIGKILL); err != nil { // only the leader
-		t.Fatal(err)
-	}
+	must.Do(t, p.Signal(syscall.SIGKILL)) // only the leader
 	p.Wait()
 	waitDead(t, "the grandchild", grandchild)
 }

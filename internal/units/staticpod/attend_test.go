@@ -10,13 +10,14 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 func TestALeaseIsGivenUpIfThePodDoesNotStart(t *testing.T) {
 	w := newWorld(t)
 	dir := runtimeDir(w.pod.Layout, w.pod.Name)
-	w.ok(os.MkdirAll(dir, 0o700))
+	must.Do(w.T, os.MkdirAll(dir, 0o700))
 	unconfirmed := errors.New("it may still run")
 	for stopped, want := range map[error]error{nil: ErrNotStarted, unconfirmed: unconfirmed} {
 		synctest.Test(t, func(t *testing.T) {
@@ -53,7 +54,7 @@ func TestTheProgramDiesEvenIfItsWrapperCannot(t *testing.T) {
 			return nil
 		})
 		lost := make(chan struct{})
-		w.ok(Attendant{Pod: w.pod, Lost: lost, StartTimeout: time.Hour}.Run(t.Context(), func(context.Context) error {
+		must.Do(w.T, Attendant{Pod: w.pod, Lost: lost, StartTimeout: time.Hour}.Run(t.Context(), func(context.Context) error {
 			if lose {
 				close(lost)
 				c.awaitEnd()

@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMounts(t *testing.T) {
@@ -16,19 +18,19 @@ func TestMounts(t *testing.T) {
 		"/etc/kubernetes/pki/own.key", "/etc/kubernetes/pki/etcd/ca.key", "/etc/kubernetes/old/key", "/etc/ssl/certs/ca.crt",
 		"/bin/v2/server", "/bin/podmaster", "/srv/archive/cert", "/srv/live/other", "/log/audit.log", "/unnamed/file", "/kms/other", "/hook/ca",
 	} {
-		w.ok(os.MkdirAll(filepath.Dir(at(file)), 0o700))
-		w.ok(os.WriteFile(at(file), nil, 0o600))
+		must.Do(w.T, os.MkdirAll(filepath.Dir(at(file)), 0o700))
+		must.Do(w.T, os.WriteFile(at(file), nil, 0o600))
 	}
-	w.ok(os.Symlink("v2/server", at("/bin/server")))
-	w.ok(os.Symlink("../archive/cert", at("/srv/live/cert")))
-	w.ok(os.Chmod(at("/etc/kubernetes/pki/etcd/ca.key"), 0))
-	w.ok(os.Chmod(at("/etc/kubernetes/old"), 0))
+	must.Do(w.T, os.Symlink("v2/server", at("/bin/server")))
+	must.Do(w.T, os.Symlink("../archive/cert", at("/srv/live/cert")))
+	must.Do(w.T, os.Chmod(at("/etc/kubernetes/pki/etcd/ca.key"), 0))
+	must.Do(w.T, os.Chmod(at("/etc/kubernetes/old"), 0))
 	for file, text := range map[string]string{
 		"/etc/kubernetes/pki/own.key": "endpoint: unix://ROOT/kms/later.sock\nkubeConfigFile: 'ROOT/srv/live/other'",
 		"/srv/live/other":             `{"certificate-authority":"ROOT/hook/ca"}`,
 		"/log/audit.log":              "written by the pod: ROOT/unnamed/file",
 	} {
-		w.ok(os.WriteFile(at(file), []byte(strings.ReplaceAll(text, "ROOT", w.pod.Layout.Root)), 0o600))
+		must.Do(w.T, os.WriteFile(at(file), []byte(strings.ReplaceAll(text, "ROOT", w.pod.Layout.Root)), 0o600))
 	}
 	p := w.pod
 	p.Podmaster, p.Writes = at("/bin/podmaster"), []string{at("/log")}
@@ -36,8 +38,7 @@ func TestMounts(t *testing.T) {
 		at("/bin/server"), "--key=" + at("/etc/kubernetes/pki/own.key"), "--sni=" + at("/missing") + "," + at("/srv/live/cert") + ":example.com",
 		"--log=" + at("/log/audit.log"), "--users=/etc/passwd", "--prefix=/", "--out=/dev/null", "--url=https://example.com/etc",
 	}
-	mounts, err := p.mounts()
-	w.ok(err)
+	mounts := must.Get(p.mounts())(w.T)
 	got := map[string]string{}
 	for _, m := range mounts {
 		short := strings.NewReplacer(p.Layout.Root, "")

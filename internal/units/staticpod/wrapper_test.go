@@ -59,20 +59,12 @@ type world struct {
 func newWorld(t *testing.T) world {
 	root, err := os.MkdirTemp("", "pod") //nolint:usetesting // a socket's path must be short
 	w := world{T: t}
-	w.ok(err)
+	must.Do(w.T, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
-	self, err := os.Executable()
-	w.ok(err)
+	self := must.Get(os.Executable())(w.T)
 	w.pod = Pod{Layout: layout.Layout{Root: root}, Podmaster: self, Name: "work", Image: "pause", Command: []string{self, "program", "$(A)"}}
-	w.ok(os.MkdirAll(Manifests(w.pod.Layout), 0o700))
+	must.Do(w.T, os.MkdirAll(Manifests(w.pod.Layout), 0o700))
 	return w
-}
-
-func (w world) ok(err error) {
-	w.Helper()
-	if err != nil {
-		w.Fatal(err)
-	}
 }
 
 func (w world) file() string { return manifestFile(w.pod.Layout, w.pod.Name) }
@@ -116,12 +108,10 @@ type container struct {
 
 func (w world) start(argv []string) container {
 	c := container{Cmd: exec.CommandContext(w.Context(), w.pod.Podmaster, argv[1:]...), w: w}
-	in, err := c.StdinPipe()
-	w.ok(err)
-	out, err := c.StdoutPipe()
-	w.ok(err)
+	in := must.Get(c.StdinPipe())(w.T)
+	out := must.Get(c.StdoutPipe())(w.T)
 	c.Stderr, c.in, c.out = c.Stdout, in, bufio.NewScanner(out)
-	w.ok(c.Start())
+	must.Do(w.T, c.Start())
 	w.Cleanup(func() { _ = c.Wait() })
 	return c
 }
@@ -157,7 +147,7 @@ func TestTheWaitForTheKubeletIsNotTheProgramsStartTime(t *testing.T) {
 	c := w.start(w.command())
 	c.says("runs")
 	stop()
-	w.ok(errors.Join(c.in.Close(), result()))
+	must.Do(w.T, errors.Join(c.in.Close(), result()))
 	for len(notified) > 0 {
 		if strings.Contains(<-notified, "EXTEND_TIMEOUT_USEC=90000000") {
 			return
@@ -186,14 +176,14 @@ func TestStopWaitsForTheProgram(t *testing.T) {
 	}
 	stop()
 	c.says("stops")
-	w.ok(Sweep(w.pod.Layout, "work"))
+	must.Do(w.T, Sweep(w.pod.Layout, "work"))
 	if _, err := os.Stat(w.file()); err != nil {
 		t.Errorf("the kubelet would signal the program, too: %v", err)
 	}
 	if pid, _ := Process(w.pod.Layout, "work"); pid != c.Process.Pid {
 		t.Errorf("process %d, want %d", pid, c.Process.Pid)
 	}
-	w.ok(errors.Join(c.in.Close(), c.Wait(), result()))
+	must.Do(w.T, errors.Join(c.in.Close(), c.Wait(), result()))
 	if _, err := os.Stat(w.file()); err == nil {
 		t.Error("the manifest stays")
 	}
@@ -205,14 +195,14 @@ func TestTheProgramDiesWithItsWrapper(t *testing.T) {
 	argv := w.command()
 	c := w.start(argv)
 	c.says("runs")
-	w.ok(errors.Join(c.Process.Signal(syscall.SIGSTOP), wrapper.Process.Kill()))
+	must.Do(w.T, errors.Join(c.Process.Signal(syscall.SIGSTOP), wrapper.Process.Kill()))
 	_ = wrapper.Wait()
 	c.awaitEnd()
 	if pid, wanted := Process(w.pod.Layout, "work"); pid != 0 || wanted {
 		t.Errorf("the record of a dead wrapper counts: %d", pid)
 	}
 	w.start(argv).says("waiting") // as after a power cut
-	w.ok(Sweep(w.pod.Layout, "work"))
+	must.Do(w.T, Sweep(w.pod.Layout, "work"))
 	if _, err := os.Stat(w.file()); err == nil {
 		t.Error("the manifest stays")
 	}
@@ -247,7 +237,7 @@ func TestTheManifestIsRepaired(t *testing.T) {
 		func() error { return os.Remove(w.file()) },
 		func() error { return os.WriteFile(w.file(), []byte("edited"), 0o600) },
 	} {
-		w.ok(harm())
+		must.Do(w.T, harm())
 		if again := w.command(); !slices.Equal(again, argv) {
 			t.Errorf("%q, want %q", again, argv)
 		}
@@ -264,7 +254,7 @@ func TestACrashKeepsThePodUnlessTheKubeletPauses(t *testing.T) {
 		}
 		c := w.start(argv)
 		c.says("runs")
-		w.ok(c.Process.Kill())
+		must.Do(w.T, c.Process.Kill())
 		if err := result(); !errors.Is(err, ErrEnded) {
 			t.Fatal(err)
 		}

@@ -59,28 +59,15 @@ func render(t *testing.T, u units.Unit) []byte {
 	if u.Name == "hactl-lb" {
 		box.SocketUnit = "hactl-lb.socket"
 	}
-	b := must.Get(Render(u, box, Options{}))(t)
-	return b
-}
-
-func golden(t *testing.T, name string, got []byte) {
-	t.Helper()
-	path := filepath.Join("testdata", name)
-	if *update {
-		must.Do(t, os.WriteFile(path, got, 0o644))
-	}
-	want, err := os.ReadFile(path)
-	if err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%s differs (%v); look at it and run the test with -update. Got:\n%s", path, err, got)
-	}
+	return must.Get(Render(u, box, Options{}))(t)
 }
 
 func TestGolden(t *testing.T) {
 	for _, u := range masterUnits() {
-		golden(t, FileName(u.Name), render(t, u))
+		must.Golden(t, FileName(u.Name), string(render(t, u)), *update)
 	}
 	b := must.Get(RenderSocket("hactl-lb", "front door", "hactl.target", ":6443", "[::1]:7443"))(t)
-	golden(t, "hactl-lb.socket", b)
+	must.Golden(t, "hactl-lb.socket", string(b), *update)
 }
 
 // analyze runs systemd-analyze. It stops the test if systemd cannot check the units.

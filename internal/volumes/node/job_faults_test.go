@@ -39,13 +39,8 @@ func newSite(t *testing.T, parent string) *site {
 		state:  volumes.State{Tested: time.Now()}, record: t.TempDir() + "/paused", groups: func() []string { return nil },
 		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == s.URL], 1 << 40, 0} },
 	}
-	s.ok(os.Mkdir(s.Path, 0o755))
+	must.Do(s.t, os.Mkdir(s.Path, 0o755))
 	return s
-}
-
-func (s *site) ok(err error) {
-	s.t.Helper()
-	must.Do(s.t, err)
 }
 
 func (s *site) command(dir, script string) *exec.Cmd {
@@ -94,7 +89,7 @@ func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
 	if dir, err := s.elsewhere(); !errors.Is(err, errNoCopy) || ondisk.Exists(dir) {
 		t.Errorf("without a copy: %v", err)
 	}
-	s.ok(s.saveAfter("head -c 100000 /dev/urandom >x"))
+	must.Do(s.t, s.saveAfter("head -c 100000 /dev/urandom >x"))
 	s.sh(s.URL, `echo damage | dd status=none conv=notrunc bs=1 seek=5000 of=$(find . -type f -size +90k)`)
 	if dir, err := s.elsewhere(); err == nil || ondisk.Exists(dir) {
 		t.Errorf("a pod could mount what was restored: %v", err)
@@ -106,8 +101,8 @@ func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
 
 func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("true")) // a new volume may be empty
-	s.ok(s.saveAfter("echo good >x"))
+	must.Do(s.t, s.saveAfter("true")) // a new volume may be empty
+	must.Do(s.t, s.saveAfter("echo good >x"))
 	good := s.state.Copied
 	if err := s.saveAfter("rm x; mkdir lost+found"); !errors.Is(err, errEmpty) || s.state.Error == "" || !s.state.Copied.Equal(good) {
 		t.Errorf("an emptied volume: %v, %+v", err, s.state)
@@ -115,7 +110,7 @@ func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
 	s.sh(workDir(s.Entry), "echo partial >data/x; restic backup -q data --time '2999-01-01 00:00:00'") // as after unreadable files
 	s.restores("good")
 	s.state.Error = "" // or nothing is pruned
-	s.ok(s.maintain(t.Context()))
+	must.Do(s.t, s.maintain(t.Context()))
 	if all := s.sh("/", "restic snapshots"); strings.Contains(all, "2999-") || strings.Count(all, "complete") != 2 {
 		t.Errorf("after pruning:\n%s", all)
 	}
@@ -123,16 +118,16 @@ func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
 
 func TestAnOutdatedDirectoryDisplacesNothing(t *testing.T) {
 	old := newSite(t, t.TempDir())
-	old.ok(old.saveAfter("echo old >x"))
+	must.Do(old.t, old.saveAfter("echo old >x"))
 	moved := *old
 	moved.Path = must.Get(old.elsewhere())(t)
-	moved.ok(moved.saveAfter("echo new >x"))
+	must.Do(moved.t, moved.saveAfter("echo new >x"))
 	saving, restoring := old.run(t.Context()), old.restore(t.Context())
 	if !errors.Is(saving, errStale) || !errors.Is(restoring, errStale) {
 		t.Fatalf("a copy: %v; a restore: %v", saving, restoring)
 	}
 	_, keep, _ := strings.Cut(saving.Error(), "To keep the directory: ")
-	old.ok(old.saveAfter(keep))
+	must.Do(old.t, old.saveAfter(keep))
 }
 
 func TestAnEmptiedVolumeIsRestored(t *testing.T) {
@@ -141,12 +136,12 @@ func TestAnEmptiedVolumeIsRestored(t *testing.T) {
 	missing := func() bool {
 		return survey(volumes.Spec{Volumes: []volumes.Entry{s.Entry}}, volumes.Report{Volumes: map[string]volumes.State{s.Name: s.state}}, s.diskOf, time.Now()).Volumes[s.Name].Missing
 	}
-	s.ok(s.saveAfter("echo good >x"))
+	must.Do(s.t, s.saveAfter("echo good >x"))
 	if err := s.saveAfter("rm x; mkdir d"); !missing() {
 		t.Errorf("it is not missing: %v", err)
 	}
 	s.Restore = "1"
-	s.ok(s.run(t.Context()))
+	must.Do(s.t, s.run(t.Context()))
 	if s.sh(s.Path, "cat x") != "good" || missing() || s.state.Restored.At.IsZero() {
 		t.Errorf("after the restore: %+v", s.state)
 	}
@@ -154,9 +149,9 @@ func TestAnEmptiedVolumeIsRestored(t *testing.T) {
 
 func TestRoomForARestore(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("truncate -s 20M x"))
+	must.Do(s.t, s.saveAfter("truncate -s 20M x"))
 	roomy, other := s.diskOf, filepath.Join(workDir(s.Entry), "../other")
-	s.ok(os.Mkdir(other, 0o700))
+	must.Do(s.t, os.Mkdir(other, 0o700))
 	s.diskOf = func(dir string) disk {
 		d := roomy(dir)
 		if ondisk.Exists(other) {
@@ -167,27 +162,27 @@ func TestRoomForARestore(t *testing.T) {
 	if err := s.maintain(t.Context()); !errors.Is(err, errSparse) {
 		t.Errorf("the daily test: %v", err)
 	}
-	s.ok(errors.Join(os.RemoveAll(s.Path), s.restore(t.Context())))
+	must.Do(s.t, errors.Join(os.RemoveAll(s.Path), s.restore(t.Context())))
 }
 
 func TestADeadWritersLockStopsNothing(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("echo 1 >x"))
+	must.Do(s.t, s.saveAfter("echo 1 >x"))
 	writer := s.command("/", "exec restic backup -q --stdin")
 	must.Get(writer.StdinPipe())(t)
-	s.ok(writer.Start())
+	must.Do(s.t, writer.Start())
 	testwait.For(t, "its lock", 5*time.Minute, func() error {
 		return s.command(s.URL, "ls */*/locks | grep -qx '[0-9a-f]*'").Run()
 	})
-	s.ok(writer.Process.Kill())
+	must.Do(s.t, writer.Process.Kill())
 	_ = writer.Wait()
-	s.ok(s.saveAfter("echo 2 >x"))
+	must.Do(s.t, s.saveAfter("echo 2 >x"))
 	s.restores("2")
 }
 
 func TestCopiesFollowTheRecoveryKey(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("echo old >x"))
+	must.Do(s.t, s.saveAfter("echo old >x"))
 	_, manual, _ := strings.Cut(string(must.Get(os.ReadFile("../../../docs/volumes.md"))(t)), "\nvolume=")
 	manual, _, _ = strings.Cut(manual[strings.Index(manual, "\n"):], "```")
 	script := "unset RESTIC_REPOSITORY RESTIC_PASSWORD; echo " + recoveryKey + " >recovery.key; volume=pvc-1 store=" + s.URL + manual + "cat copy/data/x"
@@ -196,13 +191,13 @@ func TestCopiesFollowTheRecoveryKey(t *testing.T) {
 	}
 	s.Passwords = []string{restic.Password("next", s.Name), s.Passwords[0]}
 	s.restores("old")
-	s.ok(s.saveAfter("echo new >x"))
+	must.Do(s.t, s.saveAfter("echo new >x"))
 	s.restores("new")
 
 	s.Passwords, s.Expired, s.Gone = s.Passwords[1:], true, time.Now()
-	s.ok(s.run(t.Context())) // the directory is still there
-	s.restores("old")        // and the former key does not open the new copy
-	s.ok(errors.Join(os.RemoveAll(s.Path), s.run(t.Context())))
+	must.Do(s.t, s.run(t.Context())) // the directory is still there
+	s.restores("old")                // and the former key does not open the new copy
+	must.Do(s.t, errors.Join(os.RemoveAll(s.Path), s.run(t.Context())))
 	if _, err := s.elsewhere(); !errors.Is(err, errNoCopy) {
 		t.Errorf("after the copies have expired: %v", err)
 	}
@@ -210,8 +205,8 @@ func TestCopiesFollowTheRecoveryKey(t *testing.T) {
 
 func TestAnUnreadableCopyIsNotPassedOver(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("echo old >x"))
-	s.ok(s.saveAfter("echo new >x"))
+	must.Do(s.t, s.saveAfter("echo old >x"))
+	must.Do(s.t, s.saveAfter("echo new >x"))
 	repo := s.repository(s.Passwords[0])
 	file := repo.String() + "/snapshots/" + must.Get(repo.Latest(t.Context()))(t).ID
 	s.sh(repo.Dir, "rm -r cache; chmod u+w "+file+"; echo damage | dd status=none conv=notrunc bs=1 seek=50 of="+file)
@@ -221,17 +216,17 @@ func TestAnUnreadableCopyIsNotPassedOver(t *testing.T) {
 	if err := s.run(t.Context()); err == nil || !strings.Contains(err.Error(), filepath.Dir(file)) {
 		t.Errorf("the next copy: %v", err)
 	}
-	s.ok(os.Remove(file))
+	must.Do(s.t, os.Remove(file))
 	s.restores("old")
 }
 
 // A former key's repository has the newest copy if a master that did not have the new key yet has led in between.
 func TestAnOutdatedDirectoryIsFoundUnderAnyKey(t *testing.T) {
 	old := newSite(t, t.TempDir())
-	old.ok(old.saveAfter("echo old >x"))
+	must.Do(old.t, old.saveAfter("echo old >x"))
 	moved := *old
 	moved.Path, moved.Passwords = must.Get(old.elsewhere())(t), []string{restic.Password("former", old.Name)}
-	moved.ok(moved.saveAfter("echo new >x"))
+	must.Do(moved.t, moved.saveAfter("echo new >x"))
 	old.Passwords = append(old.Passwords, moved.Passwords...)
 	if err := old.run(t.Context()); !errors.Is(err, errStale) {
 		t.Errorf("a copy: %v", err)
@@ -240,7 +235,7 @@ func TestAnOutdatedDirectoryIsFoundUnderAnyKey(t *testing.T) {
 
 func TestTheLastCopyIsTestedWhileNewOnesFail(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("echo good >x"))
+	must.Do(s.t, s.saveAfter("echo good >x"))
 	s.Passwords, s.Daily = []string{restic.Password("next", s.Name), s.Passwords[0]}, 0 // by its age, the only copy would go
 	s.state.Tested = time.Time{}
 	if err := s.saveAfter("rm x"); !errors.Is(err, errEmpty) || s.state.Tested.IsZero() || s.state.TestError != "" {
@@ -252,29 +247,29 @@ func TestTheLastCopyIsTestedWhileNewOnesFail(t *testing.T) {
 // The application has started on the emptied directory, so that the node had no reason to refuse the copy.
 func TestAWipedVolumeGoesBack(t *testing.T) {
 	s := newSite(t, t.TempDir())
-	s.ok(s.saveAfter("echo good >x"))
+	must.Do(s.t, s.saveAfter("echo good >x"))
 	good := s.state.Copied
-	s.ok(s.saveAfter("rm x; echo fresh >x"))
+	must.Do(s.t, s.saveAfter("rm x; echo fresh >x"))
 	s.Restore, s.RestoreAt = "1", good.Add(-time.Hour)
 	if err := s.run(t.Context()); !errors.Is(err, errNoCopy) || s.sh(s.Path, "cat x") != "fresh" {
 		t.Errorf("before the first copy: %v", err)
 	}
 	s.RestoreAt = good
 	for _, want := range []string{"good\nfresh", "good\nlater\nfresh"} { // the node restarts before it has answered
-		s.ok(s.run(t.Context()))
+		must.Do(s.t, s.run(t.Context()))
 		if got := s.sh(s.Path, "cat x $PWD.replaced-*/x; echo later >>x"); got != want || s.state.Restored.At.IsZero() {
 			t.Errorf("the volume and its former directory have %q, want %q: %+v", got, want, s.state)
 		}
 	}
 	s.Restore, s.RestoreAt = "", time.Time{}
-	s.ok(s.run(t.Context()))
+	must.Do(s.t, s.run(t.Context()))
 	s.restores("good\nlater\nlater")
 }
 
 func TestRetention(t *testing.T) {
 	s := newSite(t, t.TempDir())
 	repo := s.repository(s.Passwords[0])
-	s.ok(errors.Join(s.prepare(), repo.Init(t.Context())))
+	must.Do(s.t, errors.Join(s.prepare(), repo.Init(t.Context())))
 	s.sh(s.Path, "touch x")
 	kept := []string{"05 12:00", "09 23:00"} // with the 10th, three days that have a copy
 	for hour := range 23 {
@@ -286,9 +281,9 @@ func TestRetention(t *testing.T) {
 	for i, at := range append([]string{"04 12:00", "09 22:00", "10 23:09"}, kept...) {
 		s.sh(s.Path, fmt.Sprintf("TZ=UTC restic backup -q . --force --tag complete --host claim-%d --time '2020-01-%s:00'", i, at))
 	}
-	s.ok(repo.ApplyRetention(t.Context(), 3))
+	must.Do(s.t, repo.ApplyRetention(t.Context(), 3))
 	var left []restic.Snapshot
-	s.ok(json.Unmarshal([]byte(s.sh("/", "restic snapshots --json")), &left))
+	must.Do(s.t, json.Unmarshal([]byte(s.sh("/", "restic snapshots --json")), &left))
 	var got []string
 	for _, c := range left {
 		got = append(got, c.Time.UTC().Format("02 15:04"))
@@ -301,7 +296,7 @@ func TestRetention(t *testing.T) {
 func TestWhatIsRefused(t *testing.T) {
 	s := newSite(t, mounted(t, "ext4", 2000))
 	s.sh(s.Path, "echo live >x")
-	s.ok(s.restore(t.Context()))
+	must.Do(s.t, s.restore(t.Context()))
 	s.diskOf = func(string) disk { return disk{1, 0, 0} }
 	if err := s.run(t.Context()); err == nil || s.sh(s.URL, "ls") != "" {
 		t.Errorf("a share that is not mounted: %v", err)

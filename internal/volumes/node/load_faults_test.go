@@ -29,9 +29,9 @@ func (s *site) pod(script string) (group string) {
 	own := s.sh("/", `echo $(findmnt -nft cgroup2 -o TARGET)$(sed -n 's/^0:://p' /proc/self/cgroup)`)
 	group = must.Get(os.MkdirTemp(own, "volumes-test-"))(s.t)
 	cmd := s.command(s.Path, "echo $$ >"+group+"/cgroup.procs; "+script)
-	s.ok(cmd.Start())
+	must.Do(s.t, cmd.Start())
 	s.t.Cleanup(func() {
-		s.ok(os.WriteFile(group+"/cgroup.kill", []byte("1"), 0))
+		must.Do(s.t, os.WriteFile(group+"/cgroup.kill", []byte("1"), 0))
 		_ = cmd.Wait()
 		testwait.For(s.t, "the pod to end", time.Minute, func() error { return os.Remove(group) })
 	})
@@ -83,7 +83,7 @@ func TestDatabasesUnderLoad(t *testing.T) {
 					}
 					return errors.New("too few")
 				})
-				s.ok(s.run(t.Context()))
+				must.Do(s.t, s.run(t.Context()))
 				got := strings.Fields(s.sh(must.Get(s.elsewhere())(t), scripts[1]))
 				if got[0] != "0" || must.Get(strconv.Atoi(got[1]))(t) < acknowledged {
 					t.Errorf("the sum and the commits are %s, want 0 and at least %d", got, acknowledged)
@@ -117,13 +117,13 @@ func TestWritersAreAlwaysThawed(t *testing.T) {
 	for _, wholeUnit := range []bool{false, true} {
 		cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$")
 		cmd.Env, cmd.SysProcAttr = append(os.Environ(), "PAUSE_GROUP="+group, "PAUSE_RECORD="+s.record), &syscall.SysProcAttr{Setpgid: true}
-		s.ok(cmd.Start())
+		must.Do(s.t, cmd.Start())
 		frozen("1")
 		if wholeUnit {
-			s.ok(syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
-			s.ok(exec.CommandContext(t.Context(), "sh", "-c", mirror.ThawScript, s.record).Run())
+			must.Do(s.t, syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
+			must.Do(s.t, exec.CommandContext(t.Context(), "sh", "-c", mirror.ThawScript, s.record).Run())
 		} else {
-			s.ok(cmd.Process.Kill())
+			must.Do(s.t, cmd.Process.Kill())
 		}
 		_ = cmd.Wait()
 		frozen("0")
@@ -137,25 +137,25 @@ func TestCostFollowsTheChanges(t *testing.T) {
 	_, _ = fmt.Sscanf(os.Getenv("HACTL_VOLUME"), "%dx%d", &files, &size)
 	s, plain, random, data := newSite(t, openDir(t)), t.TempDir(), rand.NewChaCha8([32]byte{}), make([]byte, size)
 	repo := s.repository(s.Passwords[0])
-	s.ok(errors.Join(s.prepare(), repo.Init(t.Context())))
+	must.Do(s.t, errors.Join(s.prepare(), repo.Init(t.Context())))
 	s.sh(plain, "restic -q -r repo init")
 	for _, changed := range []int{files, files / 100} {
 		for i := range changed {
 			_, _ = random.Read(data)
 			name := fmt.Sprintf("%s/%d/%d", s.Path, i/100, i)
-			s.ok(errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, data, 0o644)))
+			must.Do(s.t, errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, data, 0o644)))
 		}
 		began, cmd := time.Now(), s.command(plain, "exec nice restic -q -r repo --cache-dir cache backup "+s.Path)
-		s.ok(cmd.Run())
+		must.Do(s.t, cmd.Run())
 		alone := time.Since(began)
 		began = time.Now()
 		taken := must.Get(s.capture(t.Context()))(t)
 		mirrored := time.Since(began)
-		s.ok(repo.Save(t.Context(), restic.Source{Name: "data", Claim: s.Claim, At: taken.At}, must.Get(repo.Latest(t.Context()))(t)))
+		must.Do(s.t, repo.Save(t.Context(), restic.Source{Name: "data", Claim: s.Claim, At: taken.At}, must.Get(repo.Latest(t.Context()))(t)))
 		var own runtime.MemStats
 		var children syscall.Rusage
 		runtime.ReadMemStats(&own)
-		s.ok(syscall.Getrusage(syscall.RUSAGE_CHILDREN, &children))
+		must.Do(s.t, syscall.Getrusage(syscall.RUSAGE_CHILDREN, &children))
 		t.Logf("measure: %d of %d files: %.1fs, of which the mirror %.1fs; %d MiB, and at most %d for its restic; plain restic: %.1fs, %d MiB", changed, files,
 			time.Since(began).Seconds(), mirrored.Seconds(), own.Sys>>20, children.Maxrss>>10, alone.Seconds(), cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss>>10)
 		if taken.Read > int64(3*changed*size) || own.HeapSys > uint64(40<<20+files<<10) {

@@ -1,9 +1,6 @@
 package plan
 
 import (
-	"crypto/ed25519"
-	"crypto/rand"
-	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -23,15 +20,12 @@ masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}, {name:
 workers: [{name: w1, address: 10.0.0.21}, {name: w2, address: 10.0.0.22}]}`
 
 func parse(t *testing.T) *config.Cluster {
-	c := must.Get(config.Parse("cluster.yaml", []byte(file)))(t)
-	return c
+	return must.Get(config.Parse("cluster.yaml", []byte(file)))(t)
 }
 
 func newCA(t *testing.T) []byte {
-	public, key, _ := ed25519.GenerateKey(nil)
-	ca := &x509.Certificate{IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign, NotAfter: time.Now().Add(time.Hour)}
-	der := must.Get(x509.CreateCertificate(rand.Reader, ca, ca, public, key))(t)
-	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
+	ca, _ := must.CA(t, "ca")
+	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: ca.Raw})
 }
 
 // running returns a cluster that is what its file says.

@@ -112,18 +112,15 @@ func otherLeads(t *testing.T, ms []*membertest.Master, m *membertest.Master, l l
 // all clients with it.
 func TestNoDefragmentationBesideASnapshot(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	m, cl := ms[0], ms[0].Client()
+	m := membertest.Sole(t)
+	cl := m.Client()
 	for i := range 4 { // more than the connection buffers without a reader
 		membertest.MustPut(t, m, fmt.Sprint(i), string(make([]byte, 1<<20)))
 	}
 	ctx, cancel := context.WithCancel(membertest.Within(t))
 	defer cancel()
 	snapshot := must.Get(cl.Snapshot(ctx))(t)
-	if _, err := snapshot.Read(make([]byte, 1)); err != nil { // now it has begun
-		t.Fatal(err)
-	}
+	must.Get(snapshot.Read(make([]byte, 1)))(t) // now it has begun
 	if _, err := cl.Defragment(membertest.Within(t), m.Cfg.ClientURL); status.Code(err) != codes.FailedPrecondition {
 		t.Errorf("beside a snapshot: %v", err)
 	}

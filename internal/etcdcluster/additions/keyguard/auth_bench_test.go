@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/membertest"
+	"github.com/hactl/hactl/test/must"
 )
 
 // BenchmarkWhoMayWrite compares the cost of different ways to protect Kubernetes' keys;
@@ -75,9 +76,7 @@ func write(b *testing.B, c *clientv3.Client, writers int) {
 // work on the machine hardly affects it.
 func processorTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
-		b.Fatal(err)
-	}
+	must.Do(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
@@ -86,22 +85,11 @@ func processorTime(b *testing.B) time.Duration {
 func enableAuth(b *testing.B, c *clientv3.Client) {
 	ctx, cancel := context.WithTimeout(b.Context(), membertest.Patience)
 	defer cancel()
-	must := func(err error) {
-		b.Helper()
-		if err != nil {
-			b.Fatal(err)
-		}
-	}
 	for user, role := range map[string]string{"root": "root", etcdconf.APIServerClient: "kubernetes"} {
-		_, err := c.RoleAdd(ctx, role)
-		must(err)
-		_, err = c.UserAddWithOptions(ctx, user, "", &clientv3.UserAddOptions{NoPassword: true})
-		must(err)
-		_, err = c.UserGrantRole(ctx, user, role)
-		must(err)
+		must.Get(c.RoleAdd(ctx, role))(b)
+		must.Get(c.UserAddWithOptions(ctx, user, "", &clientv3.UserAddOptions{NoPassword: true}))(b)
+		must.Get(c.UserGrantRole(ctx, user, role))(b)
 	}
-	_, err := c.RoleGrantPermission(ctx, "kubernetes", "/registry/", "/registry0", clientv3.PermissionType(clientv3.PermReadWrite))
-	must(err)
-	_, err = c.AuthEnable(ctx)
-	must(err)
+	must.Get(c.RoleGrantPermission(ctx, "kubernetes", "/registry/", "/registry0", clientv3.PermissionType(clientv3.PermReadWrite)))(b)
+	must.Get(c.AuthEnable(ctx))(b)
 }

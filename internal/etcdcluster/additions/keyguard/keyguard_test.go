@@ -97,8 +97,7 @@ func (j judgement) faults() []string {
 
 func TestWhoWritesWhat(t *testing.T) {
 	write := func(req any) []wire.KeyRange {
-		ranges := must.Get(written(req, leaseOf))(t)
-		return ranges
+		return must.Get(written(req, leaseOf))(t)
 	}
 	right := judgement{write, etcdconf.KubernetesKeys.MayWrite}
 	if faults := right.faults(); len(faults) > 0 {

@@ -85,8 +85,7 @@ var limitedCalls = map[string]struct {
 
 func TestWhatALeaseClientMayDo(t *testing.T) {
 	keysOf := func(req any) []wire.KeyRange {
-		keys := must.Get(touched(req, leaseOf))(t)
-		return keys
+		return must.Get(touched(req, leaseOf))(t)
 	}
 	right := func(req any) bool { return onlyLeases(keysOf(req)) }
 	faults := func(allows func(any) bool) (names []string) {
@@ -131,9 +130,7 @@ func TestWhatALeaseClientMayDo(t *testing.T) {
 func limitedTLS(t *testing.T, l layout.Layout) *tls.Config {
 	t.Helper()
 	file := filepath.Join(l.PKI(), pki.LeasesFile)
-	conf, err := pki.ClientTLS(pki.Files{Cert: file, Key: file, CA: etcdconf.ClientFiles(l).CA})
-	must.Do(t, err)
-	return conf
+	return must.Get(pki.ClientTLS(pki.Files{Cert: file, Key: file, CA: etcdconf.ClientFiles(l).CA}))(t)
 }
 
 // A podmaster works with a limited certificate, which opens nothing else. That also holds while the member is
@@ -144,13 +141,10 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 	membertest.StartAll(membertest.MakeCalm(ms))
 	m, ctx := ms[0], membertest.Within(t)
 	conf, full := limitedTLS(t, ls[0]), membertest.ClientWith(t, m, ls[0], "etcd/healthcheck-client")
-	others, err := full.Grant(ctx, 3600)
-	must.Do(t, err)
-	_, err = full.Put(ctx, addon, "kept", clientv3.WithLease(others.ID))
-	must.Do(t, err)
+	others := must.Get(full.Grant(ctx, 3600))(t)
+	must.Get(full.Put(ctx, addon, "kept", clientv3.WithLease(others.ID)))(t)
 
-	conn, err := wire.Dial(m.Cfg.ClientURL, conf)
-	must.Do(t, err)
+	conn := must.Get(wire.Dial(m.Cfg.ClientURL, conf))(t)
 	defer conn.Close()
 	kv, maintenance := etcdserverpb.NewKVClient(conn), etcdserverpb.NewMaintenanceClient(conn)
 	refused := func(when string) {
@@ -160,8 +154,7 @@ func TestALeaseClientReachesOnlyLeases(t *testing.T) {
 		_, compare := kv.Txn(ctx, compareReq(addon, ""))
 		_, revoke := etcdserverpb.NewLeaseClient(conn).LeaseRevoke(ctx, &etcdserverpb.LeaseRevokeRequest{ID: int64(others.ID)})
 		_, remove := etcdserverpb.NewClusterClient(conn).MemberRemove(ctx, &etcdserverpb.MemberRemoveRequest{ID: 1})
-		snapshots, err := maintenance.Snapshot(ctx, &etcdserverpb.SnapshotRequest{})
-		must.Do(t, err)
+		snapshots := must.Get(maintenance.Snapshot(ctx, &etcdserverpb.SnapshotRequest{}))(t)
 		_, snapshot := snapshots.Recv()
 		lists, err := kv.RangeStream(ctx, getReq(addon, ""))
 		must.Do(t, err)
@@ -203,26 +196,19 @@ func campaign(t *testing.T, endpoint string, conf *tls.Config, name string) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(membertest.Within(t))
 	defer cancel()
-	client, err := etcdlock.Dial(etcdlock.Config{Endpoints: []string{endpoint}, TLS: conf})
-	must.Do(t, err)
+	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: []string{endpoint}, TLS: conf}))(t)
 	defer client.Close()
-	lock, err := client.Lock(name)
-	must.Do(t, err)
+	lock := must.Get(client.Lock(name))(t)
 	must.Do(t, client.Check(ctx))
-	_, err = client.Members(ctx)
-	must.Do(t, err)
-	presence, err := lock.Register(ctx, etcdlock.Candidate{Name: "m1", ID: "1"}, nil)
-	must.Do(t, err)
-	free, err := lock.Read(ctx)
-	must.Do(t, err)
+	must.Get(client.Members(ctx))(t)
+	presence := must.Get(lock.Register(ctx, etcdlock.Candidate{Name: "m1", ID: "1"}, nil))(t)
+	free := must.Get(lock.Read(ctx))(t)
 	changes := lock.Watch(ctx, free)
-	held, err := lock.Take(ctx, free, lease.Claim{ID: "1", Holder: "m1", TTL: time.Minute})
-	must.Do(t, err)
+	held := must.Get(lock.Take(ctx, free, lease.Claim{ID: "1", Holder: "m1", TTL: time.Minute}))(t)
 	if taken := <-changes; taken.Holder != "m1" {
 		t.Errorf("the watch shows %+v", taken)
 	}
-	_, err = etcdlock.List(ctx, client, false)
-	must.Do(t, err)
+	must.Get(etcdlock.List(ctx, client, false))(t)
 	must.Do(t, lock.Move(ctx, "m2", "test"))
 	must.Do(t, held.Release(ctx, lease.Release{}))
 	must.Do(t, presence.Withdraw(ctx))

@@ -94,10 +94,7 @@ func newPath(t *testing.T, relay func(func() *grpc.ClientConn) *grpc.Server, fir
 		p.conn.Store(conn)
 		return conn
 	}))
-	var err error
-	if p.client, err = clientv3.New(clientv3.Config{Endpoints: []string{front}, Logger: zap.NewNop()}); err != nil {
-		t.Fatal(err)
-	}
+	p.client = must.Get(clientv3.New(clientv3.Config{Endpoints: []string{front}, Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { _ = p.client.Close() })
 	return p
 }

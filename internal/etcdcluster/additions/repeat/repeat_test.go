@@ -332,10 +332,9 @@ func TestNoAnswerHidesAnUnknownResult(t *testing.T) {
 
 func TestAFenceThatHasMovedUnnoticedIsNotWrittenAgain(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	f := newFence(ms[0].Server())
-	late, err := ms[0].Client().Put(t.Context(), string(f.key), "")
+	m := membertest.Sole(t)
+	f := newFence(m.Server())
+	late, err := m.Client().Put(t.Context(), string(f.key), "")
 	if err == nil {
 		err = f.move(t.Context(), 0)
 	}
@@ -346,9 +345,8 @@ func TestAFenceThatHasMovedUnnoticedIsNotWrittenAgain(t *testing.T) {
 
 func TestAKeyIsKnownToHaveExisted(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	cl, f := ms[0].Client(), newFence(ms[0].Server())
+	m := membertest.Sole(t)
+	cl, f := m.Client(), newFence(m.Server())
 	do := func(ops ...clientv3.Op) {
 		t.Helper()
 		for _, op := range ops {
@@ -374,12 +372,9 @@ func TestAKeyIsKnownToHaveExisted(t *testing.T) {
 
 func TestKeysAreCreatedAlthoughTheFenceWasDeleted(t *testing.T) {
 	t.Parallel()
-	ms := membertest.NewMasters(t, 1)
-	membertest.StartAll(ms)
-	cl := ms[0].Client()
-	if _, err := pb.NewKVClient(cl.ActiveConnection()).Txn(t.Context(), membertest.PutIf("first", 0)); err != nil { // writes the fence
-		t.Fatal(err)
-	}
+	m := membertest.Sole(t)
+	cl := m.Client()
+	must.Get(pb.NewKVClient(cl.ActiveConnection()).Txn(t.Context(), membertest.PutIf("first", 0)))(t) // writes the fence
 	if r, err := cl.Delete(t.Context(), layout.KeyFences, clientv3.WithPrefix()); err != nil || r.Deleted != 1 {
 		t.Fatal(r, err)
 	}

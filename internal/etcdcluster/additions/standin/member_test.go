@@ -115,9 +115,7 @@ func TestUnfinishedHandshakesKeepNobodyAway(t *testing.T) {
 		for range 50 {
 			c := must.Get(net.Dial("tcp", m.Cfg.LocalAddress))(t)
 			defer c.Close()
-			if _, err := c.Write([]byte{22}); err != nil { // how a TLS handshake begins
-				t.Fatal(err)
-			}
+			must.Get(c.Write([]byte{22}))(t) // how a TLS handshake begins
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		if _, err := localClient(t, m, m.Cfg.ClientTLS).Get(ctx, "/registry/a"); err != nil {

@@ -27,19 +27,15 @@ import (
 // for a ClusterConfiguration with these lines.
 func written(t *testing.T, lines string) Facts {
 	t.Helper()
-	ok := func(err error) {
-		t.Helper()
-		must.Do(t, err)
-	}
 	bin, version, err := programs.Find(t.Context(), programs.Kubeadm)
-	ok(err)
+	must.Do(t, err)
 	dir := t.TempDir()
 	f := Facts{
 		Kubeadm:   "apiVersion: kubeadm.k8s.io/v1beta4\nkind: ClusterConfiguration\nkubernetesVersion: " + version + "\n" + lines,
 		Manifests: map[string]Pod{},
 		Names:     []string{"m1", "kubernetes", "kubernetes.default.svc.cluster.local", "10.96.0.1", "192.0.2.1"},
 	}
-	ok(os.WriteFile(filepath.Join(dir, "config"), []byte(f.Kubeadm+`
+	must.Do(t, os.WriteFile(filepath.Join(dir, "config"), []byte(f.Kubeadm+`
 ---
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
@@ -55,10 +51,9 @@ nodeRegistration: {name: m1, criSocket: "unix://`+dir+`/none"}`), 0o600))
 	for i := 1; i <= 3; i++ {
 		name, address := fmt.Sprint("m", i), fmt.Sprint("192.0.2.", i)
 		for _, component := range Components() {
-			text, err := os.ReadFile(filepath.Join(dir, component+".yaml"))
-			ok(err)
+			text := must.Get(os.ReadFile(filepath.Join(dir, component+".yaml")))(t)
 			var pod Pod
-			ok(yaml.Unmarshal([]byte(strings.NewReplacer("=m1", "="+name, "192.0.2.1", address).Replace(string(text))), &pod))
+			must.Do(t, yaml.Unmarshal([]byte(strings.NewReplacer("=m1", "="+name, "192.0.2.1", address).Replace(string(text))), &pod))
 			if i == 1 {
 				f.Manifests[component+".yaml"] = pod
 			}

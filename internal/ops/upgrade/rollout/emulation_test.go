@@ -23,13 +23,11 @@ func firstStep(t *testing.T) upgrade.Record {
 }
 
 func secondStep(t *testing.T) upgrade.Record {
-	r := must.Get(upgrade.NewFinal(old, young, []string{"m1"}))(t)
-	return r
+	return must.Get(upgrade.NewFinal(old, young, []string{"m1"}))(t)
 }
 
 func undo(t *testing.T, r upgrade.Record) upgrade.Record {
-	back := must.Get(r.Rollback("somebody", time.Now()))(t)
-	return back
+	return must.Get(r.Rollback("somebody", time.Now()))(t)
 }
 
 // stage is a record, and what both parts run after it.

@@ -166,8 +166,7 @@ func TestThePackageManagerHearsOfIt(t *testing.T) {
 		{"with another package", "wrong", "", "checksum"},
 	} {
 		h, host := newHactlHost(t)
-		file := filepath.Join(t.TempDir(), "hactl_0.2.0_amd64.deb")
-		must.Do(t, os.WriteFile(file, []byte("a package"), 0o600))
+		file := must.WriteFile(t, filepath.Join(t.TempDir(), "hactl_0.2.0_amd64.deb"), "a package")
 		sum := must.Get(h.giver.KeepPackage(youngHactl, "hactl.deb", file))(t)
 		if h.Packages = map[string]string{"hactl.deb": sum}; c.sum == "none" {
 			h.Packages = nil

@@ -25,8 +25,7 @@ func TestOneProcessDoesAMastersPart(t *testing.T) {
 			t.Errorf("beside the first: %v; it said %d times that it waits", err, said)
 		}
 		time.AfterFunc(time.Minute, unlock)
-		again, err := lockRollout(t.Context(), dir, say)
-		must.Do(t, err)
+		again := must.Get(lockRollout(t.Context(), dir, say))(t)
 		again()
 	})
 }

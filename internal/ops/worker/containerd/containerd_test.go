@@ -105,9 +105,7 @@ func newMachine(t *testing.T) *machine {
 
 func (m *machine) write(path, text string) {
 	m.Helper()
-	if err := atomicfile.MkdirWrite(m.Under(path), []byte(text), 0o640, 0o755); err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, atomicfile.MkdirWrite(m.Under(path), []byte(text), 0o640, 0o755))
 }
 
 func (m *machine) read(path string) string {
@@ -123,9 +121,7 @@ func (m *machine) apply(mirror string) {
 	if err == nil {
 		m.record, err = e.Record, e.Apply()
 	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, err)
 }
 
 const hosts = defaultHosts + "/_default/hosts.toml"

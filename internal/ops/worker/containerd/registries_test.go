@@ -32,9 +32,7 @@ func (m *machine) give(n Needs) (changes []string) {
 	if err == nil {
 		m.record, err = e.Record, e.Apply()
 	}
-	if err != nil {
-		m.Fatal(err)
-	}
+	must.Do(m.T, err)
 	return e.Changes
 }
 
