@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/test/acceptance"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -36,7 +37,7 @@ func TestAcceptanceThroughEachFrontDoor(t *testing.T) {
 func kwok(t *testing.T) (program, stages string) {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), programs.KWOK)
-	succeeds(t, err)
+	must.Do(t, err)
 	return filepath.Join(dir, "kwok"), filepath.Join(dir, "kwok-stages")
 }
 
@@ -47,24 +48,20 @@ func (m *masters) kubeconfig(t *testing.T) string {
 	t.Helper()
 	text := serverLine.ReplaceAll(m.read(t, "m1", "/etc/kubernetes/admin.conf"), []byte("server: https://"+m.forward(t)))
 	file := filepath.Join(t.TempDir(), "admin.conf")
-	succeeds(t, os.WriteFile(file, text, 0o600))
+	must.Do(t, os.WriteFile(file, text, 0o600))
 	return file
 }
 
 func (m *masters) read(t *testing.T, host, path string) []byte {
 	t.Helper()
-	h, err := m.Named(host)
-	succeeds(t, err)
-	data, err := h.ReadFile(t.Context(), path)
-	succeeds(t, err)
-	return data
+	h := must.Get(m.Named(host))(t)
+	return must.Get(h.ReadFile(t.Context(), path))(t)
 }
 
 // forward returns a loopback address that leads to the three front doors in turn.
 func (m *masters) forward(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	succeeds(t, err)
+	l := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // cleanup functions use it too
 	var conns sync.WaitGroup
 	conns.Go(func() {
@@ -113,20 +110,17 @@ func (m *masters) carry(ctx context.Context, client net.Conn, address string) {
 func (m *masters) etcdClient(t *testing.T, host string) *clientv3.Client {
 	t.Helper()
 	const dir = "/etc/kubernetes/pki/etcd/"
-	cert, err := tls.X509KeyPair(m.read(t, host, dir+"healthcheck-client.crt"), m.read(t, host, dir+"healthcheck-client.key"))
-	succeeds(t, err)
+	cert := must.Get(tls.X509KeyPair(m.read(t, host, dir+"healthcheck-client.crt"), m.read(t, host, dir+"healthcheck-client.key")))(t)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(m.read(t, host, dir+"ca.crt"))
-	h, err := m.Named(host)
-	succeeds(t, err)
-	cl, err := clientv3.New(clientv3.Config{
+	h := must.Get(m.Named(host))(t)
+	cl := must.Get(clientv3.New(clientv3.Config{
 		Endpoints: []string{fmt.Sprintf("https://%s:2379", h.Address())}, Logger: zap.NewNop(),
 		TLS: &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{cert}, MinVersion: tls.VersionTLS13},
 		DialOptions: []grpc.DialOption{grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			return m.DialContext(ctx, "tcp", address)
 		})},
-	})
-	succeeds(t, err)
+	}))(t)
 	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }

@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -46,11 +46,7 @@ func TestMembersMoveAndAreCopied(t *testing.T) {
 	m.configureAt(t, at, "", append(three, "m4")...)
 	m.shell(t, "m4", "systemctl start --no-block podmaster@kube-scheduler") // as booting the copy would
 	testwait.For(t, "the copy to take no part", 2*time.Minute, func() error {
-		o := m.command(t.Context(), "m4", "systemctl", "show", "-P", "StatusText", "podmaster@kube-scheduler")
-		if !strings.Contains(o.stdout, "takes no part") {
-			return fmt.Errorf("it says %v", o)
-		}
-		return nil
+		return m.command(t.Context(), "m4", "systemctl", "show", "-P", "StatusText", "podmaster@kube-scheduler").shows("takes no part")
 	})
 	m.refused(t, "m4", 3, "copy of the disk of master m3", "leave")
 	if o := m.run(t.Context(), "m4", "join", "--allow-even"); o.code == 0 || !strings.Contains(o.stderr, "copy of the disk of master m3") {
@@ -78,20 +74,11 @@ func (m *masters) changeAddress(t *testing.T, host string) string {
 // and restarts their agents.
 func (m *masters) untilVote(t *testing.T, command string, names ...string) {
 	t.Helper()
-	var wg sync.WaitGroup
 	began := time.Now()
-	for _, n := range names {
-		wg.Go(func() {
-			o := m.command(t.Context(), n, "env", "HACTL_TEST_KILL_AT=vote:done", hactl, command, "--allow-even")
-			if o.code != -1 && o.code != 137 {
-				t.Errorf("it was to end with the vote: %v", o)
-			}
-			if o := m.command(t.Context(), n, "systemctl", "restart", "hactl-agent"); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	wg.Wait()
+	together(names, func(_ int, n string) {
+		m.killedAt(t, n, "vote:done", command, "--allow-even")
+		m.command(t.Context(), n, "systemctl", "restart", "hactl-agent").check(t)
+	})
 	if t.Failed() {
 		t.FailNow()
 	}
@@ -108,9 +95,7 @@ func (m *masters) configureAt(t *testing.T, at map[string]string, more string, n
 		}
 	}
 	for _, h := range m.Hosts() {
-		if s, err := h.Status(t.Context()); err != nil {
-			t.Fatal(err)
-		} else if s.State == hosts.On && h.Name() != "w1" {
+		if must.Get(h.Status(t.Context()))(t).State == hosts.On && h.Name() != "w1" {
 			m.write(t, h.Name(), "/etc/hactl/cluster.yaml", text, 0o644)
 		}
 	}
@@ -124,10 +109,7 @@ func (m *masters) peerURLs(t *testing.T, host string) (urls []string) {
 			PeerURLs []string `json:"peerURLs"`
 		}
 	}
-	o := m.must(t, host, "etcd", "member", "list", "-o", "json")
-	if err := json.Unmarshal([]byte(o.stdout), &list); err != nil {
-		t.Fatalf("%v: %v", err, o)
-	}
+	must.Do(t, m.must(t, host, "etcd", "member", "list", "-o", "json").decode(&list))
 	for _, e := range list.Members {
 		urls = append(urls, e.PeerURLs...)
 	}
@@ -138,10 +120,6 @@ func (m *masters) peerURLs(t *testing.T, host string) (urls []string) {
 func (m *masters) copyDisk(t *testing.T, from, to string) {
 	t.Helper()
 	m.shell(t, from, "tar -C / -czf /tmp/disk.tgz etc/hactl etc/kubernetes etc/systemd/system var/lib/hactl; [ $? -le 1 ]") // exit code 1: files changed while tar read them
-	h, err := m.Named(from)
-	succeeds(t, err)
-	disk, err := h.ReadFile(t.Context(), "/tmp/disk.tgz")
-	succeeds(t, err)
-	m.write(t, to, "/tmp/disk.tgz", string(disk), 0o600)
+	m.write(t, to, "/tmp/disk.tgz", string(m.read(t, from, "/tmp/disk.tgz")), 0o600)
 	m.shell(t, to, "tar -C / -xzf /tmp/disk.tgz && systemctl daemon-reload")
 }

@@ -5,10 +5,12 @@ package masters
 import (
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -47,16 +49,14 @@ func TestBadMachines(t *testing.T) {
 
 	// A wrong clock shows only when the machines meet; then all of them report it.
 	skewed := m.skewed(t, "m3")
-	var wg sync.WaitGroup
 	results := make([]outcome, 3)
-	for i, n := range three {
+	together(three, func(i int, n string) {
 		argv := []string{hactl, "bootstrap", "--timeout", "30s"}
 		if n == "m3" {
 			argv = append([]string{skewed, "-1h"}, argv...)
 		}
-		wg.Go(func() { results[i] = m.command(t.Context(), n, argv...) })
-	}
-	wg.Wait()
+		results[i] = m.command(t.Context(), n, argv...)
+	})
 	if o := results[2]; o.code != 4 || !strings.Contains(o.stderr, "TimeSkew: the clock of master m") || !strings.Contains(o.stderr, "ahead of this machine's") {
 		t.Errorf("a clock is off by an hour, and its machine: %v", o)
 	}
@@ -77,6 +77,7 @@ func TestBadMachines(t *testing.T) {
 	// One machine's disk is too small, and its user ignores the warning. The others become masters, but
 	// this one waits in vain for its etcd, and says so. Once there is space, the same command continues.
 	m.shell(t, "m2", "mkdir -p /var/lib/hactl; mount -t tmpfs -o size=16M tmpfs /var/lib/hactl")
+	var wg sync.WaitGroup
 	for i, n := range []string{"m1", "m3"} {
 		wg.Go(func() { results[i] = m.run(t.Context(), n, "bootstrap") })
 	}
@@ -86,14 +87,10 @@ func TestBadMachines(t *testing.T) {
 	}
 	t.Logf("etcd's disk is full: %v", o)
 	m.shell(t, "m2", "mount -o remount,size=4G /var/lib/hactl")
-	if o := m.run(t.Context(), "m2", "bootstrap"); o.code != 0 {
-		t.Error(o)
-	}
+	m.run(t.Context(), "m2", "bootstrap").check(t)
 	wg.Wait()
 	for _, o := range results[:2] {
-		if o.code != 0 {
-			t.Error(o)
-		}
+		o.check(t)
 	}
 	if t.Failed() {
 		t.FailNow()
@@ -145,11 +142,8 @@ func (m *masters) skewed(t *testing.T, host string) string {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "./skewed").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	h, err := m.Named(host)
-	if err == nil {
-		err = h.CopyTo(t.Context(), program, "/opt/skewed")
-	}
-	succeeds(t, err)
+	h := must.Get(m.Named(host))(t)
+	must.Do(t, h.CopyTo(t.Context(), program, "/opt/skewed"))
 	return "/opt/skewed"
 }
 
@@ -157,11 +151,7 @@ func (m *masters) skewed(t *testing.T, host string) string {
 func (m *masters) duplicates(t *testing.T, all []string) {
 	before := m.pids(t, "m3")
 	good := m.configText(t, all...)
-	h3, err := m.Named("m3")
-	succeeds(t, err)
-	h4, err := m.Named("m4")
-	succeeds(t, err)
-	theirs, ours := h3.Address().String(), h4.Address().String()
+	theirs, ours := m.Host(3).Address().String(), m.Host(4).Address().String()
 
 	// The same name, in its own configuration only.
 	replaced := strings.Replace(good, theirs, ours, 1)
@@ -205,16 +195,9 @@ func (m *masters) duplicates(t *testing.T, all []string) {
 // sameProcesses compares two results of pids, except for the agent, which restarts when the
 // configuration changes.
 func sameProcesses(before, after string) bool {
-	a, b := strings.Split(before, "\n\n"), strings.Split(after, "\n\n")
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i] != b[i] && !strings.Contains(a[i], "Id=hactl-agent.") {
-			return false
-		}
-	}
-	return true
+	return slices.EqualFunc(strings.Split(before, "\n\n"), strings.Split(after, "\n\n"), func(a, b string) bool {
+		return a == b || strings.Contains(a, "Id=hactl-agent.")
+	})
 }
 
 // withoutBus stops D-Bus on a running master: root reaches systemd without it, nothing is

@@ -48,9 +48,5 @@ func TestOneIsLate(t *testing.T) {
 
 // at returns an error unless the journal of a host is at the step.
 func (m *masters) at(t *testing.T, host, step string) error {
-	o := m.command(t.Context(), host, "cat", "/var/lib/hactl/bootstrap.json")
-	if !strings.Contains(o.stdout, fmt.Sprintf("%q", step)) {
-		return fmt.Errorf("its journal: %v", o)
-	}
-	return nil
+	return m.command(t.Context(), host, "cat", "/var/lib/hactl/bootstrap.json").shows(fmt.Sprintf("%q", step))
 }

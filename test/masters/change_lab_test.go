@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // Each change is applied on all masters at once, by the same command everywhere.
@@ -92,10 +94,7 @@ func (m *masters) lastGap(t *testing.T, host, unit string) gap {
 	t.Helper()
 	g := gap{host: host}
 	for property, at := range map[string]*int64{"ActiveExitTimestampMonotonic": &g.from, "ActiveEnterTimestampMonotonic": &g.to} {
-		var err error
-		if *at, err = strconv.ParseInt(strings.TrimSpace(m.shell(t, host, "systemctl show -P "+property+" "+unit).stdout), 10, 64); err != nil {
-			t.Fatal(err)
-		}
+		*at = must.Get(strconv.ParseInt(strings.TrimSpace(m.shell(t, host, "systemctl show -P "+property+" "+unit).stdout), 10, 64))(t)
 	}
 	if g.to <= g.from {
 		t.Fatalf("%s of %s: left at %d, active again at %d", unit, host, g.from, g.to)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/test/informer"
+	"github.com/hactl/hactl/test/must"
 )
 
 // clients read and write on a schedule through one master's front door, over new and over kept
@@ -36,8 +37,7 @@ type stream struct {
 // clients begin, each with one request per interval, whether or not the last was answered; unharmed ends them.
 func (m *masters) clients(t *testing.T, door string, interval time.Duration) *clients {
 	t.Helper()
-	h, err := m.Named(door)
-	succeeds(t, err)
+	h := must.Get(m.Named(door))(t)
 	c, conf := &clients{}, m.adminTLS(t)
 	server, began := fmt.Sprintf("https://%s:6443", h.Address()), time.Now().Unix()
 	namespace := server + "/api/v1/namespaces/default"
@@ -63,9 +63,8 @@ func (m *masters) clients(t *testing.T, door string, interval time.Duration) *cl
 		})
 	}
 	const program = "/root/informer"
-	succeeds(t, h.CopyTo(t.Context(), informer.Program(t), program))
-	cmd, err := h.Command(t.Context(), program, "-strict", "/etc/kubernetes/admin.conf")
-	succeeds(t, err)
+	must.Do(t, h.CopyTo(t.Context(), informer.Program(t), program))
+	cmd := must.Get(h.Command(t.Context(), program, "-strict", "/etc/kubernetes/admin.conf"))(t)
 	c.informer = informer.Start(t, cmd)
 	var sending context.Context
 	sending, c.stop = context.WithCancel(t.Context())

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -34,7 +35,7 @@ cloud_final_modules: [scripts-user]
 // power as soon as it has chosen the masters, and a fourth machine with their user data stays out.
 func TestCloudInit(t *testing.T) {
 	settings := filepath.Join(t.TempDir(), "lab.cfg")
-	succeeds(t, os.WriteFile(settings, []byte(onlyNoCloud), 0o644))
+	must.Do(t, os.WriteFile(settings, []byte(onlyNoCloud), 0o644))
 	m := upNodes(t, whole.Options{Workers: 1, Lab: hosts.Config{
 		Packages: []string{"cloud-init"},
 		Binds:    []hosts.Bind{{Source: settings, Target: "/etc/cloud/cloud.cfg.d/99_lab.cfg"}}, // in effect from the first boot
@@ -46,7 +47,7 @@ func TestCloudInit(t *testing.T) {
 			}
 		}
 	})
-	succeeds(t, m.Sealed())
+	must.Do(t, m.Sealed())
 	for _, h := range m.Names() { // what an image would have
 		m.shell(t, h, "rm -f /etc/hactl/cluster.yaml /etc/hactl/token; ln -s "+hactl+" /usr/bin/hactl")
 		m.write(t, h, "/etc/systemd/system/start-hactl.service.d/lab.conf", "[Service]\nEnvironment=HACTL_IGNORE_PREFLIGHT=DiskFsync\n", 0o644)
@@ -84,8 +85,7 @@ func TestCloudInit(t *testing.T) {
 // bootWith boots hosts as new instances, with an example as their user data.
 func (m *masters) bootWith(t *testing.T, example, token string, names ...string) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "examples", "cloud-init", example))
-	succeeds(t, err)
+	text := must.Get(os.ReadFile(filepath.Join("..", "..", "examples", "cloud-init", example)))(t)
 	mirror := fmt.Sprintf("      images: {mirror: %q}\n", images.Mirror)
 	data := strings.NewReplacer("content: TOKEN", "content: "+token, "name: prod\n", "name: prod\n"+mirror).Replace(string(text))
 	const seed = "/var/lib/cloud/seed/nocloud/"

@@ -3,13 +3,12 @@
 package masters
 
 import (
-	"fmt"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -24,41 +23,30 @@ func TestACompanyKeepsTheKeyOfItsCA(t *testing.T) {
 	m.alpha = true // nodes would need a signer of the company's
 	m.configure(t, three...)
 	ca := companyCA(t)
-	succeeds(t, m.Each(three, func(h *hosts.Host) error { return h.CopyTo(t.Context(), ca, "/root/company") }))
+	must.Do(t, m.Each(three, func(h *hosts.Host) error { return h.CopyTo(t.Context(), ca, "/root/company") }))
 	m.shell(t, "m1", "install -D -m 0644 /root/company/ca.crt /etc/kubernetes/pki/ca.crt")
-	var all sync.WaitGroup
-	for _, n := range three {
-		all.Go(func() {
-			o := m.run(t.Context(), n, "bootstrap")
-			if o.code != exitcode.Refused || !strings.Contains(o.stderr, "waits to be signed") {
-				t.Errorf("no request: %v", o)
-				return
-			}
-			if o := m.command(t.Context(), n, "bash", "-c", signRequests); o.code != 0 {
-				t.Error(o)
-				return
-			}
-			if o := m.run(t.Context(), n, "bootstrap"); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	if all.Wait(); t.Failed() {
+	together(three, func(_ int, n string) {
+		o := m.run(t.Context(), n, "bootstrap")
+		if o.code != exitcode.Refused || !strings.Contains(o.stderr, "waits to be signed") {
+			t.Errorf("no request: %v", o)
+			return
+		}
+		if o := m.command(t.Context(), n, "bash", "-c", signRequests); o.code != 0 {
+			t.Error(o)
+			return
+		}
+		m.run(t.Context(), n, "bootstrap").check(t)
+	})
+	if t.Failed() {
 		t.FailNow()
 	}
 	m.healthy(t, three...)
 	m.frontDoors(t, three...)
 
-	text := m.configText(t, three...) + "frontDoor: {sans: [k8s.example.com]}\n"
-	for _, n := range three {
-		m.write(t, n, "/etc/hactl/cluster.yaml", text, 0o644)
-	}
+	m.configureAt(t, nil, "frontDoor: {sans: [k8s.example.com]}\n", three...)
 	for _, n := range three {
 		testwait.For(t, "the status to name the request of "+n, patience, func() error {
-			if o := m.run(t.Context(), "m1", "status"); !strings.Contains(o.stdout, "on "+n+": certificates that are due cannot be issued: /etc/kubernetes/pki/requests/apiserver.csr waits to be signed") {
-				return fmt.Errorf("%v", o)
-			}
-			return nil
+			return m.run(t.Context(), "m1", "status").shows("on " + n + ": certificates that are due cannot be issued: /etc/kubernetes/pki/requests/apiserver.csr waits to be signed")
 		})
 		m.shell(t, n, signRequests)
 	}

@@ -43,9 +43,8 @@ func (w *writer) fill(t *testing.T, objects int) {
 	for i := range objects {
 		body, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "ConfigMap", "metadata": map[string]any{"name": fmt.Sprintf("large-%d", i), "labels": map[string]string{"filler": ""}},
 			"data": map[string]string{"text": strings.Repeat("0123456789abcdef", 900<<10/16)}})
-		succeeds(t, err)
-		req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, w.doors[0]+"/api/v1/namespaces/kube-public/configmaps", bytes.NewReader(body))
-		succeeds(t, err)
+		must.Do(t, err)
+		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodPost, w.doors[0]+"/api/v1/namespaces/kube-public/configmaps", bytes.NewReader(body)))(t)
 		req.Header.Set("Content-Type", "application/json")
 		must.Get(w.do(0, req, http.StatusCreated))(t)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -16,8 +17,7 @@ import (
 // The units of 0.3.0 are root without capabilities. They work on a master where this release's users have
 // written, after a rollback and after a downgrade by hand.
 func TestTheThirdReleaseGetsItsFilesBack(t *testing.T) {
-	old, err := programs.Releases()[2].Programs(t.Context())
-	succeeds(t, err)
+	old := must.Get(programs.Releases()[2].Programs(t.Context()))(t)
 	m := upNodes(t, whole.Options{Masters: 1, Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}}})
 	m.shell(t, "m1", "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir)
 	m.write(t, "m1", "/etc/hactl/cluster.yaml", m.configText(t, "m1")+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
@@ -36,9 +36,7 @@ func TestTheThirdReleaseGetsItsFilesBack(t *testing.T) {
 				t.Errorf("%s, %s has the user %s", when, unit, uid)
 			}
 		}
-		if o := m.admin(t, "m1", "create", "configmap", strings.ReplaceAll(when, " ", "-")); o.code != 0 {
-			t.Error(o)
-		}
+		m.admin(t, "m1", "create", "configmap", strings.ReplaceAll(when, " ", "-")).check(t)
 		m.shell(t, "m1", installed+" lb drain m1 --force && "+installed+" lb undrain m1 && grep -q "+strings.ReplaceAll(when, " ", "-")+" /var/log/hactl/audit.log")
 		foreign := m.shell(t, "m1", "find /var/lib/hactl /var/log/hactl /run/hactl/*.* ! -uid 0").stdout
 		if (foreign == "") != asRoot {

@@ -116,7 +116,5 @@ func (m *masters) abandon(t *testing.T, name, on, well string) {
 	is(true)
 	t.Logf("measure: %s healed %.0fs after the drill was killed", name, time.Since(began).Seconds())
 	// Its namespace would keep the next drill from beginning.
-	if o := m.admin(t, "m1", "delete", "namespace", "--selector=hactl.dev/drill", "--wait=false"); o.code != 0 {
-		t.Error(o)
-	}
+	m.admin(t, "m1", "delete", "namespace", "--selector=hactl.dev/drill", "--wait=false").check(t)
 }

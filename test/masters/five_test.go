@@ -3,9 +3,7 @@
 package masters
 
 import (
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -41,8 +39,8 @@ func (m *masters) recoverFrom(t *testing.T, left, lost []string) {
 	testwait.For(t, "those left to miss their leader", patience, func() error {
 		o := m.run(t.Context(), left[0], "recover", "--dry-run", "--lost", names, "-o", "json")
 		var found struct{ Newest, Refused string }
-		if err := json.Unmarshal([]byte(o.stdout), &found); err != nil {
-			return fmt.Errorf("%w: %v", err, o)
+		if err := o.decode(&found); err != nil {
+			return err
 		}
 		if found.Newest == "" || found.Refused != "" {
 			return errors.New(o.String())

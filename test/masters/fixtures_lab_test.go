@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/status/event"
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -48,7 +49,7 @@ var nodes = hostcluster.Fixture[*masters]{
 		return bootNodes(t, whole.Options{Workers: 1, Lab: hosts.Config{Disks: disks}})
 	},
 	Create: func(m *masters, t *testing.T) {
-		succeeds(t, m.Host(1).CopyTo(t.Context(), companyCA(t), "/root/company"))
+		must.Do(t, m.Host(1).CopyTo(t.Context(), companyCA(t), "/root/company"))
 		m.shell(t, "m1", "cd /root/company && install -D -m 0644 ca.crt /etc/kubernetes/pki/ca.crt && install -m 0600 ca.key /etc/kubernetes/pki/ca.key")
 		m.apply(t, "", three...)
 	},
@@ -84,18 +85,16 @@ func boot(t *testing.T, cfg hosts.Config) *masters {
 		cfg.Packages = []string{"nftables", "openssl", "strace"}
 	}
 	cfg.Routed = true
-	c, err := hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg)
-	succeeds(t, err)
+	c := must.Get(hostcluster.Up(t.Context(), filepath.Join("..", "..", "bin"), cfg))(t)
 	if cfg.Disks == "" {
-		succeeds(t, c.GiveToken(t.Context(), 24*time.Hour, c.Names()...))
+		must.Do(t, c.GiveToken(t.Context(), 24*time.Hour, c.Names()...))
 	}
 	return &masters{Cluster: c}
 }
 
 func bootNodes(t *testing.T, o whole.Options) *masters {
 	t.Helper()
-	c, err := whole.Prepare(t.Context(), o)
-	succeeds(t, err)
+	c := must.Get(whole.Prepare(t.Context(), o))(t)
 	return &masters{Cluster: c.Cluster, whole: c}
 }
 

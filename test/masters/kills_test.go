@@ -3,13 +3,12 @@
 package masters
 
 import (
-	"encoding/json"
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 // entries returns all entries of a command's journal, as HACTL_TEST_KILL_AT names them.
@@ -55,22 +54,15 @@ func (m *masters) giveAll(t *testing.T, host string) {
 // report returns what `hactl status` reports on a host.
 func (m *masters) report(t *testing.T, host string) status.Report {
 	t.Helper()
-	o := m.run(t.Context(), host, "status", "-o", "json")
 	var r status.Report
-	if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
-		t.Fatalf("%v: %v", err, o)
-	}
+	must.Do(t, m.run(t.Context(), host, "status", "-o", "json").decode(&r))
 	return r
 }
 
 // says returns an error unless a unit's journal contains the words.
 func (m *masters) says(t *testing.T, host, unit, words string) error {
 	t.Helper()
-	o := m.command(t.Context(), host, "journalctl", "--no-pager", "-o", "cat", "-n", "200", "-u", unit)
-	if !strings.Contains(o.stdout, words) {
-		return wants(words, o)
-	}
-	return nil
+	return m.command(t.Context(), host, "journalctl", "--no-pager", "-o", "cat", "-n", "200", "-u", unit).shows(words)
 }
 
 // wiped checks that nothing of hactl is left on a host, except for files of its user, and the kubelet's empty

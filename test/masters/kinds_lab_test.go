@@ -62,13 +62,10 @@ table inet wall {
 func (m *masters) everywhere(t *testing.T) []outcome {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	var others, third sync.WaitGroup
+	var third sync.WaitGroup
 	third.Go(func() { m.run(ctx, "m3", "bootstrap", "--timeout", "60s") })
 	results := make([]outcome, 2)
-	for i, n := range three[:2] {
-		others.Go(func() { results[i] = m.run(ctx, n, "bootstrap", "--timeout", "60s") })
-	}
-	others.Wait()
+	together(three[:2], func(i int, n string) { results[i] = m.run(ctx, n, "bootstrap", "--timeout", "60s") })
 	cancel()
 	third.Wait()
 	return results
@@ -117,11 +114,7 @@ for dir in /var /var/lib/containerd; do mount -o remount,bind,nosuid,nodev,noexe
 	// Existing connections stay: only new ones fail.
 	m.firewall(t, "m3", chains{"tcp dport != 6443 accept\nmeta l4proto udp accept", rules.forward})
 	testwait.For(t, "m3's own status to say that nobody can dial it", patience, func() error {
-		o := m.run(t.Context(), "m3", "status")
-		if !strings.Contains(o.stdout, "cannot reach 10.245.1.13:6443/tcp (no answer): a firewall on m3?") {
-			return fmt.Errorf("%v", o)
-		}
-		return nil
+		return m.run(t.Context(), "m3", "status").shows("cannot reach 10.245.1.13:6443/tcp (no answer): a firewall on m3?")
 	})
 	m.firewall(t, "m3", rules)
 	m.controlPlaneHealthy(t, three...)

@@ -3,14 +3,13 @@
 package masters
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -44,14 +43,13 @@ stringData:
 // after a reboot.
 func TestKubelet(t *testing.T) {
 	cfg := hosts.Config{Hosts: 1}
-	succeeds(t, node.Equip(t.Context(), &cfg))
-	image, err := node.Image(t.Context(), t.TempDir())
-	succeeds(t, err)
+	must.Do(t, node.Equip(t.Context(), &cfg))
+	image := must.Get(node.Image(t.Context(), t.TempDir()))(t)
 	m := upWith(t, cfg)
 	m.alpha = true // the user installs and configures the kubelet
 	// The cluster signs its serving certificate, so that the API server trusts it.
 	options := node.Options{Image: image, Config: "serverTLSBootstrap: true\nauthentication: {x509: {clientCAFile: /etc/kubernetes/pki/ca.crt}}\n"}
-	succeeds(t, node.Install(t.Context(), m.Host(1), options))
+	must.Do(t, node.Install(t.Context(), m.Host(1), options))
 	for _, unit := range []string{node.Runtime, node.Kubelet} {
 		if o := m.command(t.Context(), "m1", "systemctl", "is-enabled", unit); o.stdout != "disabled\n" {
 			t.Fatalf("before: %v", o)
@@ -76,11 +74,7 @@ func TestKubelet(t *testing.T) {
 	t.Logf("measure: a node that is ready and runs its pod: %.1fs", time.Since(began).Seconds())
 	// The master's own agent has approved the kubelet's serving certificate.
 	testwait.For(t, "the pod's log through the API server", patience, func() error {
-		o := m.admin(t, "m1", "logs", "work-m1")
-		if o.code != 0 || !strings.Contains(o.stdout, "podwork began") {
-			return fmt.Errorf("%v", o)
-		}
-		return nil
+		return m.admin(t, "m1", "logs", "work-m1").prints("podwork began")
 	})
 
 	before := m.mainPID(t, "m1", "kubelet")
@@ -89,7 +83,7 @@ func TestKubelet(t *testing.T) {
 		t.Errorf("bootstrap, run again, restarted the kubelet: process %d, before %d", after, before)
 	}
 
-	succeeds(t, m.Host(1).Reboot(t.Context()))
+	must.Do(t, m.Host(1).Reboot(t.Context()))
 	booted := time.Now()
 	m.nodeUnitsRun(t)
 	m.healthy(t, "m1")
@@ -98,10 +92,7 @@ func TestKubelet(t *testing.T) {
 
 	m.shell(t, "m1", "rm "+node.StaticPods+"/work.yaml")
 	testwait.For(t, "the pod to end with its manifest", patience, func() error {
-		if o := m.command(t.Context(), "m1", "pgrep", "-f", "^/podwork work"); o.code != 1 {
-			return fmt.Errorf("%v", o)
-		}
-		return nil
+		return m.command(t.Context(), "m1", "pgrep", "-f", "^/podwork work").exits(1)
 	})
 }
 
@@ -163,10 +154,10 @@ func (m *masters) renewed(t *testing.T, master, node string, since time.Time) er
 // object reads an object through the front door of a master.
 func (m *masters) object(t *testing.T, master string, into any, what ...string) error {
 	o := m.admin(t, master, append([]string{"get", "-o", "json"}, what...)...)
-	if o.code != 0 {
-		return fmt.Errorf("%v", o)
+	if err := o.exits(0); err != nil {
+		return err
 	}
-	return json.Unmarshal([]byte(o.stdout), into)
+	return o.decode(into)
 }
 
 // podRuns waits until the API reports the static pod as running, and its process writes output.

@@ -4,6 +4,7 @@ package masters
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -43,15 +44,9 @@ type masters struct {
 	alpha bool
 }
 
-// succeeds ends the test if err is not nil.
-func succeeds(t *testing.T, err error) {
-	t.Helper()
-	must.Do(t, err)
-}
-
 func (m *masters) write(t *testing.T, host, path, text string, perm os.FileMode) {
 	t.Helper()
-	succeeds(t, m.Write(t.Context(), host, path, text, perm))
+	must.Do(t, m.Write(t.Context(), host, path, text, perm))
 }
 
 // admin runs kubectl on a host with its admin.conf.
@@ -67,8 +62,7 @@ func (m *masters) configure(t *testing.T, names ...string) {
 
 func (m *masters) configText(t *testing.T, names ...string) string {
 	t.Helper()
-	text, err := m.Config(names...)
-	succeeds(t, err)
+	text := must.Get(m.Config(names...))(t)
 	switch {
 	case m.whole != nil:
 		return strings.Replace(text, "hactl/v1alpha1\n", fmt.Sprintf("hactl/v1\nimages: {mirror: %q}\n", images.Mirror), 1)
@@ -88,6 +82,58 @@ type outcome struct {
 
 func (o outcome) String() string {
 	return fmt.Sprintf("%s: %s: exit %d after %.1fs\n%s%s", o.host, o.command, o.code, o.took.Seconds(), o.stdout, o.stderr)
+}
+
+// exits returns an error unless the command has ended with the code.
+func (o outcome) exits(code int) error {
+	if o.code != code {
+		return errors.New(o.String())
+	}
+	return nil
+}
+
+// shows returns an error unless stdout contains the words, whatever the exit code is.
+func (o outcome) shows(words string) error {
+	if !strings.Contains(o.stdout, words) {
+		return wants(words, o)
+	}
+	return nil
+}
+
+// prints returns an error unless the command has succeeded, and stdout contains the words.
+func (o outcome) prints(words string) error { return cmp.Or(o.exits(0), o.shows(words)) }
+
+// decode reads stdout as JSON, whatever the exit code is.
+func (o outcome) decode(into any) error {
+	if err := json.Unmarshal([]byte(o.stdout), into); err != nil {
+		return fmt.Errorf("%w: %v", err, o)
+	}
+	return nil
+}
+
+// check fails the test unless the command has succeeded, and returns stdout. Any goroutine may call it.
+func (o outcome) check(t *testing.T) string {
+	t.Helper()
+	if o.code != 0 {
+		t.Error(o)
+	}
+	return o.stdout
+}
+
+// must is like check, but ends the test.
+func (o outcome) must(t *testing.T) outcome {
+	t.Helper()
+	must.Do(t, o.exits(0))
+	return o
+}
+
+// together calls do for all the hosts at the same time, and waits for them.
+func together(names []string, do func(i int, host string)) {
+	var all sync.WaitGroup
+	for i, n := range names {
+		all.Go(func() { do(i, n) })
+	}
+	all.Wait()
 }
 
 // run runs hactl on a host.
@@ -124,10 +170,7 @@ func (m *masters) command(ctx context.Context, host string, argv ...string) outc
 // must runs hactl on a host, and ends the test unless the exit code is 0.
 func (m *masters) must(t *testing.T, host string, args ...string) outcome {
 	t.Helper()
-	o := m.run(t.Context(), host, args...)
-	if o.code != 0 {
-		t.Fatal(o)
-	}
+	o := m.run(t.Context(), host, args...).must(t)
 	if o.took > 10*time.Second {
 		t.Log("measure:", o)
 	}
@@ -147,19 +190,15 @@ func (m *masters) refused(t *testing.T, host string, code int, words string, arg
 // bootstrap runs `hactl bootstrap` on all the hosts at once, each after its delay.
 func (m *masters) bootstrap(t *testing.T, names []string, args ...string) {
 	t.Helper()
-	var wg sync.WaitGroup
 	results := make([]outcome, len(names))
 	began := time.Now()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	for i, n := range names {
-		wg.Go(func() {
-			if results[i] = m.run(ctx, n, append([]string{"bootstrap"}, args...)...); results[i].code != 0 {
-				cancel() // the others would wait for this one for ever
-			}
-		})
-	}
-	wg.Wait()
+	together(names, func(i int, n string) {
+		if results[i] = m.run(ctx, n, append([]string{"bootstrap"}, args...)...); results[i].code != 0 {
+			cancel() // the others would wait for this one for ever
+		}
+	})
 	for _, o := range results {
 		if o.code != 0 || strings.Contains(o.stderr, "memberlist") {
 			t.Error(o)
@@ -207,7 +246,7 @@ func (m *masters) controlPlaneHealthy(t *testing.T, names ...string) {
 func (m *masters) addonsReady(t *testing.T) {
 	t.Helper()
 	if len(m.Hosts()) > 1 {
-		succeeds(t, m.whole.Await(t.Context()))
+		must.Do(t, m.whole.Await(t.Context()))
 		return
 	}
 	testwait.For(t, "the add-ons", patience, func() error {
@@ -266,15 +305,10 @@ func (m *masters) oneOfEach(t *testing.T) {
 func (m *masters) frontDoors(t *testing.T, names ...string) {
 	t.Helper()
 	for i, n := range names {
-		h, err := m.Named(names[(i+1)%len(names)])
-		succeeds(t, err)
+		h := must.Get(m.Named(names[(i+1)%len(names)]))(t)
 		server := fmt.Sprintf("https://%s:6443", h.Address())
 		testwait.For(t, "kubectl through "+server, patience, func() error {
-			o := m.admin(t, n, "--server", server, "get", "namespaces", "-o", "name")
-			if o.code != 0 || !strings.Contains(o.stdout, "namespace/kube-system") {
-				return fmt.Errorf("%v", o)
-			}
-			return nil
+			return m.admin(t, n, "--server", server, "get", "namespaces", "-o", "name").prints("namespace/kube-system")
 		})
 	}
 }
@@ -300,10 +334,7 @@ func (m *masters) voters(t *testing.T, host string) []string {
 	var list struct {
 		Members []struct{ Name, Role string }
 	}
-	o := m.run(t.Context(), host, "etcd", "member", "list", "-o", "json")
-	if err := json.Unmarshal([]byte(o.stdout), &list); err != nil {
-		t.Fatalf("%v: %v", err, o)
-	}
+	must.Do(t, m.run(t.Context(), host, "etcd", "member", "list", "-o", "json").decode(&list))
 	var names []string
 	for _, e := range list.Members {
 		if e.Role == "voter" || e.Role == "leader" {
@@ -317,10 +348,10 @@ func (m *masters) voters(t *testing.T, host string) []string {
 // powerOn boots hosts, all at the same time.
 func (m *masters) powerOn(t *testing.T, names ...string) {
 	t.Helper()
-	succeeds(t, m.PowerOn(t.Context(), names...))
+	must.Do(t, m.PowerOn(t.Context(), names...))
 }
 
 func (m *masters) powerOff(t *testing.T, names ...string) {
 	t.Helper()
-	succeeds(t, m.PowerOff(t.Context(), names...))
+	must.Do(t, m.PowerOff(t.Context(), names...))
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -82,12 +84,11 @@ func (m *masters) wipe(t *testing.T, host string) {
 	t.Helper()
 	const token = "/etc/hactl/token"
 	text, secret := m.read(t, host, whole.ConfigFile), m.read(t, host, token)
-	h, err := m.Named(host)
-	succeeds(t, err)
-	succeeds(t, h.Erase(t.Context()))
+	h := must.Get(m.Named(host))(t)
+	must.Do(t, h.Erase(t.Context()))
 	m.powerOn(t, host)
 	if m.whole != nil {
-		succeeds(t, node.Adapt(t.Context(), h))
+		must.Do(t, node.Adapt(t.Context(), h))
 	}
 	m.write(t, host, whole.ConfigFile, string(text), 0o644)
 	m.write(t, host, token, string(secret), 0o600)
@@ -147,10 +148,7 @@ func (m *masters) untilStopped(t *testing.T, do func(context.Context) error) (st
 			if err != nil {
 				faults = append(faults, err)
 			}
-			select {
-			case <-ctx.Done():
-			case <-time.After(10 * time.Millisecond): // leave some processor time to the hosts
-			}
+			sleep.For(ctx, 10*time.Millisecond) // leave some processor time to the hosts
 		}
 	}()
 	return func() {

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/reboot"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/test/must"
 )
 
 // maintain takes the holder of the virtual IP into maintenance and back.
@@ -35,17 +36,15 @@ func (m *masters) maintain(t *testing.T, holder string) {
 // patchAndReboot does what hactl reboot --all --run does.
 func (m *masters) patchAndReboot(t *testing.T) {
 	text := m.configText(t, three...) + withVIP
-	cluster, err := config.LoadFrom(func(string) ([]byte, error) { return []byte(text), nil }, []string{"cluster.yaml"})
-	succeeds(t, err)
+	cluster := must.Get(config.LoadFrom(func(string) ([]byte, error) { return []byte(text), nil }, []string{"cluster.yaml"}))(t)
 	boots := map[string]int{}
 	for _, n := range three {
 		boots[n] = m.boots(t, n)
 	}
-	_, err = reboot.Run(t.Context(), reboot.Options{
+	must.Get(reboot.Run(t.Context(), reboot.Options{
 		Cluster: cluster, Host: func(c config.Machine) reboot.Host { return &console{masters: m, host: c.Name} },
 		Command: "systemctl show -P ActiveState kube-apiserver >>/var/lib/patched", Timeout: patience, Progress: t.Output(),
-	})
-	succeeds(t, err)
+	}))(t)
 	for _, n := range three {
 		if got := m.shell(t, n, "test ! -e /var/lib/hactl/reboot.json && cat /var/lib/patched").stdout; got != "inactive\n" || m.boots(t, n) != boots[n]+1 {
 			t.Errorf("%s: the command saw %q; %d reboots", n, got, m.boots(t, n)-boots[n])

@@ -4,7 +4,6 @@ package masters
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -136,8 +135,8 @@ func (m *masters) drained(t *testing.T, host, backend string, want bool) error {
 			Drained, Usable bool
 		}
 	}
-	if err := json.Unmarshal([]byte(o.stdout), &s); err != nil {
-		return fmt.Errorf("%w: %v", err, o)
+	if err := o.decode(&s); err != nil {
+		return err
 	}
 	for _, b := range s.Backends {
 		if b.Name == backend && b.Drained == want && b.Usable != want {
@@ -150,11 +149,8 @@ func (m *masters) drained(t *testing.T, host, backend string, want bool) error {
 // boots returns how often a host was booted.
 func (m *masters) boots(t *testing.T, host string) int {
 	t.Helper()
-	h, err := m.Named(host)
-	succeeds(t, err)
-	s, err := h.Status(t.Context())
-	succeeds(t, err)
-	return s.Boots
+	h := must.Get(m.Named(host))(t)
+	return must.Get(h.Status(t.Context()))(t).Boots
 }
 
 func (m *masters) put(t *testing.T, c *clientv3.Client, key, value string) {

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -112,7 +113,7 @@ func TestPower(t *testing.T) {
 	m := nodes.Share(t)
 	w := m.writer(t, three...)
 
-	succeeds(t, m.Host(2).Reboot(t.Context()))
+	must.Do(t, m.Host(2).Reboot(t.Context()))
 	m.healthy(t, three...)
 	m.schedulerLosesPower(t)
 	w.progress(t, "with one master off")
@@ -140,12 +141,13 @@ func TestPower(t *testing.T) {
 // After the command that status prints, all API servers serve the one that was kept.
 func TestTwoClustersDoNotMix(t *testing.T) {
 	m := nodes.Share(t)
-	succeeds(t, m.Partition(t.Context(), three[:1], three[1:]))
+	must.Do(t, m.Partition(t.Context(), three[:1], three[1:]))
 	m.holds(t, "m1", "m2,m3")
 	m.must(t, "m1", "recover", "--yes", "--lost", "m2,m3")
 	m.create(t, "m1", "discarded")
-	succeeds(t, m.Heal(t.Context()))
-	m.awaitReason(t, "m2", status.CodeEtcdTwoClusters, "hactl recover --keep m2")
+	must.Do(t, m.Heal(t.Context()))
+	m.awaitReason(t, "m2", "status to say "+status.CodeEtcdTwoClusters, "hactl recover --keep m2",
+		func(r status.Reason) bool { return r.Code == status.CodeEtcdTwoClusters })
 	for host, foreign := range map[string]int{"m1": 2, "m2": 1} {
 		testwait.For(t, "the balancer of "+host+" to see the other cluster", patience, func() error {
 			if o := m.run(t.Context(), host, "lb", "status"); strings.Count(o.stdout, "foreign") != foreign {

@@ -7,10 +7,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -32,7 +32,7 @@ func TestUndoARestore(t *testing.T) {
 	// hactl cert rotate-sa leaves the same files, but takes minutes.
 	const signer = "/etc/kubernetes/pki/sa.pub"
 	next := newTokenKeys(t)
-	next["sa.pub"] += m.checked(t, "m1", "cat", signer) // the pods keep their tokens
+	next["sa.pub"] += m.command(t.Context(), "m1", "cat", signer).check(t) // the pods keep their tokens
 	rotated := next["sa.pub"]
 	for _, n := range three {
 		for file, text := range next {
@@ -42,11 +42,7 @@ func TestUndoARestore(t *testing.T) {
 	m.kubectlOn(t, "m1", "create", "secret", "generic", "later", "--from-literal=word=after")
 	everywhere := func(do func(host string)) {
 		t.Helper()
-		var together sync.WaitGroup
-		for _, n := range three {
-			together.Go(func() { do(n) })
-		}
-		together.Wait()
+		together(three, func(_ int, n string) { do(n) })
 		if t.Failed() {
 			t.FailNow()
 		}
@@ -65,11 +61,7 @@ func TestUndoARestore(t *testing.T) {
 	seen := m.kubectlOn(t, "m1", "create", "configmap", "undone", "-o", "jsonpath={.metadata.resourceVersion}")
 	m.nodesHearOfChanges(t)
 
-	everywhere(func(n string) {
-		if o := m.run(t.Context(), n, "restore", "--undo", "--yes"); o.code != 0 {
-			t.Error(o)
-		}
-	})
+	everywhere(func(n string) { m.run(t.Context(), n, "restore", "--undo", "--yes").check(t) })
 	m.bootstrap(t, three)
 	m.controlPlaneHealthy(t, three...)
 	if got := m.kubectlOn(t, "m1", "get", "--raw", "/api/v1/configmaps?watch=1&timeoutSeconds=30&resourceVersion="+seen); !strings.Contains(got, `"code":410`) {
@@ -81,7 +73,7 @@ func TestUndoARestore(t *testing.T) {
 			t.Fatal(o)
 		}
 		m.kubectlOn(t, n, "get", "secret", "later")
-		if m.checked(t, n, "cat", signer) != rotated {
+		if m.command(t.Context(), n, "cat", signer).check(t) != rotated {
 			t.Errorf("%s still has the backup's keys", n)
 		}
 	}
@@ -91,21 +83,8 @@ func TestUndoARestore(t *testing.T) {
 func newTokenKeys(t *testing.T) map[string]string {
 	t.Helper()
 	dir := t.TempDir()
-	store, err := pki.New(pki.Config{Dir: dir, Cluster: "next"})
-	if err == nil {
-		_, err = store.EnsureCAs()
-	}
-	key, err2 := os.ReadFile(filepath.Join(dir, "sa.key"))
-	public, err3 := os.ReadFile(filepath.Join(dir, "sa.pub"))
-	succeeds(t, errors.Join(err, err2, err3))
-	return map[string]string{"sa.key": string(key), "sa.pub": string(public)}
-}
-
-// checked runs a command and returns what it prints. It may be called by any goroutine.
-func (m *masters) checked(t *testing.T, host string, command ...string) string {
-	o := m.command(t.Context(), host, command...)
-	if o.code != 0 {
-		t.Error(o)
-	}
-	return o.stdout
+	store := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "next"}))(t)
+	must.Get(store.EnsureCAs())(t)
+	read := func(name string) string { return string(must.Get(os.ReadFile(filepath.Join(dir, name)))(t)) }
+	return map[string]string{"sa.key": read("sa.key"), "sa.pub": read("sa.pub")}
 }

@@ -4,13 +4,15 @@ package masters
 
 import (
 	"crypto/x509"
-	"encoding/pem"
 	"fmt"
 	"os/exec"
 	"strings"
 	"testing"
 	"time"
 
+	"k8s.io/client-go/util/cert"
+
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -97,14 +99,9 @@ const onlyM1 = "admissionregistration.k8s.io/v1beta1"
 func (m *masters) forwarded(t *testing.T, others ...string) {
 	t.Helper()
 	for _, n := range others {
-		h, err := m.Named(n)
-		succeeds(t, err)
+		h := must.Get(m.Named(n))(t)
 		testwait.For(t, n+" to forward a request to m1", patience, func() error {
-			o := m.admin(t, n, "--server", "https://"+h.Address().String()+":6444", "get", "--raw", "/apis/"+onlyM1+"/mutatingadmissionpolicies")
-			if o.code != 0 || !strings.Contains(o.stdout, "MutatingAdmissionPolicyList") {
-				return fmt.Errorf("%v", o)
-			}
-			return nil
+			return m.admin(t, n, "--server", "https://"+h.Address().String()+":6444", "get", "--raw", "/apis/"+onlyM1+"/mutatingadmissionpolicies").prints("MutatingAdmissionPolicyList")
 		})
 	}
 }
@@ -120,21 +117,9 @@ func (m *masters) onlyCA(t *testing.T, host, path string) *x509.Certificate {
 }
 
 // certificates returns those in a file, which may contain a key as well.
-func (m *masters) certificates(t *testing.T, host, path string) (all []*x509.Certificate) {
+func (m *masters) certificates(t *testing.T, host, path string) []*x509.Certificate {
 	t.Helper()
-	rest := []byte(m.shell(t, host, "cat "+path).stdout)
-	for {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			return all
-		}
-		if block.Type != "CERTIFICATE" {
-			continue
-		}
-		cert, err := x509.ParseCertificate(block.Bytes)
-		succeeds(t, err)
-		all = append(all, cert)
-	}
+	return must.Get(cert.ParseCertsPEM([]byte(m.shell(t, host, "cat "+path).stdout)))(t)
 }
 
 // worker makes w1 a node of the cluster, on which a pod answers.

@@ -40,12 +40,7 @@ func (m *masters) replacedComesBack(t *testing.T) {
 
 	dead := m.holder(t, config.KubeControllerManager, "m1", "m2", "m4")
 	m.powerOff(t, dead)
-	var left []string
-	for _, n := range []string{"m1", "m2", "m4"} {
-		if n != dead {
-			left = append(left, n)
-		}
-	}
+	left := slices.DeleteFunc([]string{"m1", "m2", "m4"}, func(n string) bool { return n == dead })
 	testwait.For(t, "a real master to take over from "+dead, patience, func() error {
 		for _, s := range m.report(t, left[0]).Singletons {
 			if s.Holder == "m3" || slices.Contains(s.Waiting, "m3") {

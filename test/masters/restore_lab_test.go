@@ -5,7 +5,6 @@ package masters
 import (
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/hactl/hactl/test/testwait"
@@ -35,18 +34,12 @@ func TestRestore(t *testing.T) {
 		m.write(t, n, savedKey, key, 0o600)
 		m.write(t, n, "/root/cluster.yaml", text, 0o644)
 	}
-	var together sync.WaitGroup
-	for _, n := range []string{"m1", "m2", "m4"} {
-		together.Go(func() {
-			if n != "m4" {
-				m.killedAt(t, n, "intent:done", "restore", "--yes", "--identity", savedKey, "--config", "/root/cluster.yaml", savedAs)
-			}
-			if o := m.restore(t, n, "--config", "/root/cluster.yaml"); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	together.Wait()
+	together([]string{"m1", "m2", "m4"}, func(_ int, n string) {
+		if n != "m4" {
+			m.killedAt(t, n, "intent:done", "restore", "--yes", "--identity", savedKey, "--config", "/root/cluster.yaml", savedAs)
+		}
+		m.restore(t, n, "--config", "/root/cluster.yaml").check(t)
+	})
 	m.isAsBefore(t, "m1", "m2", "m4")
 	// Running it again changes nothing.
 	m.kubectlOn(t, "m1", "create", "configmap", "later")
@@ -65,19 +58,10 @@ func TestRestore(t *testing.T) {
 
 	// One master restores alone, while the others are off, with their data.
 	m.sleep(t, "m2", "m4")
-	if o := m.restore(t, "m1", "--again", "--without", "m2", "--without", "m3"); o.code != 0 {
-		t.Error(o)
-	}
+	m.restore(t, "m1", "--again", "--without", "m2", "--without", "m3").check(t)
 	m.wake(t, "m2", "m4")
 	m.keptOut(t, "m2", "m4")
-	for _, n := range []string{"m2", "m4"} {
-		together.Go(func() {
-			if o := m.restore(t, n); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	together.Wait()
+	together([]string{"m2", "m4"}, func(_ int, n string) { m.restore(t, n).check(t) })
 	m.isAsBefore(t, "m1", "m2", "m4")
 }
 
@@ -85,15 +69,9 @@ func TestRestore(t *testing.T) {
 // hosts off.
 func (m *masters) sleep(t *testing.T, hosts ...string) {
 	t.Helper()
-	var all sync.WaitGroup
-	for _, n := range hosts {
-		all.Go(func() {
-			if o := m.command(t.Context(), n, "systemctl", "stop", "hactl.target", "hactl-*", "podmaster@*", "kube-apiserver"); o.code != 0 {
-				t.Error(o)
-			}
-		})
-	}
-	all.Wait()
+	together(hosts, func(_ int, n string) {
+		m.command(t.Context(), n, "systemctl", "stop", "hactl.target", "hactl-*", "podmaster@*", "kube-apiserver").check(t)
+	})
 }
 
 // wake starts what a boot would start. (A real boot is not complete until etcd serves, which must
@@ -110,10 +88,7 @@ func (m *masters) save(t *testing.T, host string, to ...string) (backup, key str
 	t.Helper()
 	m.must(t, host, "backup", "save", savedAs)
 	key = m.must(t, host, "backup", "key").stdout
-	h, err := m.Named(host)
-	succeeds(t, err)
-	data, err := h.ReadFile(t.Context(), savedAs)
-	succeeds(t, err)
+	data := m.read(t, host, savedAs)
 	for _, n := range append(to, host) {
 		m.write(t, n, savedAs, string(data), 0o600)
 		m.write(t, n, savedKey, key, 0o600)
@@ -129,11 +104,7 @@ func (m *masters) restore(t *testing.T, host string, args ...string) outcome {
 
 func (m *masters) kubectlOn(t *testing.T, host string, args ...string) string {
 	t.Helper()
-	o := m.admin(t, host, args...)
-	if o.code != 0 {
-		t.Fatal(o)
-	}
-	return o.stdout
+	return m.admin(t, host, args...).must(t).stdout
 }
 
 // isAsBefore checks that the hosts form a healthy cluster that has everything in the backup,

@@ -8,9 +8,9 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -35,8 +35,7 @@ func TestRollBackToAMoment(t *testing.T) {
 	}
 	create := func(name string) {
 		o := m.admin(t, "m1", "create", "configmap", name, "-o", "jsonpath={.metadata.resourceVersion}")
-		revision, err := strconv.ParseInt(o.stdout, 10, 64)
-		succeeds(t, err)
+		revision := must.Get(strconv.ParseInt(o.stdout, 10, 64))(t)
 		for _, n := range three {
 			stored(n, revision)
 		}
@@ -52,21 +51,17 @@ func TestRollBackToAMoment(t *testing.T) {
 	relative := []string{"restore", "--yes", "--skip-test-restore", "--to", "0s ago"}
 	m.killAt(t, "m1", "quiet:done", relative...)
 	var journal struct{ Restore struct{ Moment string } }
-	succeeds(t, json.Unmarshal(m.read(t, "m1", "/var/lib/hactl/bootstrap.json"), &journal))
-	if o := m.admin(t, "m2", "create", "configmap", "too-late"); o.code != 0 {
-		t.Fatal(o)
-	}
+	must.Do(t, json.Unmarshal(m.read(t, "m1", "/var/lib/hactl/bootstrap.json"), &journal))
+	m.admin(t, "m2", "create", "configmap", "too-late").must(t)
 
 	outcomes := make([]outcome, len(three))
-	var each sync.WaitGroup
-	for i, n := range three {
+	together(three, func(i int, n string) {
 		args := []string{"restore", "--yes", "--to", journal.Restore.Moment}
 		if n == "m1" {
 			args = relative
 		}
-		each.Go(func() { outcomes[i] = m.run(t.Context(), n, args...) })
-	}
-	each.Wait()
+		outcomes[i] = m.run(t.Context(), n, args...)
+	})
 	for _, o := range outcomes {
 		if o.code != 0 || !regexp.MustCompile(`as of .* UTC \(.*\), revision \d+`).MatchString(o.stderr) {
 			t.Fatal(o)

@@ -3,6 +3,7 @@
 package masters
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -34,15 +36,14 @@ func TestRestoreFromABucket(t *testing.T) {
 	past := m.remember(t, three...)
 	past.progress(t, "before the backup")
 	key, name := m.must(t, "m1", "backup", "key").stdout, ""
-	backup, err := past.Saved(func() error { name = m.saved(t, "m2"); return nil })
-	succeeds(t, err)
+	backup := must.Get(past.Saved(func() error { name = m.saved(t, "m2"); return nil }))(t)
 	past.progress(t, "after the backup")
 	for _, n := range three {
 		m.empty(t, n)
 		m.write(t, n, savedKey, key, 0o600)
 	}
 	began := time.Now()
-	succeeds(t, past.Restored(backup, func() (int64, error) { return m.restoreAll(t, s3, name, three...) }))
+	must.Do(t, past.Restored(backup, func() (int64, error) { return m.restoreAll(t, s3, name, three...) }))
 	t.Logf("measure: restore from a bucket on three empty hosts: %.1fs", time.Since(began).Seconds())
 	m.healthy(t, three...)
 	past.progress(t, "after the restore")
@@ -55,14 +56,12 @@ func TestRestoreFromABucket(t *testing.T) {
 	m.refused(t, "m3", 3, "may come back", "recover", "--dry-run")
 	m.refused(t, "m3", 3, "is not lost", "recover", "--yes", "--lost", "m1,m2,m3")
 	began = time.Now()
-	if err := past.Recovered(kept, func() (int64, error) {
+	must.Do(t, past.Recovered(kept, func() (int64, error) {
 		m.killAt(t, "m3", "stop:done", "recover", "--yes", "--lost", "m1,m2")
 		var r struct{ Recovered struct{ RaisedTo int64 } }
-		err := json.Unmarshal([]byte(m.must(t, "m3", "recover", "--yes", "--lost", "m1,m2", "-o", "json").stdout), &r)
+		err := m.must(t, "m3", "recover", "--yes", "--lost", "m1,m2", "-o", "json").decode(&r)
 		return r.Recovered.RaisedTo, err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	}))
 	t.Logf("measure: recover with 1 of 3 left: %.1fs", time.Since(began).Seconds())
 	past.progress(t, "after the recovery")
 	m.powerOn(t, "m1", "m2")
@@ -96,19 +95,15 @@ func (m *masters) restoreAll(t *testing.T, from bucket.Server, name string, name
 	outcomes := make([]outcome, len(names))
 	var each sync.WaitGroup
 	for i, n := range names {
-		h, err := m.Named(n)
-		succeeds(t, err)
+		h := must.Get(m.Named(n))(t)
 		argv := slices.Concat([]string{"env"}, from.Environment(t, h), []string{hactl, "restore", "--yes", "--identity", savedKey, "-o", "json", bucket.Place + "/" + name})
 		each.Go(func() { outcomes[i] = m.command(t.Context(), n, argv...) })
 	}
 	each.Wait()
 	for _, o := range outcomes {
 		var done struct{ Etcd struct{ RaisedTo int64 } }
-		if o.code != 0 {
-			return 0, errors.New(o.String())
-		}
-		if err := json.Unmarshal([]byte(o.stdout), &done); err != nil {
-			return 0, fmt.Errorf("%w: %v", err, o)
+		if err := cmp.Or(o.exits(0), o.decode(&done)); err != nil {
+			return 0, err
 		}
 		raised = max(raised, done.Etcd.RaisedTo) // only the first master reports it
 	}

@@ -17,9 +17,7 @@ func TestUnits(t *testing.T) {
 	for _, unit := range []string{"hactl-etcd", "kube-apiserver", "hactl-lb", "hactl-agent", "podmaster@kube-scheduler"} {
 		before := m.pids(t, "m1")
 		knocks := m.knock(t, "m1:6443")
-		if o := m.command(t.Context(), "m1", "systemctl", "restart", unit); o.code != 0 {
-			t.Fatal(o)
-		}
+		m.command(t.Context(), "m1", "systemctl", "restart", unit).must(t)
 		after := m.pids(t, "m1")
 		knocks()
 		for i, l := range strings.Split(before, "\n\n") {
@@ -31,9 +29,7 @@ func TestUnits(t *testing.T) {
 		m.controlPlaneHealthy(t, "m1")
 	}
 	before := m.pids(t, "m1")
-	if o := m.command(t.Context(), "m1", "systemctl", "restart", "hactl.target"); o.code != 0 {
-		t.Fatal(o)
-	}
+	m.command(t.Context(), "m1", "systemctl", "restart", "hactl.target").must(t)
 	m.controlPlaneHealthy(t, "m1")
 	after := strings.Split(m.pids(t, "m1"), "\n\n")
 	for i, l := range strings.Split(before, "\n\n") {

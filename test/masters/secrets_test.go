@@ -180,11 +180,10 @@ func keyFiles(t *testing.T, c *config.Cluster, p master.Binaries) []string {
 	t.Helper()
 	l := layout.Layout{Root: t.TempDir()}
 	must.Get(master.EnsureSecrets(l, c))(t)
-	h, err := master.New(c, "m1", l, p)
-	must.Do(t, err)
+	h := must.Get(master.New(c, "m1", l, p))(t)
 	must.Do(t, h.WriteFiles())
 	var names []string
-	err = filepath.WalkDir(l.Kubernetes(), func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(l.Kubernetes(), func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}

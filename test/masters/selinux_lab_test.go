@@ -3,7 +3,6 @@
 package masters
 
 import (
-	"strings"
 	"testing"
 	"time"
 
@@ -32,11 +31,7 @@ func TestUnitsForSELinux(t *testing.T) {
 		}
 	}
 	testwait.For(t, "a scheduled backup", 5*time.Minute, func() error {
-		events := m.must(t, "m1", "events", "-o", "json")
-		if !strings.Contains(events.stdout, `"save"`) {
-			return wants("save", events)
-		}
-		return nil
+		return m.must(t, "m1", "events", "-o", "json").shows(`"save"`)
 	})
 	m.shell(t, "m1", "grep '\"save\"' /var/lib/hactl/events.jsonl | grep '\"ok\"'")
 	m.awaitScript(t, "m1", "! ls -d /run/hactl/command-*") // a test restore may follow the backup

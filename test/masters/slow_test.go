@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -21,12 +22,11 @@ import (
 func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal func()) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
-	h, err := m.Named(host)
-	succeeds(t, err)
+	h := must.Get(m.Named(host))(t)
 	cmd, err := h.Command(ctx, "strace", "-f", "-qq", "-o", "/run/strace", "-p", strconv.Itoa(m.mainPID(t, host, "hactl-etcd")),
 		"-e", "trace=fsync,fdatasync", "-e", fmt.Sprintf("inject=fsync,fdatasync:delay_enter=%dms", by.Milliseconds()))
-	succeeds(t, err)
-	succeeds(t, cmd.Start())
+	must.Do(t, err)
+	must.Do(t, cmd.Start())
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = cmd.Wait() }()
 	heal = func() {
@@ -40,11 +40,7 @@ func (m *masters) slowDisk(t *testing.T, host string, by time.Duration) (heal fu
 			t.Fatal("strace ended")
 		default:
 		}
-		o := m.command(t.Context(), host, "grep", "-c", "sync", "/run/strace")
-		if o.code != 0 {
-			return fmt.Errorf("%v", o)
-		}
-		return nil
+		return m.command(t.Context(), host, "grep", "-c", "sync", "/run/strace").exits(0)
 	})
 	return heal
 }

@@ -29,15 +29,8 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 	w.progress(t, "before the loss")
 	m.saved(t, "m1")
 	m.powerOff(t, "m2")
-	testwait.For(t, "the spare to tell of the loss", patience, func() error {
-		r := m.report(t, "m1")
-		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool {
-			return r.Object == "m4" && strings.Contains(r.Hint, "on m4: hactl join --in-place-of m2")
-		}) {
-			return fmt.Errorf("%s: %+v", r.Verdict, r.Reasons)
-		}
-		return nil
-	})
+	m.awaitReason(t, "m1", "the spare to tell of the loss", "on m4: hactl join --in-place-of m2",
+		func(r status.Reason) bool { return r.Object == "m4" })
 	// replaceAfter must pass, and a backup that is not on m2 must be tested.
 	testwait.For(t, "the spare to take the place", 4*patience, func() error {
 		if v := m.voters(t, "m1"); !slices.Equal(v, []string{"m1", "m3", "m4"}) {
@@ -54,15 +47,8 @@ func TestASpareReplacesALostMaster(t *testing.T) {
 
 	// The lost master comes back, is told which command to run, and is the next spare.
 	m.powerOn(t, "m2")
-	testwait.For(t, "m2 to say that it is no member", patience, func() error {
-		r := m.report(t, "m2")
-		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool {
-			return r.Code == status.CodeMasterOutside && r.Object == "m2" && strings.Contains(r.Hint, "hactl reset, then hactl join")
-		}) {
-			return fmt.Errorf("%s: %+v", r.Verdict, r.Reasons)
-		}
-		return nil
-	})
+	m.awaitReason(t, "m2", "m2 to say that it is no member", "hactl reset, then hactl join",
+		func(r status.Reason) bool { return r.Code == status.CodeMasterOutside && r.Object == "m2" })
 	m.must(t, "m2", "reset", "--yes")
 	m.must(t, "m2", append([]string{"join"}, oneDisk...)...)
 	m.standsReady(t, "m2")

@@ -20,17 +20,13 @@ func TestOlderDiskImages(t *testing.T) {
 	stopped := func(script string, hosts ...string) {
 		t.Helper()
 		for _, host := range hosts {
-			if o := m.command(t.Context(), host, "sh", "-ec", "systemctl stop hactl-agent hactl-etcd; cd /var/lib; "+script); o.code != 0 {
-				t.Fatal(o)
-			}
+			m.command(t.Context(), host, "sh", "-ec", "systemctl stop hactl-agent hactl-etcd; cd /var/lib; "+script).must(t)
 		}
 	}
 	start := func(hosts ...string) {
 		t.Helper()
 		for _, host := range hosts {
-			if o := m.command(t.Context(), host, "systemctl", "start", "--no-block", "hactl-etcd", "hactl-agent"); o.code != 0 {
-				t.Fatal(o)
-			}
+			m.command(t.Context(), host, "systemctl", "start", "--no-block", "hactl-etcd", "hactl-agent").must(t)
 		}
 	}
 	const (
@@ -54,7 +50,8 @@ func TestOlderDiskImages(t *testing.T) {
 	start("m1", "m2")
 	m.create(t, "m1", "on-old-data")
 	start("m3")
-	m.awaitReason(t, "m1", status.CodeEtcdDiverged, "on m3: hactl recover --keep m3")
+	m.awaitReason(t, "m1", "status to say "+status.CodeEtcdDiverged, "on m3: hactl recover --keep m3",
+		func(r status.Reason) bool { return r.Code == status.CodeEtcdDiverged })
 	m.must(t, "m3", "recover", "--keep", "m3", "--yes")
 	m.healthy(t, three...)
 	m.allServe(t, []string{"one", "only-on-m3"}, "on-old-data")
@@ -71,12 +68,13 @@ func (m *masters) create(t *testing.T, host, name string) {
 	})
 }
 
-func (m *masters) awaitReason(t *testing.T, host, code, hint string) {
+// awaitReason waits until the status on a host has a reason that ok accepts, with that hint.
+func (m *masters) awaitReason(t *testing.T, host, what, hint string, ok func(status.Reason) bool) {
 	t.Helper()
-	testwait.For(t, "status to say "+code, patience, func() error {
+	testwait.For(t, what, patience, func() error {
 		r := m.report(t, host)
-		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool { return r.Code == code && strings.Contains(r.Hint, hint) }) {
-			return fmt.Errorf("%+v", r.Reasons)
+		if !slices.ContainsFunc(r.Reasons, func(r status.Reason) bool { return ok(r) && strings.Contains(r.Hint, hint) }) {
+			return fmt.Errorf("%s: %+v", r.Verdict, r.Reasons)
 		}
 		return nil
 	})

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -15,7 +16,7 @@ func TestSuites(t *testing.T) {
 	life := func(t *testing.T, m *masters) {
 		m.apply(t, "", three...)
 		m.frontDoors(t, three...)
-		succeeds(t, m.Host(2).Reboot(t.Context()))
+		must.Do(t, m.Host(2).Reboot(t.Context()))
 		m.healthy(t, three...)
 	}
 	t.Run("bullseye", func(t *testing.T) { // its containerd is too old for a node

@@ -4,7 +4,6 @@ package masters
 
 import (
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"strings"
 	"testing"
@@ -29,7 +28,7 @@ func TestOwnEncryptionKeyComesBack(t *testing.T) {
 	m.shell(t, "m1", "rm "+notYet)
 	testwait.For(t, "the scheduled test restore", 3*patience, func() error {
 		var r status.Report
-		if o := m.run(t.Context(), "m1", "status", "-o", "json"); json.Unmarshal([]byte(o.stdout), &r) != nil || r.Backups == nil || r.Backups.TestRestore == nil {
+		if m.run(t.Context(), "m1", "status", "-o", "json").decode(&r) != nil || r.Backups == nil || r.Backups.TestRestore == nil {
 			return errors.New("there was none")
 		}
 		if r.Backups.TestRestore.Error != "" {

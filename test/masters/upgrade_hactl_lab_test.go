@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 // installed is the path of hactl on the hosts of this test, each of which has its own copy.
@@ -26,7 +27,7 @@ func TestHactlIsUpgradedByOneCommand(t *testing.T) {
 		m.shell(t, n, "mkdir -p "+kubeDir+" && ln -s /opt/hactl/kube/* "+kubeDir+" && cp /opt/hactl/before/hactl /opt/hactl/bin/podmaster /usr/local/bin")
 		m.write(t, n, "/etc/hactl/cluster.yaml", m.configText(t, three...)+withVIP+"kubernetes: {binDir: "+kubeDir+"}\n", 0o644)
 	}
-	succeeds(t, m.Each(three, func(h *hosts.Host) error {
+	must.Do(t, m.Each(three, func(h *hosts.Host) error {
 		_, err := h.Exec(t.Context(), installed, "bootstrap", "--ignore-preflight", "DiskFsync")
 		return err
 	}))
@@ -48,11 +49,7 @@ func TestHactlIsUpgradedByOneCommand(t *testing.T) {
 	}).Doing.Master
 	m.powerOff(t, cut)
 	m.powerOn(t, cut)
-	if o := <-applied; o.code != 0 {
-		t.Fatal(o)
-	} else {
-		t.Log(o)
-	}
+	t.Log((<-applied).must(t))
 	t.Logf("measure: hactl of three masters with a power cut of %s: %.0f s", cut, time.Since(began).Seconds())
 	for _, n := range three {
 		if got := m.hactls(t, n); strings.Contains(got, "0000000000aa") {

@@ -4,7 +4,6 @@ package masters
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -14,8 +13,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -26,9 +27,9 @@ const kubeDir = "/srv/kube" // kubernetes.binDir
 // release, although the work is killed again and again, and although one of them loses its power.
 func TestAPatchRelease(t *testing.T) {
 	_, before, err := programs.Find(t.Context(), programs.Kube)
-	succeeds(t, err)
+	must.Do(t, err)
 	dir, next, err := programs.Find(t.Context(), programs.NextPatch(programs.Kube))
-	succeeds(t, err)
+	must.Do(t, err)
 	m := upWith(t, hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/next"}}})
 	m.createAt(t, before, "/opt/hactl/kube")
 	w := m.writer(t, three...)
@@ -74,10 +75,7 @@ func (m *masters) upgrade(t *testing.T, version, from string) (end func()) {
 	}()
 	return func() {
 		t.Helper()
-		o := <-done
-		if o.code != 0 {
-			t.Fatal(o)
-		}
+		o := (<-done).must(t)
 		t.Logf("measure: the upgrade to %s: %.0f s: %v", version, time.Since(began).Seconds(), o)
 		for _, fault := range skew() {
 			t.Error(fault)
@@ -120,8 +118,8 @@ func (m *masters) upgraded(t *testing.T, host, what string, is func(upgrade.Reco
 	testwait.For(t, what, patience, func() error {
 		var report struct{ Upgrade *upgrade.Record } // a new one: JSON omits what is empty
 		o := m.run(t.Context(), host, "upgrade", "status", "-o", "json")
-		if err := json.Unmarshal([]byte(o.stdout), &report); err != nil {
-			return fmt.Errorf("%w: %v", err, o)
+		if err := o.decode(&report); err != nil {
+			return err
 		}
 		if report.Upgrade == nil || !is(*report.Upgrade) {
 			return fmt.Errorf("%v", o)
@@ -199,10 +197,7 @@ func (m *masters) watchSkew(t *testing.T, version string, names []string) func()
 	done.Go(func() {
 		for ctx.Err() == nil {
 			look()
-			select {
-			case <-ctx.Done():
-			case <-time.After(time.Second):
-			}
+			sleep.For(ctx, time.Second)
 		}
 	})
 	return func() []string { stop(); done.Wait(); return faults }

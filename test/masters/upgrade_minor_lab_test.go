@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -62,12 +63,11 @@ func TestKubernetesIsUpgradedByOneCommand(t *testing.T) {
 func upgradable(t *testing.T) (m *masters, before, between string) {
 	t.Helper()
 	old, before, err := programs.Find(t.Context(), programs.Before)
-	succeeds(t, err)
+	must.Do(t, err)
 	next, between, err := programs.Find(t.Context(), programs.Between)
-	succeeds(t, err)
+	must.Do(t, err)
 	const proxy = "registry.k8s.io/kube-proxy:"
-	later, err := images.Upstream(proxy + between) // no test finalizes the next step, after which kube-proxy would follow
-	succeeds(t, err)
+	later := must.Get(images.Upstream(proxy + between))(t) // no test finalizes the next step, after which kube-proxy would follow
 	m = upNodes(t, whole.Options{
 		Kubelet: programs.Before, Images: later, Config: "kubernetes: {version: " + before + "}\n",
 		Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/before"}, {Source: next, Target: "/opt/hactl/between"}}},

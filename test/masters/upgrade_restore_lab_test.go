@@ -74,19 +74,15 @@ func TestARestoreDuringAnUpgrade(t *testing.T) {
 func (m *masters) restoreOldRelease(t *testing.T, file string) string {
 	t.Helper()
 	outcomes := make([]outcome, len(three))
-	var each sync.WaitGroup
-	for i, n := range three {
+	together(three, func(i int, n string) {
 		restore := func() outcome {
 			return m.run(t.Context(), n, "restore", "--yes", "--timeout", "8m", "--config", "/root/old.yaml", "--identity", savedKey, file)
 		}
-		each.Go(func() {
-			if outcomes[i] = restore(); outcomes[i].code != 0 && strings.Contains(outcomes[i].stderr, "runs on this machine") {
-				t.Log(outcomes[i], m.command(t.Context(), n, "systemctl", "stop", "hactl-agent", "hactl-upgrade"))
-				outcomes[i] = restore()
-			}
-		})
-	}
-	each.Wait()
+		if outcomes[i] = restore(); outcomes[i].code != 0 && strings.Contains(outcomes[i].stderr, "runs on this machine") {
+			t.Log(outcomes[i], m.command(t.Context(), n, "systemctl", "stop", "hactl-agent", "hactl-upgrade"))
+			outcomes[i] = restore()
+		}
+	})
 	said := fmt.Sprint(outcomes)
 	if t.Log(said); slices.ContainsFunc(outcomes, func(o outcome) bool { return o.code != 0 }) {
 		t.Fatal("a restore has failed")

@@ -21,6 +21,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -116,9 +117,8 @@ func TestVirtualIPDuringPlannedWork(t *testing.T) {
 		m.healthy(t, three...)
 	})
 	during("a reboot", func(t *testing.T, holder string) {
-		h, err := m.Named(holder)
-		succeeds(t, err)
-		succeeds(t, h.Reboot(t.Context()))
+		h := must.Get(m.Named(holder))(t)
+		must.Do(t, h.Reboot(t.Context()))
 		m.healthy(t, three...)
 	})
 	during("maintenance", m.maintain)
@@ -205,7 +205,7 @@ func (m *masters) writeAtVIP(t *testing.T) (end func()) {
 	conf := m.adminTLS(t)
 	cfg := &rest.Config{Host: "https://" + virtualIP + ":6443"}
 	base, _, err := rest.DefaultServerUrlFor(cfg)
-	succeeds(t, err)
+	must.Do(t, err)
 	ctx, stop := context.WithCancel(t.Context())
 	var (
 		writers sync.WaitGroup

@@ -3,7 +3,6 @@
 package masters
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -21,10 +21,7 @@ import (
 func (m *masters) events(t *testing.T, host string, after time.Time, unit string) []event.Event {
 	t.Helper()
 	var r struct{ Events []event.Event }
-	o := m.must(t, host, "events", "-o", "json", "--since", "all", "--unit", unit)
-	if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
-		t.Fatalf("%v: %v", err, o)
-	}
+	must.Do(t, m.must(t, host, "events", "-o", "json", "--since", "all", "--unit", unit).decode(&r))
 	return slices.DeleteFunc(r.Events, func(e event.Event) bool { return !e.Time.After(after) })
 }
 
@@ -56,11 +53,7 @@ func (m *masters) mainPID(t *testing.T, host, unit string) int {
 
 func (m *masters) shell(t *testing.T, host, script string) outcome {
 	t.Helper()
-	o := m.command(t.Context(), host, "bash", "-c", script)
-	if o.code != 0 {
-		t.Fatal(o)
-	}
-	return o
+	return m.command(t.Context(), host, "bash", "-c", script).must(t)
 }
 
 func (m *masters) ready(t *testing.T, host string) {
@@ -68,8 +61,8 @@ func (m *masters) ready(t *testing.T, host string) {
 	testwait.For(t, "the API server of "+host, patience, func() error {
 		o := m.run(t.Context(), host, "status", "-o", "json")
 		var r status.Report
-		if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
-			return fmt.Errorf("%w: %v", err, o)
+		if err := o.decode(&r); err != nil {
+			return err
 		}
 		for _, a := range r.APIServers {
 			if a.Master == host && a.Ready != status.Yes {
@@ -102,7 +95,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 			t.Errorf("ended: %+v, then %+v", ended, active)
 		}
 		began, err := strconv.ParseFloat(strings.TrimSpace(m.shell(t, "m2", `date -d "$(systemctl show --timestamp=us+utc -P ExecMainStartTimestamp kube-apiserver)" +%s.%N`).stdout), 64)
-		succeeds(t, err)
+		must.Do(t, err)
 		t.Logf("measure: killed: end noticed after %.3fs, next process begun after %.3fs, active after %.1fs",
 			ended.Time.Sub(killed).Seconds(), began-float64(killed.UnixNano())/1e9, active.Time.Sub(killed).Seconds())
 		m.ready(t, "m2")
@@ -121,7 +114,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 			var s struct {
 				Backends []struct{ Name, State string }
 			}
-			if err := json.Unmarshal([]byte(o.stdout), &s); err != nil {
+			if err := o.decode(&s); err != nil {
 				return err
 			}
 			for _, b := range s.Backends {
@@ -164,10 +157,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 
 	t.Run("SickEtcd", func(t *testing.T) {
 		m.healthy(t, three...)
-		pids := map[string]int{}
-		for _, n := range three {
-			pids[n] = m.mainPID(t, n, "kube-apiserver")
-		}
+		pids := m.mainPIDs(t, "kube-apiserver")
 		sick := time.Now()
 		m.shell(t, "m1", "systemctl stop hactl-etcd")
 		m.shell(t, "m2", "systemctl stop hactl-etcd")
@@ -176,7 +166,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 				Watchdogs []struct{ Sick map[string]string }
 			}
 			o := m.must(t, "m3", "watchdog", "status", "-o", "json")
-			if err := json.Unmarshal([]byte(o.stdout), &r); err != nil {
+			if err := o.decode(&r); err != nil {
 				return err
 			}
 			if len(r.Watchdogs) != 1 || r.Watchdogs[0].Sick["etcd"] == "" {
@@ -186,8 +176,8 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 		})
 		// Long enough for several restarts, if the watchdog blamed the API servers.
 		m.lookFor(t, "without quorum", 30*time.Second, nil)
-		for _, n := range three {
-			if now := m.mainPID(t, n, "kube-apiserver"); now != pids[n] {
+		for i, n := range three {
+			if now := m.mainPID(t, n, "kube-apiserver"); now != pids[i] {
 				t.Errorf("%s: the API server was restarted while etcd had no quorum", n)
 			}
 			// Each of about 70 caches tries at most once a second by now. Unpaced, they log this 1,000 times a second.
@@ -205,11 +195,7 @@ func TestWatchdogOnSystemdHosts(t *testing.T) {
 		m.must(t, "m1", "watchdog", "pause", "--for", "1h", "--unit", "hactl-lb")
 		m.shell(t, "m1", "systemctl restart hactl-agent")
 		testwait.For(t, "the pause after the agent's restart", patience, func() error {
-			o := m.run(t.Context(), "m1", "watchdog", "status")
-			if !strings.Contains(o.stdout, "paused by root on m1 until") {
-				return fmt.Errorf("%v", o)
-			}
-			return nil
+			return m.run(t.Context(), "m1", "watchdog", "status").shows("paused by root on m1 until")
 		})
 		m.must(t, "m1", "watchdog", "resume", "--all")
 	})

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -31,14 +32,13 @@ const network = "/etc/cni/net.d/10-lab.conflist"
 // answer, whichever master is lost. Two commands remove it again.
 func TestWorker(t *testing.T) {
 	cfg := hosts.Config{Names: []string{"m1", "m2", "m3", "w1"}}
-	succeeds(t, node.Equip(t.Context(), &cfg))
-	image, err := node.Image(t.Context(), t.TempDir())
-	succeeds(t, err)
+	must.Do(t, node.Equip(t.Context(), &cfg))
+	image := must.Get(node.Image(t.Context(), t.TempDir()))(t)
 	m := upWith(t, cfg)
 	m.alpha = true // the user installs the kubelet and the network, and makes a master a node by hand
 	m.configure(t, three...)
 	m.shell(t, "w1", "rm -r /etc/hactl") // no configuration and no master's token
-	succeeds(t, node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}))
+	must.Do(t, node.Install(t.Context(), m.Host(4), node.Options{Image: image, Worker: true}))
 	m.shell(t, "w1", "mv "+network+" /root")
 	m.bootstrap(t, three)
 
@@ -53,10 +53,7 @@ func TestWorker(t *testing.T) {
 		done <- m.command(t.Context(), "w1", append([]string{"bash", "-c", `set -o pipefail; "$@" 2>&1 | tee /root/join.log >&2`, "-", hactl}, join...)...)
 	}()
 	testwait.For(t, "join to say that the node lacks a network", patience, func() error {
-		if o := m.command(t.Context(), "w1", "cat", "/root/join.log"); !strings.Contains(o.stdout, "once the cluster has a network plugin") {
-			return errors.New(o.stdout + o.stderr)
-		}
-		return nil
+		return m.command(t.Context(), "w1", "cat", "/root/join.log").shows("once the cluster has a network plugin")
 	})
 	m.shell(t, "w1", "cat /root/10-lab.conflist > "+network) // this containerd does not see a file that is moved there
 	o := <-done
@@ -91,7 +88,7 @@ func TestWorker(t *testing.T) {
 		m.healthy(t, three...)
 	}
 
-	succeeds(t, m.Host(4).Reboot(t.Context()))
+	must.Do(t, m.Host(4).Reboot(t.Context()))
 	m.podAnswers(t, "m1")
 
 	// The service that the timer starts fetches the list of masters, even if the current one is wrong.
@@ -112,12 +109,10 @@ func TestWorker(t *testing.T) {
 	m.must(t, "m3", "token", "revoke", id)
 	m.refused(t, "w1", 3, "does not take the token", join...)
 	join[2] = strings.TrimSpace(m.must(t, "m3", "token", "create", "--worker").stdout)
-	if o := m.run(t.Context(), "w1", join...); o.code != 0 {
-		t.Fatal(o)
-	}
+	m.run(t.Context(), "w1", join...).must(t)
 
 	// A master becomes a node with its own token, and its own agent finds its kubelet.
-	succeeds(t, node.Install(t.Context(), m.Host(1), node.Options{Image: image, Worker: true}))
+	must.Do(t, node.Install(t.Context(), m.Host(1), node.Options{Image: image, Worker: true}))
 	o = m.run(t.Context(), "m1", "join", "--worker", "--label", "disk=hdd", "--ignore-preflight", "Forwarding")
 	if o.code != 0 || !strings.HasSuffix(o.stderr, "node m1 is ready\n") {
 		t.Fatal(o)
@@ -139,12 +134,6 @@ func (m *masters) tokenOf(t *testing.T) string {
 // podAnswers waits until the pod answers on its host, and kubectl logs and exec work from a master.
 func (m *masters) podAnswers(t *testing.T, master string) {
 	t.Helper()
-	says := func(want string, o outcome) error {
-		if o.code != 0 || !strings.Contains(o.stdout, want) {
-			return fmt.Errorf("%v", o)
-		}
-		return nil
-	}
 	testwait.For(t, "the pod to answer, as seen from "+master, patience, func() error {
 		var pod struct{ Status struct{ PodIP string } }
 		if err := m.object(t, master, &pod, "pod", "web"); err != nil {
@@ -152,9 +141,9 @@ func (m *masters) podAnswers(t *testing.T, master string) {
 		}
 		ask := fmt.Sprintf(`exec 3<>/dev/tcp/%s/8080; printf 'GET / HTTP/1.0\r\n\r\n' >&3; cat <&3`, pod.Status.PodIP)
 		return errors.Join(
-			says("this is web", m.command(t.Context(), "w1", "timeout", "5", "bash", "-c", ask)),
-			says("web serves", m.admin(t, master, "logs", "web")),
-			says("hello", m.admin(t, master, "exec", "web", "--", "/podwork", "say", "hello")),
+			m.command(t.Context(), "w1", "timeout", "5", "bash", "-c", ask).prints("this is web"),
+			m.admin(t, master, "logs", "web").prints("web serves"),
+			m.admin(t, master, "exec", "web", "--", "/podwork", "say", "hello").prints("hello"),
 		)
 	})
 }

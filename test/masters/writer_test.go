@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -50,8 +51,7 @@ func (m *masters) doors(t *testing.T, names ...string) *writer {
 	t.Helper()
 	w := &writer{done: make(chan struct{})}
 	for _, n := range names {
-		h, err := m.Named(n)
-		succeeds(t, err)
+		h := must.Get(m.Named(n))(t)
 		w.doors = append(w.doors, fmt.Sprintf("https://%s:6443", h.Address()))
 		w.clients = append(w.clients, &http.Client{
 			Timeout: 5 * time.Second,
@@ -67,9 +67,7 @@ func (m *masters) doors(t *testing.T, names ...string) *writer {
 // adminTLS returns the CA and the client certificate of the current admin.conf.
 func (m *masters) adminTLS(t *testing.T) *tls.Config {
 	t.Helper()
-	conf, err := m.TLS(t.Context(), "admin.conf")
-	succeeds(t, err)
-	return conf
+	return must.Get(m.TLS(t.Context(), "admin.conf"))(t)
 }
 
 func (w *writer) run(ctx context.Context) {
