@@ -80,14 +80,20 @@ func (s site) lose(survivor string, lost ...string) {
 func (s site) erase(names ...string) []*hosts.Host {
 	s.t.Helper()
 	machines := s.named(names...)
+	s.newDisks(machines)
+	s.admit(machines)
+	return machines
+}
+
+// newDisks erases all the machines, and then boots them.
+func (s site) newDisks(machines []*hosts.Host) {
+	s.t.Helper()
 	for _, h := range machines {
 		s.ok(h.Erase(s.t.Context()))
 	}
 	for _, h := range machines {
 		s.ok(h.PowerOn(s.t.Context()))
 	}
-	s.admit(machines)
-	return machines
 }
 
 // whole checks that the cluster is healthy, has these nodes and no others, and is as the file says.

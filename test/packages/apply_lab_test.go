@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 const applyAll = "hactl apply --packages dist "
@@ -94,9 +95,8 @@ func illWorker(s site) {
 // Then it uses the cluster from the desk, replaces a master, and restores it at other addresses.
 func TestApplyWithoutARegistry(t *testing.T) {
 	archive := t.TempDir()
-	built, err := images.Build(t.Context(), clusterImages(site{t: t}, "")...)
-	site{t: t}.ok(err)
-	site{t: t}.ok(images.WriteArchive(filepath.Join(archive, "images.tar"), built...))
+	built := must.Get(images.Build(t.Context(), clusterImages(site{t: t}, "")...))(t)
+	must.Do(t, images.WriteArchive(filepath.Join(archive, "images.tar"), built...))
 	j, s := setOutWith(t, allPackages(t), hosts.Config{
 		Names: []string{"m4", "n1", "n2", "n3"}, Packages: []string{"ansible-core"},
 		Binds: []hosts.Bind{{Source: archive, Target: "/srv/images"}, {Source: filepath.Join(clone(t), "examples"), Target: "/srv/examples"}},

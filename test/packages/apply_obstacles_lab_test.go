@@ -9,14 +9,14 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 // TestApplyWithObstacles makes a cluster of one master, which the desk only reaches through a jump host in
 // ~/.ssh/config, and whose registry gets its images while apply waits for them.
 func TestApplyWithObstacles(t *testing.T) {
 	j, s := setOut(t)
-	registry, err := images.StartRegistry(t.Context(), s.Lab)
-	s.ok(err)
+	registry := must.Get(images.StartRegistry(t.Context(), s.Lab))(s.t)
 	all := clusterImages(s, "")
 	s.walk([]step{
 		{"a desk", j.trustedDesk},

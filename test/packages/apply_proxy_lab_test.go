@@ -80,8 +80,7 @@ func (s site) startProxy(password string) {
 
 func companyNetwork(s site) {
 	s.serve(clusterImages(s, "")...)
-	ca, err := images.StartPrivateRegistry(s.t.Context(), s.Lab, "robot", registryPassword)
-	s.ok(err)
+	ca := must.Get(images.StartPrivateRegistry(s.t.Context(), s.Lab, "robot", registryPassword))(s.t)
 	desk, machines := s.named("desk"), s.named("m1", "w1")
 	s.furnish()
 	s.write(machines, "/run/key.pub", s.read(desk[0], "/root/.ssh/id_ed25519.pub"), 0o644)

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -58,21 +59,18 @@ func TestApplyAgainstRelease(t *testing.T) {
 
 // releasedPackage returns a directory with a release's package hactl, which it builds unless it is cached.
 func releasedPackage(t *testing.T, r programs.Release) string {
-	s := site{t: t}
-	user, err := os.UserCacheDir()
-	s.ok(err)
+	user := must.Get(os.UserCacheDir())(t)
 	cache := cmp.Or(os.Getenv("HACTL_CACHE"), filepath.Join(user, "hactl"))
-	dir, err := filepath.Abs(filepath.Join(cache, "package-"+r.Commit+"-"+runtime.Version()))
-	s.ok(err)
+	dir := must.Get(filepath.Abs(filepath.Join(cache, "package-"+r.Commit+"-"+runtime.Version())))(t)
 	if _, err := os.Stat(dir); err == nil {
 		return dir
 	}
 	tree := t.TempDir()
 	output(t, tree, nil, "git", "clone", "--quiet", "--shared", "--no-checkout", clone(t), ".")
 	output(t, tree, nil, "git", "checkout", "--quiet", r.Commit)
-	s.ok(os.RemoveAll(dir + ".part"))
-	s.ok(os.CopyFS(dir+".part", os.DirFS(packages(t, tree, "hactl"))))
-	s.ok(os.Rename(dir+".part", dir))
+	must.Do(t, os.RemoveAll(dir+".part"))
+	must.Do(t, os.CopyFS(dir+".part", os.DirFS(packages(t, tree, "hactl"))))
+	must.Do(t, os.Rename(dir+".part", dir))
 	return dir
 }
 
@@ -95,10 +93,8 @@ func timeApply(t *testing.T, dist string, n int) (site, time.Duration) {
 
 func (s site) measure(what string, do func()) time.Duration {
 	busy := func() float64 {
-		proc, err := procfs.NewDefaultFS()
-		s.ok(err)
-		stat, err := proc.Stat()
-		s.ok(err)
+		proc := must.Get(procfs.NewDefaultFS())(s.t)
+		stat := must.Get(proc.Stat())(s.t)
 		cpu := stat.CPUTotal
 		return cpu.User + cpu.Nice + cpu.System + cpu.IRQ + cpu.SoftIRQ
 	}

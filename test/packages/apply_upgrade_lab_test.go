@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -17,7 +18,7 @@ import (
 func repack(t *testing.T, dir, name, from string, set func(string) (programs.Set, error)) (version string) {
 	t.Helper()
 	built, version, err := programs.Find(t.Context(), set)
-	site{t: t}.ok(err)
+	must.Do(t, err)
 	output(t, dir, nil, "sh", "-ec", `dpkg-deb -R $1_*.deb tree; rm $1_*.deb tree/DEBIAN/md5sums
 		cp "$2"/kube* tree/usr/libexec/hactl/$3/
 		sed -i "s/^Version: .*/Version: $4/" tree/DEBIAN/control
@@ -54,7 +55,7 @@ func TestApplyUpgrades(t *testing.T) {
 	old := repack(t, now, "hactl-kube", "kube", programs.Between)
 	repack(t, now, "hactl-node", "node", programs.BetweenNode)
 	_, young, err := programs.Find(t.Context(), programs.Kube)
-	site{t: t}.ok(err)
+	must.Do(t, err)
 	j, s := setOutWith(t, now, hosts.Config{Names: []string{"w2", "w3"}, Binds: []hosts.Bind{{Source: next, Target: "/srv/next"}}})
 	s.walk([]step{
 		{"images", func(s site) { s.serve(append(clusterImages(s, old), clusterImages(s, young)...)...) }},

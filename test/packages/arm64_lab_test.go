@@ -30,6 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/binaries"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -46,11 +47,9 @@ const armAddress = "127.0.64.1"
 // structures, but has neither arm64's kernel nor its weaker memory order.
 func TestARM64(t *testing.T) {
 	e := emulated{site: site{t: t}, root: t.TempDir()}
-	tree, err := hosts.UnpackedFrom(t.Context(), "trixie", []string{"qemu-user"}) // Debian 12's refuses PR_SET_CHILD_SUBREAPER
-	e.ok(err)
+	tree := must.Get(hosts.UnpackedFrom(t.Context(), "trixie", []string{"qemu-user"}))(e.t) // Debian 12's refuses PR_SET_CHILD_SUBREAPER
 	e.qemu = filepath.Join(tree, "usr/bin/qemu-aarch64")
-	kube, err := programs.Kube(clone(t))
-	e.ok(err)
+	kube := must.Get(programs.Kube(clone(t)))(e.t)
 	version := semver.MajorMinor(kube.Version) + ".0" // another one than the pinned, whose licences are published
 	mirror, program, dist := startMirror(t, nil), inAWorkspace(t, version), t.TempDir()
 	for _, name := range binaries.Names() {
@@ -77,9 +76,7 @@ func inAWorkspace(t *testing.T, version string) []byte {
 		echo 'package api' >api/api.go
 		echo 'package main; import ("os"; "runtime"; _ "k8s.io/api"); func main() { os.Stdout.WriteString("'$0' " + runtime.GOARCH) }' >main.go
 		go build -trimpath -buildvcs=false -o program .`, version)
-	program, err := os.ReadFile(filepath.Join(dir, "program"))
-	site{t: t}.ok(err)
-	return program
+	return must.Get(os.ReadFile(filepath.Join(dir, "program")))(t)
 }
 
 func (e emulated) path(program string) string {
@@ -109,13 +106,11 @@ func (e emulated) master() layout.Layout {
 	l, c := layout.Layout{Root: e.t.TempDir()}, config.Default()
 	c.Name, c.Masters = "arm", []config.Master{{Name: "m1", Address: armAddress}}
 	e.ok(l.MkdirAll())
-	store, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name})
-	e.ok(err)
-	_, errCAs := store.EnsureCAs()
-	_, errLeaves := store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: armAddress}, ServiceIP: "10.96.0.1"})
-	text, err := config.Marshal(c)
-	e.ok(errors.Join(errCAs, errLeaves, err, os.WriteFile(l.ConfigFile(), text, 0o600),
-		etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(c.Name, "m1", etcdconf.Peers(c)))))
+	store := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: c.Name}))(e.t)
+	must.Get(store.EnsureCAs())(e.t)
+	must.Get(store.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: armAddress}, ServiceIP: "10.96.0.1"}))(e.t)
+	e.ok(os.WriteFile(l.ConfigFile(), must.Get(config.Marshal(c))(e.t), 0o600))
+	e.ok(etcddata.WriteIntent(l.State(), l.EtcdData(), etcddata.NewIntent(c.Name, "m1", etcdconf.Peers(c))))
 	return l
 }
 
@@ -124,18 +119,15 @@ func (e emulated) master() layout.Layout {
 func (e emulated) lease() {
 	l := e.master()
 	files, endpoint := etcdconf.ClientFiles(l), "https://"+armAddress+":2379"
-	conf, err := pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA})
-	e.ok(err)
-	client, err := etcdclient.New(etcdclient.Config{Endpoints: []string{endpoint}, TLS: conf})
-	e.ok(err)
+	conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(e.t)
+	client := must.Get(etcdclient.New(etcdclient.Config{Endpoints: []string{endpoint}, TLS: conf}))(e.t)
 	defer client.Close()
 	ctx, cancel := context.WithTimeout(e.t.Context(), patience)
 	defer cancel()
 
 	member := []string{"etcd", "run", "--name", "m1", "--root", l.Root}
 	_, stop := e.start(e.path("hactl"), member...)
-	_, err = client.Put(ctx, "/word", "kept")
-	e.ok(err)
+	must.Get(client.Put(ctx, "/word", "kept"))(e.t)
 
 	child, podmaster := filepath.Join(l.Root, "child"), filepath.Join(l.Root, "podmaster")
 	e.ok(os.Link(e.path("podmaster"), podmaster))

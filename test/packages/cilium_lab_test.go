@@ -14,6 +14,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/whole"
@@ -23,11 +24,9 @@ import (
 // its rules can help, and then with it. It prints what a pod notices when a master loses power.
 func TestCilium(t *testing.T) {
 	source, version, err := programs.CiliumSource(t.Context())
-	site{t: t}.ok(err)
-	helm, err := programs.Conda(t.Context(), "kubernetes-helm", "4.2.0")
-	site{t: t}.ok(err)
-	own, err := images.Cilium(t.Context())
-	site{t: t}.ok(err)
+	must.Do(t, err)
+	helm := must.Get(programs.Conda(t.Context(), "kubernetes-helm", "4.2.0"))(t)
+	own := must.Get(images.Cilium(t.Context()))(t)
 	cfg := hosts.Config{ // the journey's hosts, of which w1 stays empty
 		Names: []string{"m1", "m2", "m3", "w1", "desk"}, Packages: []string{"openssh-client", "openssh-server", "sudo"},
 		NspawnArgs: []string{"--system-call-filter=perf_event_open"},
@@ -77,9 +76,7 @@ func TestCilium(t *testing.T) {
 // kernelSettings returns the settings of the whole machine that Cilium's agent would change.
 func kernelSettings(s site) (all string) {
 	for _, name := range []string{"timer_migration", "unprivileged_bpf_disabled"} {
-		value, err := os.ReadFile("/proc/sys/kernel/" + name)
-		s.ok(err)
-		all += string(value)
+		all += string(must.Get(os.ReadFile("/proc/sys/kernel/" + name))(s.t))
 	}
 	return all
 }

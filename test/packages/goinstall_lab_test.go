@@ -30,8 +30,7 @@ func output(t *testing.T, dir string, env []string, args ...string) string {
 // clone returns the root of this repository.
 func clone(t *testing.T) string {
 	t.Helper()
-	root := must.Get(filepath.Abs(filepath.Join("..", "..")))(t)
-	return root
+	return must.Get(filepath.Abs(filepath.Join("..", "..")))(t)
 }
 
 // A program that was installed with `go install` also knows its commit or tag.

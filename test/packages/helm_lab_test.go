@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/whole"
@@ -38,15 +39,13 @@ func withHelm(major, script string) string {
 // TestHelmReleases creates a cluster of one machine with charts from a registry that wants a login. With Helm 3 and
 // with Helm 4, it takes the manual's way from chart to helm. Then a restore brings a release back.
 func TestHelmReleases(t *testing.T) {
-	chart, err := filepath.Abs("testdata/postgres")
-	site{t: t}.ok(err)
+	chart := must.Get(filepath.Abs("testdata/postgres"))(t)
 	cfg := hosts.Config{
 		Names: []string{"m1", "desk"}, Packages: []string{"openssh-client", "openssh-server", "sudo"},
 		Binds: []hosts.Bind{{Source: allPackages(t), Target: "/srv/now"}, {Source: chart, Target: "/srv/postgres"}},
 	}
 	for _, version := range []string{"3.19.0", "4.2.0"} {
-		helm, err := programs.Conda(t.Context(), "kubernetes-helm", version)
-		site{t: t}.ok(err)
+		helm := must.Get(programs.Conda(t.Context(), "kubernetes-helm", version))(t)
 		cfg.Binds = append(cfg.Binds, hosts.Bind{Source: filepath.Join(helm, "bin"), Target: "/srv/helm" + version[:1]})
 	}
 	node.EquipMachines(&cfg)
@@ -71,11 +70,8 @@ func TestHelmReleases(t *testing.T) {
 
 func helmDesk(s site) {
 	file, desk := fmt.Sprintf(helmCluster, s.Host(1).Address()), s.named("desk")
-	all, err := whole.Images(file)
-	s.ok(err)
-	s.serve(all...)
-	ca, err := images.StartPrivateRegistry(s.t.Context(), s.Lab, "ada", "tea")
-	s.ok(err)
+	s.serve(must.Get(whole.Images(file))(s.t)...)
+	ca := must.Get(images.StartPrivateRegistry(s.t.Context(), s.Lab, "ada", "tea"))(s.t)
 	s.furnish()
 	s.write(desk, "/root/registry.crt", ca, 0o644)
 	s.write(desk, "/root/cluster.yaml", []byte(file), 0o644)

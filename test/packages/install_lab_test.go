@@ -29,6 +29,18 @@ type site struct {
 	t *testing.T
 }
 
+// up boots a lab that ends with the test.
+func up(t *testing.T, cfg hosts.Config) site {
+	t.Helper()
+	lab := must.Get(hosts.Up(t.Context(), cfg))(t)
+	t.Cleanup(func() {
+		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
+			t.Error(err)
+		}
+	})
+	return site{lab, t}
+}
+
 // sh runs a script on a host as root, and returns its output, including stderr.
 func (s site) sh(host, script string) (string, error) {
 	h, err := s.Named(host)
@@ -124,20 +136,13 @@ func TestInstall(t *testing.T) {
 
 func installed(t *testing.T, suite, now, next string) {
 	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
-	lab, err := hosts.Up(t.Context(), hosts.Config{
+	s := up(t, hosts.Config{
 		// needrestart is installed on every Ubuntu server. It restarts services that run an old
 		// program.
 		Hosts: 3, Suite: suite, Packages: []string{"apt", "needrestart"}, Logger: log,
 		Binds: []hosts.Bind{{Source: now, Target: "/srv/now"}, {Source: next, Target: "/srv/next"}},
 	})
-	must.Do(t, err)
-	t.Cleanup(func() {
-		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	must.Do(t, lab.Sealed())
-	s := site{lab, t}
+	must.Do(t, s.Sealed())
 
 	s.everywhere(install + "/srv/now/hactl_*.deb /srv/now/hactl-kube_*.deb")
 	if got := s.must("m1", "systemctl list-units --all --no-legend 'hactl*' 'kube*' 'podmaster*'; ls -A /etc/hactl"); got != "" {

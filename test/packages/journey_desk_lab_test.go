@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 )
 
@@ -127,9 +128,7 @@ func (s site) trust() {
 
 func (s site) named(names ...string) (some []*hosts.Host) {
 	for _, name := range names {
-		h, err := s.Named(name)
-		s.ok(err)
-		some = append(some, h)
+		some = append(some, must.Get(s.Named(name))(s.t))
 	}
 	return some
 }
@@ -161,8 +160,7 @@ func (j *journey) applyRestore(s site) {
 	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
 	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
 	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
-	s.ok(j.worker.Erase(s.t.Context()))
-	s.ok(j.worker.PowerOn(s.t.Context()))
+	s.newDisks(s.named("w1"))
 	j.admit(s, s.named("w1"))
 	j.firstPod = ""
 	j.restored = s.must("desk", atDesk(j.manual.applyRestore))

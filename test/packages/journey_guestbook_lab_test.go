@@ -19,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -45,8 +46,7 @@ func (j *journey) addGuestbook(s site) {
 	s.must("desk", atDesk("cat >>cluster.yaml <<'END'\n"+guestbookLines(s)+login+"END\n"))
 	j.manual.apply = j.manual.applyGuestbook
 
-	built, err := images.Build(s.t.Context(), images.Guestbook("1"))
-	s.ok(err)
+	built := must.Get(images.Build(s.t.Context(), images.Guestbook("1")))(s.t)
 	archive := filepath.Join(s.t.TempDir(), "guestbook.tar")
 	s.ok(images.WriteArchive(archive, built...))
 	s.must("desk", "mkdir -p /root/examples/guestbook")
@@ -101,8 +101,7 @@ func (j *journey) announcer(s site) (found *hosts.Host) {
 // visitDuring opens the guestbook from the desk ten times a second, each time on a new connection, from before
 // a machine loses power until Kubernetes has given up its pods. It prints for how long visits have failed.
 func (j *journey) visitDuring(s site, lost, other *hosts.Host) {
-	dial, err := s.named("desk")[0].Dialer(s.t.Context(), 1)
-	s.ok(err)
+	dial := must.Get(s.named("desk")[0].Dialer(s.t.Context(), 1))(s.t)
 	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, network, _ string) (net.Conn, error) {

@@ -140,17 +140,13 @@ func boot(t *testing.T, cfg hosts.Config) site {
 	if t.Name() != "TestJourney" && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
 		cfg.Environment = append(cfg.Environment, hostcluster.RealTimers)
 	}
-	lab := must.Get(hosts.Up(t.Context(), cfg))(t)
+	s := up(t, cfg)
 	t.Cleanup(func() {
-		ctx := context.WithoutCancel(t.Context())
 		if t.Failed() {
-			tell(ctx, t, lab)
-		}
-		if err := lab.Down(ctx); err != nil {
-			t.Error(err)
+			tell(context.WithoutCancel(t.Context()), t, s.Lab)
 		}
 	})
-	return site{lab, t}
+	return s
 }
 
 // typed returns a block of the manual as a script, run in the directory of the packages. All hosts
@@ -164,8 +160,7 @@ func typed(block string) string {
 func (j *journey) registry(s site) { s.serve(clusterImages(s, "")...) }
 
 func (s site) serve(all ...images.Image) {
-	registry, err := images.StartRegistry(s.t.Context(), s.Lab)
-	s.ok(err)
+	registry := must.Get(images.StartRegistry(s.t.Context(), s.Lab))(s.t)
 	s.ok(registry.Push(s.t.Context(), all...))
 }
 
@@ -174,9 +169,7 @@ func clusterImages(s site, version string) []images.Image {
 	if version != "" {
 		version = ", kubernetes: {version: " + version + "}"
 	}
-	all, err := whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]"+version+"}", nginx())
-	s.ok(err)
-	return all
+	return must.Get(whole.Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}]"+version+"}", nginx()))(s.t)
 }
 
 // nginx stands in for the image that the manual runs.
@@ -287,12 +280,7 @@ func (j *journey) save(s site) {
 }
 
 func (j *journey) totalLoss(s site) {
-	for _, h := range j.masters {
-		s.ok(h.Erase(s.t.Context()))
-	}
-	for _, h := range j.masters {
-		s.ok(h.PowerOn(s.t.Context()))
-	}
+	s.newDisks(j.masters)
 	s.on(j.masters, "! ls -d /etc/hactl /etc/kubernetes /var/lib/hactl /var/backups/hactl /usr/bin/hactl 2>/dev/null | grep .")
 }
 
@@ -334,9 +322,7 @@ func (s site) ok(err error) {
 
 func (s site) read(h *hosts.Host, name string) []byte {
 	s.t.Helper()
-	data, err := h.ReadFile(s.t.Context(), name)
-	s.ok(err)
-	return data
+	return must.Get(h.ReadFile(s.t.Context(), name))(s.t)
 }
 
 // prints runs a script once. It must succeed, and print the words.

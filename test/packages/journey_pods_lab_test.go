@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
 )
@@ -126,8 +127,7 @@ func (j *journey) policyForTheAPI(s site) {
 
 // Each API server asks the webhook, and follows its answer.
 func (j *journey) webhook(s site) {
-	manifest, err := whole.Webhook("guarded")
-	s.ok(err)
+	manifest := must.Get(whole.Webhook("guarded"))(s.t)
 	s.must("m1", kubectl+"create namespace guarded")
 	s.write(j.masters[:1], "/root/webhook.yaml", []byte(manifest), 0o600)
 	s.must("m1", kubectl+"apply -f /root/webhook.yaml && "+kubectl+"-n guarded rollout status deployment/webhook --timeout=5m")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -24,8 +25,7 @@ func (j *journey) readme(s site) {
 	}
 	s.must("desk", atDesk(command))
 	j.manual.apply = j.manual.firstApply
-	all, err := whole.Images(s.must("desk", "cat /root/cluster.yaml")+"\n"+guestbookLines(s), nginx())
-	s.ok(err)
+	all := must.Get(whole.Images(s.must("desk", "cat /root/cluster.yaml")+"\n"+guestbookLines(s), nginx()))(s.t)
 	s.serve(all...)
 }
 

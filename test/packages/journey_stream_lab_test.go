@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/test/bucket"
+	"github.com/hactl/hactl/test/must"
 )
 
 // continuousBackup is the part of a journey in which every change goes to a bucket at the desk.
@@ -69,8 +70,7 @@ func (c *continuousBackup) lossUnderAWriter(s site) {
 	for line := range strings.Lines(string(s.read(s.Host(5), "/root/acknowledged"))) {
 		var name string
 		var at int64
-		_, err := fmt.Sscan(line, &name, &at)
-		s.ok(err)
+		must.Get(fmt.Sscan(line, &name, &at))(s.t)
 		switch all, last = all+1, time.UnixMilli(at); {
 		case !slices.Contains(kept, name):
 			gone++

@@ -5,7 +5,6 @@ package packages
 import (
 	"encoding/json"
 	"errors"
-	"os/exec"
 	"regexp"
 	"testing"
 	"time"
@@ -17,16 +16,13 @@ import (
 
 // resticArchive returns binds that make an archive with this machine's restic the hosts' only source of packages.
 func resticArchive(t *testing.T) []hosts.Bind {
-	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `chmod 755 .; install -D "$(command -v restic)" tree/usr/bin/restic; mkdir tree/DEBIAN
+	dir := t.TempDir()
+	output(t, dir, nil, "sh", "-ec", `chmod 755 .; install -D "$(command -v restic)" tree/usr/bin/restic; mkdir tree/DEBIAN
 		printf 'Package: restic\nVersion: 1\nArchitecture: all\nMaintainer: none\nDescription: restic\n' | tee Packages >tree/DEBIAN/control
 		dpkg-deb -Znone -b tree restic.deb
 		printf 'Filename: ./restic.deb\nSize: %s\nSHA256: %.64s\n' $(stat -c %s restic.deb) "$(sha256sum restic.deb)" >>Packages
 		echo 'deb [trusted=yes] file:/srv/restic ./' >sources.list`)
-	cmd.Dir = t.TempDir()
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("pack Debian's restic: %v\n%s", err, out)
-	}
-	return []hosts.Bind{{Source: cmd.Dir, Target: "/srv/restic"}, {Source: cmd.Dir + "/sources.list", Target: "/etc/apt/sources.list"}}
+	return []hosts.Bind{{Source: dir, Target: "/srv/restic"}, {Source: dir + "/sources.list", Target: "/etc/apt/sources.list"}}
 }
 
 // backUpVolumes returns the step that adds addons.storage.backup to the file, for the next hactl apply. The lab needs

@@ -98,8 +98,7 @@ func commands(block string) (lines []string) {
 
 func readFile(t *testing.T, name string) string {
 	t.Helper()
-	text := must.Get(os.ReadFile(filepath.Join("..", "..", name)))(t)
-	return string(text)
+	return string(must.Get(os.ReadFile(filepath.Join("..", "..", name)))(t))
 }
 
 // commandSpan matches code that begins with a program or an assignment, and has a further word.

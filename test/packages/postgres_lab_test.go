@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/postgres"
 	"github.com/hactl/hactl/test/testwait"
 	"github.com/hactl/hactl/test/whole"
@@ -73,8 +74,7 @@ func TestADatabaseLosesNoCommit(t *testing.T) {
 func (d *database) create(s site) {
 	const page = "docs/postgres.md"
 	s.ok(images.OpenRegistry(s.Lab).Push(s.t.Context(), images.Postgres()...))
-	files, err := postgres.Files(s.t.Context())
-	s.ok(err)
+	files := must.Get(postgres.Files(s.t.Context()))(s.t)
 	s.must("desk", "mkdir -p /root/examples/postgres")
 	for name, text := range files {
 		s.write(s.named("desk"), "/root/examples/postgres/"+name, []byte(text), 0o644)

@@ -10,21 +10,20 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/kubemirror"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
 // startMirror serves an empty mirror of Kubernetes' releases until the test ends; nil: on the loopback address.
 func startMirror(t *testing.T, l net.Listener) *kubemirror.Mirror {
-	m, err := kubemirror.Start(l)
-	site{t: t}.ok(err)
-	t.Cleanup(func() { site{t: t}.ok(m.Close()) })
+	m := must.Get(kubemirror.Start(l))(t)
+	t.Cleanup(func() { must.Do(t, m.Close()) })
 	return m
 }
 
 // mirrorForHosts starts one that the lab's hosts reach and trust. It must outlast the step that fills it.
 func (s site) mirrorForHosts() *kubemirror.Mirror {
-	l, err := s.Listen(s.t.Context(), "tcp", "10.245.1.1:0")
-	s.ok(err)
+	l := must.Get(s.Listen(s.t.Context(), "tcp", "10.245.1.1:0"))(s.t)
 	m := startMirror(s.t, l)
 	s.everywhere("mkdir -p /etc/ssl/certs")
 	s.write(s.Hosts(), "/etc/ssl/certs/mirror.pem", m.CA, 0o644)
@@ -32,9 +31,7 @@ func (s site) mirrorForHosts() *kubemirror.Mirror {
 }
 
 func (s site) publish(m *kubemirror.Mirror, sets ...func(string) (programs.Set, error)) (version string) {
-	version, err := m.Add(s.t.Context(), sets...)
-	s.ok(err)
-	return version
+	return must.Get(m.Add(s.t.Context(), sets...))(s.t)
 }
 
 // officialPackages makes the packages of a cluster by the README's command.

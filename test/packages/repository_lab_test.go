@@ -3,7 +3,6 @@
 package packages
 
 import (
-	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -40,18 +39,11 @@ func signedRepository(t *testing.T) string {
 // A host installs hactl by install.sh from its own web server, first with apt and then with Debian's
 // dnf. Both refuse what was changed after it was signed.
 func TestRepositories(t *testing.T) {
-	lab, err := hosts.Up(t.Context(), hosts.Config{
+	s := up(t, hosts.Config{
 		Hosts: 1, Packages: []string{"apt", "curl", "dnf", "gpg", "python3", "rpm"},
 		Binds: []hosts.Bind{{Source: signedRepository(t), Target: "/srv/signed"}},
 	})
-	must.Do(t, err)
-	t.Cleanup(func() {
-		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	must.Do(t, lab.Sealed())
-	s := site{lab, t}
+	must.Do(t, s.Sealed())
 	s.must("m1", "rm -f /etc/apt/sources.list /etc/apt/sources.list.d/* /etc/apt/apt.conf.d/*prox*; cp -r /srv/signed /srv/www && "+
 		"systemd-run python3 -m http.server --bind 127.0.0.1 --directory /srv/www 8080")
 	testwait.For(t, "the web server", patience, func() error {

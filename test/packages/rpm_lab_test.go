@@ -3,7 +3,6 @@
 package packages
 
 import (
-	"context"
 	"path/filepath"
 	"runtime"
 	"strings"
@@ -24,17 +23,10 @@ func TestUpgradeByRPM(t *testing.T) {
 		output(t, filepath.Join(root, "deploy", "packages"), nil, "go", "run", ".", "-out", dir, "-formats", "rpm", "-arch", runtime.GOARCH, "-only", "hactl")
 		return dir
 	}
-	lab, err := hosts.Up(t.Context(), hosts.Config{
+	s := up(t, hosts.Config{
 		Hosts: 3, Packages: []string{"rpm"},
 		Binds: []hosts.Bind{{Source: rpms(clone(t)), Target: "/srv/now"}, {Source: rpms(nextRelease(t)), Target: "/srv/next"}, {Source: kube, Target: "/srv/kube"}},
 	})
-	must.Do(t, err)
-	t.Cleanup(func() {
-		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
-			t.Error(err)
-		}
-	})
-	s := site{lab, t}
 	s.everywhere("rpm --install /srv/now/hactl*.rpm && mkdir -p /opt/hactl/kube && ln -s /srv/kube/* /opt/hactl/kube")
 	token := s.must("m1", "hactl token create")
 	s.bootstrap(token)
@@ -42,7 +34,7 @@ func TestUpgradeByRPM(t *testing.T) {
 	s.must("m2", "rpm --upgrade /srv/next/hactl*.rpm")
 	want := s.must("m2", "rpm --query hactl")
 	s.must("m2", "hactl upgrade apply --hactl --package /srv/next/hactl*.rpm --canary 1s --ignore Backup")
-	for _, h := range lab.Hosts() {
+	for _, h := range s.Hosts() {
 		if got := s.must(h.Name(), "rpm --query hactl"); got != want {
 			t.Errorf("rpm of %s knows %s, want %s", h.Name(), got, want)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -16,11 +17,9 @@ import (
 func TestTryIt(t *testing.T) {
 	s, manual, mirror := site{t: t}, readManual(t), startMirror(t, nil)
 	s.publish(mirror, programs.Kube)
-	store, err := programs.New(programs.Config{})
-	s.ok(err)
+	store := must.Get(programs.New(programs.Config{}))(s.t)
 	for up, cache := range map[string]string{manual.makeUpSource: store.Cache(), manual.makeUp: t.TempDir()} {
-		home, err := os.MkdirTemp("", "try") // sockets need a short path
-		s.ok(err)
+		home := must.Get(os.MkdirTemp("", "try"))(s.t) // sockets need a short path
 		t.Cleanup(func() { s.ok(os.RemoveAll(home)) })
 		s.ok(os.WriteFile(filepath.Join(home, "mirror.crt"), mirror.CA, 0o644))
 		output(t, home, nil, "git", "clone", "--quiet", clone(t), "hactl")

@@ -15,6 +15,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/hosts/vm"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 )
 
@@ -44,8 +45,7 @@ func setOutVM(t *testing.T, system vm.System, nodeName string, containers ...str
 		s.ok(err)
 		t.Logf("the lab stays until: go run ./test/hosts/cmd/lab --lab %s down", cfg.Name)
 	}
-	machine, err := vm.Open(t.Context(), s.Lab, system)
-	s.ok(err)
+	machine := must.Get(vm.Open(t.Context(), s.Lab, system))(s.t)
 	t.Cleanup(func() {
 		if t.Failed() {
 			tellOfVM(context.WithoutCancel(t.Context()), t, machine)
@@ -113,8 +113,7 @@ func (v *vmSite) furnish(s site) {
 	desk := s.named("desk")
 	s.ok(desk[0].CopyTo(s.t.Context(), allPackages(s.t), "/srv/now"))
 	s.furnish()
-	key, err := v.machine.Key()
-	s.ok(err)
+	key := must.Get(v.machine.Key())(s.t)
 	s.write(desk, "/root/.ssh/id_ed25519", key, 0o600)
 	s.write(desk, "/root/.ssh/config", []byte("User "+vm.User+"\n"), 0o600)
 	public := s.must("desk", "ssh-keygen -y -f /root/.ssh/id_ed25519 | tee /root/.ssh/id_ed25519.pub")

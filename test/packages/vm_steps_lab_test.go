@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts/vm"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -73,8 +74,7 @@ func (v *vmSite) memoryLimit(s site) {
 func (v *vmSite) restarts(s site, command string) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), slowPatience)
 	defer cancel()
-	old, err := v.machine.BootID(ctx)
-	s.ok(err)
+	old := must.Get(v.machine.BootID(ctx))(s.t)
 	v.run(s, fmt.Sprintf("systemd-run --on-active=15 --timer-property=AccuracySec=1s sh -c %q", command))
 	s.ok(v.machine.AwaitBoot(ctx, old))
 }

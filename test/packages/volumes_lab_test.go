@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/test/bucket"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -64,9 +65,7 @@ func TestAVolumeSurvives(t *testing.T) {
 	}
 	s.walk([]step{
 		{"a desk", func(s site) {
-			all, err := whole.Images(file)
-			s.ok(err)
-			s.serve(all...)
+			s.serve(must.Get(whole.Images(file))(s.t)...)
 			s.furnish()
 			s.admit(s.named("m1", "m2", "w1"))
 			s.trust()
