@@ -18,14 +18,9 @@ func EquipMachines(cfg *hosts.Config) {
 	cfg.Routed, cfg.CgroupV1 = true, true
 }
 
-// EquipPackage lets the hosts see the programs of hactl-node, as if it was installed. It builds
-// those that are not in the cache.
-func EquipPackage(ctx context.Context, cfg *hosts.Config) error {
-	return EquipPackageWith(ctx, cfg, programs.Node)
-}
-
-// EquipPackageWith is EquipPackage with the kubelet of another set.
-func EquipPackageWith(ctx context.Context, cfg *hosts.Config, set func(root string) (programs.Set, error)) error {
+// EquipPackage lets the hosts see the programs of hactl-node, as if it was installed, with the kubelet
+// of a set such as programs.Node. It builds those that are not in the cache.
+func EquipPackage(ctx context.Context, cfg *hosts.Config, set func(root string) (programs.Set, error)) error {
 	const installed = "/usr/libexec/hactl/node/"
 	kubelet, _, err := programs.Find(ctx, set)
 	if err != nil {

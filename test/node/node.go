@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -66,9 +67,7 @@ type Options struct {
 // The kubelet reads /var/lib/kubelet/config.yaml and, unless it is standalone,
 // /etc/kubernetes/kubelet.conf or bootstrap-kubelet.conf.
 func Install(ctx context.Context, h *hosts.Host, o Options) error {
-	if o.StaticPods == "" {
-		o.StaticPods = StaticPods
-	}
+	o.StaticPods = cmp.Or(o.StaticPods, StaticPods)
 	files, err := nodeFiles(o)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/must"
 )
 
 // shop has a pod with a volume on each worker, and two names that lead to them.
@@ -98,8 +99,7 @@ func reachApplications(s site) {
 
 // get asks for a URL from s1, whose host name leads to the address.
 func (a applications) get(url, address string) error {
-	dial, err := a.host("s1").Dialer(a.t.Context(), 1)
-	a.ok(err)
+	dial := must.Get(a.host("s1").Dialer(a.t.Context(), 1))(a.t)
 	client := http.Client{Timeout: 3 * time.Second, Transport: &http.Transport{
 		DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, // Traefik's own certificate
 		DialContext: func(ctx context.Context, network, to string) (net.Conn, error) {

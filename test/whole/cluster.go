@@ -76,7 +76,7 @@ func Prepare(ctx context.Context, o Options) (*Cluster, error) {
 	if o.Kubelet == nil {
 		o.Kubelet = programs.Node
 	}
-	if err := node.EquipPackageWith(ctx, &cfg, o.Kubelet); err != nil {
+	if err := node.EquipPackage(ctx, &cfg, o.Kubelet); err != nil {
 		return nil, err
 	}
 	lab, err := hostcluster.Up(ctx, filepath.Join(root, "bin"), cfg)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/must"
 )
 
 // extensions calls a webhook and an aggregated API through chosen API servers.
@@ -22,8 +23,7 @@ type extensions struct {
 
 // call returns an error unless master's own API server gets three answers in a row from both.
 func (e extensions) call(master string) error {
-	cfg, err := e.REST(e.t.Context(), master)
-	e.ok(err)
+	cfg := must.Get(e.REST(e.t.Context(), master))(e.t)
 	cfg.Host = strings.Replace(cfg.Host, ":6443", ":6444", 1)
 	api := e.client(cfg)
 	for range 3 {

@@ -26,6 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 )
 
@@ -108,14 +109,11 @@ func (o outage) repair(since time.Time) {
 }
 
 func (o outage) api(master string) *apiclient.Client {
-	cfg, err := o.REST(o.t.Context(), master)
-	o.ok(err)
-	return o.client(cfg)
+	return o.client(must.Get(o.REST(o.t.Context(), master))(o.t))
 }
 
 func (s site) client(cfg *rest.Config) *apiclient.Client {
-	client, err := rest.HTTPClientFor(cfg)
-	s.ok(err)
+	client := must.Get(rest.HTTPClientFor(cfg))(s.t)
 	s.t.Cleanup(client.CloseIdleConnections)
 	return apiclient.Over(client, cfg.Host)
 }
@@ -168,10 +166,7 @@ func (o outage) settle() (db string) {
 func (o outage) known() {
 	for line := range strings.Lines(o.kubectl("get", "pods", "-o", `jsonpath={range .items[*]}{.spec.nodeName} {.metadata.uid} {.metadata.deletionTimestamp}{"\n"}{end}`)) {
 		if pod := strings.Fields(line); len(pod) == 2 {
-			o.until("the fencer to know "+line, func() error {
-				_, err := o.Exec(o.t.Context(), pod[0], "grep", pod[1], "/run/hactl-fence/state.json")
-				return err
-			})
+			o.succeeds("the fencer to know "+line, pod[0], "grep", pod[1], "/run/hactl-fence/state.json")
 		}
 	}
 }
@@ -201,8 +196,7 @@ func (o outage) writes() bool {
 // programs returns what changes when a host reboots, or one of these pods' programs restarts there.
 func (o outage) programs(pattern string, names ...string) (all []string) {
 	for _, name := range names {
-		status, err := o.host(name).Status(o.t.Context())
-		o.ok(err)
+		status := must.Get(o.host(name).Status(o.t.Context()))(o.t)
 		all = append(all, fmt.Sprintf("%s, boot %d: %s", name, status.Boots, o.sh(name, "pgrep -f '"+pattern+"' || true")))
 	}
 	return all
@@ -232,10 +226,8 @@ func (o outage) goOn(pattern string, names ...string) func() {
 // visit sends requests from a pod on the node, by the Service's address and by its name. The function that it returns
 // waits until they succeed again, and logs when the last failed one of each kind was sent.
 func (o outage) visit(from string) func(since time.Time) {
-	pid, err := strconv.Atoi(o.sh(from, "pgrep -nxf 'sleep 5353'"))
-	o.ok(err)
-	dial, err := o.host(from).Dialer(o.t.Context(), pid)
-	o.ok(err)
+	pid := must.Get(strconv.Atoi(o.sh(from, "pgrep -nxf 'sleep 5353'")))(o.t)
+	dial := must.Get(o.host(from).Dialer(o.t.Context(), pid))(o.t)
 	address := o.kubectl("get", "service", "web", "-o", "jsonpath={.spec.clusterIP}")
 	dns := o.kubectl("get", "-n", "kube-system", "service", "kube-dns", "-o", "jsonpath={.spec.clusterIP}")
 	client := &http.Client{Timeout: time.Second, Transport: &http.Transport{DialContext: dial, DisableKeepAlives: true}}
@@ -331,8 +323,7 @@ func (o outage) pressure(lost string) {
 		}
 		return counts
 	}
-	d, err := time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "15s"))
-	o.ok(err)
+	d := must.Get(time.ParseDuration(cmp.Or(os.Getenv("HACTL_PRESSURE"), "15s")))(o.t)
 	before := alarms()
 	// Only a unit shares the host's CPU time with the kubelet: with cgroups v1, commands from outside do not.
 	o.must(o.Exec(o.t.Context(), lost, "systemd-run", "--quiet", "--wait", "--collect", "sh", "-c", fmt.Sprintf(`for i in %[2]s; do timeout %[1]d yes >/dev/null & done

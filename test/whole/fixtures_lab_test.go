@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestMain(m *testing.M) { hostcluster.Main(m) }
@@ -90,15 +91,13 @@ func prepared(t *testing.T, o Options) site {
 
 func boot(t *testing.T, o Options) site {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "hactl-shared-")
-	s := site{t: t, shared: dir}
-	s.ok(err)
+	dir := must.Get(os.MkdirTemp("", "hactl-shared-"))(t)
 	o.Lab.Binds = append(o.Lab.Binds, hosts.Bind{Source: dir, Target: "/shared", Writable: true})
-	s.Cluster, err = Prepare(t.Context(), o)
+	c, err := Prepare(t.Context(), o)
 	if err != nil {
 		t.Fatal(errors.Join(err, os.Remove(dir)))
 	}
-	return s
+	return site{c, t, dir}
 }
 
 // Down also removes the shared directory.

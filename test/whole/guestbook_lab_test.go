@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 const guestbookDir = "../../examples/guestbook"
@@ -93,13 +94,11 @@ func (g guestbook) cutPower(node string, flows func() map[string]netip.Addr) {
 func newGuestbook(s site) guestbook {
 	ctx, first := s.t.Context(), s.Host(1)
 	s.on(s.Masters, hostcluster.Hactl+" image import "+s.archive(images.Guestbook("1"), images.Guestbook("2")))
-	manifests, err := filepath.Glob(guestbookDir + "/*.yaml")
-	s.ok(err)
+	manifests := must.Get(filepath.Glob(guestbookDir + "/*.yaml"))(s.t)
 	for _, file := range manifests {
 		s.ok(first.CopyTo(ctx, file, "/root/"+filepath.Base(file)))
 	}
-	readme, err := os.ReadFile(guestbookDir + "/README.md")
-	s.ok(err)
+	readme := must.Get(os.ReadFile(guestbookDir + "/README.md"))(s.t)
 	return guestbook{s, string(readme)}
 }
 
@@ -164,8 +163,7 @@ func (g guestbook) failures() map[string]string {
 func (g guestbook) watchFlows(node string) func() map[string]netip.Addr {
 	ctx, cancel := context.WithCancel(g.t.Context())
 	g.t.Cleanup(cancel)
-	cmd, err := g.Command(ctx, node, "stdbuf", "-oL", "conntrack", "--event", "--event-mask=NEW", "--proto=tcp", "--orig-port-dst=80")
-	g.ok(err)
+	cmd := must.Get(g.Command(ctx, node, "stdbuf", "-oL", "conntrack", "--event", "--event-mask=NEW", "--proto=tcp", "--orig-port-dst=80"))(g.t)
 	var events bytes.Buffer
 	cmd.Stdout = &events
 	g.ok(cmd.Start())

@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 // underPods does a task of docs/certificates.md, which ends with new pods in kube-system. The users' pods keep running.
@@ -88,12 +90,10 @@ func theCAsExpire(s site) {
 	const pki = "/etc/kubernetes/pki/"
 	ctx, end := s.t.Context(), time.Now().Add(-time.Second)
 	for _, name := range []string{"ca", "etcd/ca", "front-proxy-ca"} {
-		ca, err := tls.X509KeyPair([]byte(s.sh("m1", "cat "+pki+name+".crt")), []byte(s.sh("m1", "cat "+pki+name+".key")))
-		s.ok(err)
+		ca := must.Get(tls.X509KeyPair([]byte(s.sh("m1", "cat "+pki+name+".crt")), []byte(s.sh("m1", "cat "+pki+name+".key"))))(s.t)
 		expired := func(cert *x509.Certificate) []byte {
 			cert.NotAfter = end
-			der, err := x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey)
-			s.ok(err)
+			der := must.Get(x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey))(s.t)
 			return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 		}
 		text := expired(ca.Leaf)
@@ -104,8 +104,7 @@ func theCAsExpire(s site) {
 				for _, kind := range []string{"client", "server"} {
 					file := s.sh(h.Name(), "realpath /var/lib/kubelet/pki/kubelet-"+kind+"-current.pem")
 					both := []byte(s.sh(h.Name(), "cat "+file) + "\n")
-					pair, err := tls.X509KeyPair(both, both)
-					s.ok(err)
+					pair := must.Get(tls.X509KeyPair(both, both))(s.t)
 					_, key := pem.Decode(both)
 					s.ok(h.WriteFile(ctx, file, append(expired(pair.Leaf), key...), 0o600))
 				}

@@ -51,9 +51,7 @@ func (s site) await() {
 }
 
 func (s site) host(name string) *hosts.Host {
-	h, err := s.Named(name)
-	s.ok(err)
-	return h
+	return must.Get(s.Named(name))(s.t)
 }
 
 func (s site) ok(err error) {
@@ -114,6 +112,15 @@ func (s site) helped(host, args, words, cure string) string {
 		{ seen=false; while read -r line; do echo "$line"; if [[ $line = *%q* ]]; then %s; seen=true; fi; done; $seen; }`, hostcluster.Hactl, args, words, cure))
 }
 
+// succeeds waits until a command succeeds on a host.
+func (s site) succeeds(what, host string, argv ...string) {
+	s.t.Helper()
+	s.until(what, func() error {
+		_, err := s.Exec(s.t.Context(), host, argv...)
+		return err
+	})
+}
+
 // prints waits until a script prints the words.
 func (s site) prints(host, words, script string) {
 	s.t.Helper()
@@ -129,16 +136,14 @@ func (s site) prints(host, words, script string) {
 // offer adds the images of more add-ons to the registry.
 func (s site) offer(addons string) {
 	s.t.Helper()
-	all, err := Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], addons: {" + addons + "}}")
-	s.ok(err)
+	all := must.Get(Images("{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], addons: {" + addons + "}}"))(s.t)
 	s.ok(s.Registry.Push(s.t.Context(), all...))
 }
 
 // archive writes images to the shared directory, and returns the file's path on the hosts.
 func (s site) archive(all ...images.Image) string {
 	s.t.Helper()
-	built, err := images.Build(s.t.Context(), all...)
-	s.ok(err)
+	built := must.Get(images.Build(s.t.Context(), all...))(s.t)
 	s.ok(images.WriteArchive(filepath.Join(s.shared, "images.tar"), built...))
 	return "/shared/images.tar"
 }

@@ -90,10 +90,7 @@ func fillDisk(s site) {
 	s.kubectl("get", "--raw", "/api/v1/nodes/m1/proxy/stats/summary")
 	for _, c := range []struct{ disk, limit string }{{"2G", "[0-9]+KB"}, {"20G", "8589934592B"}} {
 		s.sh("m1", "mount -o remount,size="+c.disk+" /var/lib/kubelet")
-		s.until("Prometheus with the limit "+c.limit, func() error {
-			_, err := s.Exec(s.t.Context(), "m1", "pgrep", "-f", "^/bin/prometheus .*retention.size="+c.limit)
-			return err
-		})
+		s.succeeds("Prometheus with the limit "+c.limit, "m1", "pgrep", "-f", "^/bin/prometheus .*retention.size="+c.limit)
 		s.kubectl("-n", "hactl-monitoring", "rollout", "status", "deployment/prometheus")
 		s.await()
 	}

@@ -29,6 +29,7 @@ import (
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/test/hostcluster"
+	"github.com/hactl/hactl/test/must"
 )
 
 const (
@@ -53,8 +54,7 @@ func (p pod) notices(what, writer string, reconnects bool, cause func()) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	defer stop()
-	dial, err := p.host("w1").Dialer(ctx, p.pid)
-	p.ok(err)
+	dial := must.Get(p.host("w1").Dialer(ctx, p.pid))(p.t)
 	admin := p.adminTLS()
 	running.Go(func() {
 		clock := fmt.Sprintf("https://%s:6444/api/v1/namespaces/%s/configmaps/clock", p.host(writer).Address(), p.ns)
@@ -150,12 +150,9 @@ func (p pod) enoughInformers() (n int) {
 }
 
 func (p pod) adminTLS() *tls.Config {
-	master, err := p.Master(p.t.Context())
-	p.ok(err)
-	cfg, err := p.REST(p.t.Context(), master)
-	p.ok(err)
-	admin, err := rest.TLSConfigFor(cfg)
-	p.ok(err)
+	master := must.Get(p.Master(p.t.Context()))(p.t)
+	cfg := must.Get(p.REST(p.t.Context(), master))(p.t)
+	admin := must.Get(rest.TLSConfigFor(cfg))(p.t)
 	admin.NextProtos = nil // each transport offers what it speaks
 	return admin
 }
@@ -187,8 +184,7 @@ func (p pod) inform(ctx context.Context, server string, dial dialer, what schema
 		return c, c.(*net.TCPConn).SetKeepAlive(false)
 	}
 	p.t.Cleanup(transport.CloseIdleConnections)
-	client, err := dynamic.NewForConfigAndClient(&rest.Config{Host: "https://" + server}, &http.Client{Transport: transport})
-	p.ok(err)
+	client := must.Get(dynamic.NewForConfigAndClient(&rest.Config{Host: "https://" + server}, &http.Client{Transport: transport}))(p.t)
 	objects := client.Resource(what).Namespace(namespace)
 	record := func(object any) {
 		i.mu.Lock()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 const apiClientPod = `apiVersion: v1
@@ -30,9 +31,7 @@ func loseAMasterUnderAPod(s site) {
 	s.apply(apiClientPod, "-n", p.ns)
 	s.kubectl("create", "-n", p.ns, "configmap", "clock")
 	s.says("Running", "get", "-n", p.ns, "pod", "client")
-	var err error
-	p.pid, err = strconv.Atoi(s.sh("w1", "pgrep -nxf 'sleep 3535'"))
-	s.ok(err)
+	p.pid = must.Get(strconv.Atoi(s.sh("w1", "pgrep -nxf 'sleep 3535'")))(s.t)
 	p.isDiverted()
 
 	t.Log("NetworkPolicies decide, also during all that follows")
@@ -68,8 +67,7 @@ func loseAMasterUnderAPod(s site) {
 
 	p.notices("a restart of hactl-pods", "m1", nothing, func() { s.sh("w1", "systemctl restart hactl-pods; systemctl restart hactl-pods") })
 
-	r, err := s.Report(ctx, "m1")
-	s.ok(err)
+	r := must.Get(s.Report(ctx, "m1"))(s.t)
 	lost := r.Etcd.Leader
 	others := slices.DeleteFunc(slices.Clone(s.Masters), func(m string) bool { return m == lost })
 	address, since := p.host(lost).Address().String(), time.Now()

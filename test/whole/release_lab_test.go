@@ -12,6 +12,7 @@ import (
 	"github.com/hactl/hactl/test/hostcluster"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/programs"
 )
@@ -53,15 +54,12 @@ func (a aged) serves() {
 // A cluster of 0.3.0 gets this hactl, its new settings, and a newer Kubernetes, and is restored.
 // No pod restarts meanwhile. The masters are schedulable, so that the machines which change most have users' pods.
 func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
-	ctx, releases, ok := t.Context(), programs.Releases(), site{t: t}.ok
-	old, err := releases[2].Programs(ctx)
-	ok(err)
+	ctx, releases := t.Context(), programs.Releases()
+	old := must.Get(releases[2].Programs(ctx))(t)
 	next, version, err := programs.Find(ctx, programs.NextPatch(programs.Kube))
-	ok(err)
-	proxy, err := images.Upstream("registry.k8s.io/kube-proxy:" + version)
-	ok(err)
-	later, err := Images("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n" + newSettings)
-	ok(err)
+	must.Do(t, err)
+	proxy := must.Get(images.Upstream("registry.k8s.io/kube-proxy:" + version))(t)
+	later := must.Get(Images("apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n" + newSettings))(t)
 	later = slices.DeleteFunc(later, func(i images.Image) bool {
 		return !slices.ContainsFunc([]string{"metallb", "traefik", "local-path", "busybox:1"}, func(name string) bool { return strings.Contains(i.Name, name) })
 	})
@@ -97,10 +95,7 @@ func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
 	step("hactl on the masters has narrowed the rights that nobody can depend on", func(a aged) {
 		a.says("hactl-flannel", "get", "validatingadmissionpolicybinding", "-o", "name")
 		a.says("<>LS0t", "get", "apiservice/v1beta1.metrics.k8s.io", "-o", "jsonpath=<{.spec.insecureSkipTLSVerify}>{.spec.caBundle}")
-		a.until("the warning about the other rights", func() error {
-			_, err := a.Exec(ctx, "m1", "sh", "-c", installed+" status -o json | grep legacy-security")
-			return err
-		})
+		a.succeeds("the warning about the other rights", "m1", "sh", "-c", installed+" status -o json | grep legacy-security")
 		if bindings := a.kubectl("get", "validatingadmissionpolicybinding", "-o", "name"); strings.Contains(bindings, protect.Name) {
 			a.t.Error("ConfigMaps are protected, although cluster.yaml does not say so")
 		}

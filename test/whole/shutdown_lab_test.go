@@ -33,11 +33,8 @@ spec:
 func shutDown(s site) {
 	t := s.t
 	s.apply(fmt.Sprintf(slowToStop, images.BusyboxName))
-	started := func() error {
-		_, err := s.Exec(t.Context(), "m1", "sh", "-c", "systemd-inhibit --list | grep -q kubelet && rm /var/lib/slow/started")
-		return err
-	}
-	s.until("the pod, and the kubelet's lock", started)
+	const started = "systemd-inhibit --list | grep -q kubelet && rm /var/lib/slow/started"
+	s.succeeds("the pod, and the kubelet's lock", "m1", "sh", "-c", started)
 	s.says("m1", "get", "-n", "kube-system", "endpointslices", "-l", "kubernetes.io/service-name=kube-dns", "-o", "jsonpath={..hints.forNodes}")
 	s.says("1", "get", "-n", "kube-system", "poddisruptionbudget", "coredns", "-o", "jsonpath={.status.disruptionsAllowed}")
 
@@ -45,6 +42,6 @@ func shutDown(s site) {
 	if got := s.sh("m1", "cat /var/lib/slow/stopped"); !strings.Contains(got, ":1") {
 		t.Errorf("sockets that listened on the API server's port when the pod ended:\n%s", got)
 	}
-	s.until("a new pod, and a new lock", started)
+	s.succeeds("a new pod, and a new lock", "m1", "sh", "-c", started)
 	s.await()
 }

@@ -18,6 +18,7 @@ import (
 	kubeimages "github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -76,9 +77,8 @@ func useStaticPods(s site) {
 // TestStaticPodsOfOneMaster creates a cluster with static pods, and has what each master does by itself.
 func TestStaticPodsOfOneMaster(t *testing.T) {
 	next, version, err := programs.Find(t.Context(), programs.NextPatch(programs.Kube))
-	site{t: t}.ok(err)
-	proxy, err := images.Upstream("registry.k8s.io/kube-proxy:" + version)
-	site{t: t}.ok(err)
+	must.Do(t, err)
+	proxy := must.Get(images.Upstream("registry.k8s.io/kube-proxy:" + version))(t)
 	s := inStaticPods(t, Options{
 		Masters: 1, Config: onlyAPI, Images: proxy, Lab: hosts.Config{Binds: []hosts.Bind{{Source: next, Target: "/opt/hactl/next"}}},
 	}, "/opt/hactl/kube")
@@ -178,19 +178,14 @@ func untilGone(pid string) string {
 // replaced waits until another API server than that process is ready on a host.
 func (s site) replaced(host, pid string) {
 	s.t.Helper()
-	h := s.host(host)
-	s.until("a new API server on "+host, func() error {
-		_, err := h.Exec(s.t.Context(), "bash", "-ec", fmt.Sprintf(
-			"test ! -e /proc/%s; curl -fsS -m 1 --cacert /etc/kubernetes/pki/ca.crt https://%s:6444/readyz", pid, h.Address()))
-		return err
-	})
+	s.succeeds("a new API server on "+host, host, "bash", "-ec", fmt.Sprintf(
+		"test ! -e /proc/%s; curl -fsS -m 1 --cacert /etc/kubernetes/pki/ca.crt https://%s:6444/readyz", pid, s.host(host).Address()))
 }
 
 // schedules waits until a scheduler has dealt with a new pod.
 func (s site) schedules() {
 	s.t.Helper()
-	cfg, err := s.REST(s.t.Context(), "m1")
-	s.ok(err)
+	cfg := must.Get(s.REST(s.t.Context(), "m1"))(s.t)
 	pods := kubernetes.NewForConfigOrDie(cfg).CoreV1().Pods("default")
 	pod, err := pods.Create(s.t.Context(), &corev1.Pod{
 		ObjectMeta: metav1.ObjectMeta{GenerateName: "nowhere-"},
@@ -228,8 +223,7 @@ func (s site) looksLikeKubeadm() {
 	pid := s.pid("m1", apiServer)
 	s.sh("m1", "test -s /var/log/hactl/audit.log")
 	s.hactl("m1", "bootstrap")
-	r, err := s.Report(s.t.Context(), "m1")
-	s.ok(err)
+	r := must.Get(s.Report(s.t.Context(), "m1"))(s.t)
 	if got := fmt.Sprintf("%+v", r.Masters[0].Processes); !strings.Contains(got, "MainPID:"+pid+" ") {
 		s.t.Errorf("the status lacks the API server's process %s, or bootstrap has restarted it: %s", pid, got)
 	}
@@ -324,10 +318,7 @@ func (s site) kubeletStopped() {
 	s.measure("a lease on a master without a kubelet", func() {
 		out, err := s.Hactl(s.t.Context(), other, "singleton", "move", "--yes", "--to", host, scheduler)
 		s.t.Log(out, err) // it may notice that the scheduler does not start
-		s.until("the lease to move on", func() error {
-			_, err := s.Exec(s.t.Context(), host, "sh", "-c", "journalctl -u podmaster@"+scheduler+" | grep -q 'lease is handed over.*kubelet has not started'")
-			return err
-		})
+		s.succeeds("the lease to move on", host, "sh", "-c", "journalctl -u podmaster@"+scheduler+" | grep -q 'lease is handed over.*kubelet has not started'")
 		s.schedules()
 	})
 	s.measure("bootstrap without a kubelet", func() { s.hactl(host, "bootstrap") })
@@ -392,10 +383,7 @@ func (s site) stalePodWithoutAPI() {
 	s.sh("m1", "systemctl stop "+apiServer)
 	s.sh("m1", "systemctl stop kubelet; cp /root/stale.json "+file+"; systemctl start kubelet")
 	s.measure("a pod starts without an API", func() {
-		s.until("the older pod", func() error {
-			_, err := s.Exec(s.t.Context(), "m1", "pgrep", "-f", "^/podmaster __pod-entry .*/"+apiServer+" ")
-			return err
-		})
+		s.succeeds("the older pod", "m1", "pgrep", "-f", "^/podmaster __pod-entry .*/"+apiServer+" ")
 	})
 	s.measure("an older pod in the way", func() {
 		s.sh("m1", "systemctl start --no-block "+apiServer)
@@ -428,8 +416,7 @@ func (s site) maintainPods() {
 func (s site) renewInPods() {
 	pid := s.pid("m1", apiServer)
 	served := func() string {
-		c, err := s.DialContext(s.t.Context(), "tcp", fmt.Sprintf("%s:6444", s.Host(1).Address()))
-		s.ok(err)
+		c := must.Get(s.DialContext(s.t.Context(), "tcp", fmt.Sprintf("%s:6444", s.Host(1).Address())))(s.t)
 		client := tls.Client(c, &tls.Config{InsecureSkipVerify: true}) //nolint:gosec // it only looks at the certificate
 		defer client.Close()
 		s.ok(client.HandshakeContext(s.t.Context()))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 )
 
@@ -17,11 +18,10 @@ import (
 func TestAddonsFollowAnUpgrade(t *testing.T) {
 	const proxy = "registry.k8s.io/kube-proxy:"
 	dir, old, err := programs.Find(t.Context(), programs.Between)
-	site{t: t}.ok(err)
+	must.Do(t, err)
 	_, young, err := programs.Find(t.Context(), programs.Kube)
-	site{t: t}.ok(err)
-	next, err := images.Upstream(proxy + young)
-	site{t: t}.ok(err)
+	must.Do(t, err)
+	next := must.Get(images.Upstream(proxy + young))(t)
 	s := prepared(t, Options{
 		Kubernetes: []string{"version: " + old, "binDir: /srv/kube"}, Config: patchedProxy, Images: next, Kubelet: programs.BetweenNode,
 		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
@@ -67,9 +67,9 @@ func TestAddonsFollowAnUpgrade(t *testing.T) {
 // Static pods go to the next minor release, and back.
 func TestStaticPodsAreUpgraded(t *testing.T) {
 	dir, old, err := programs.Find(t.Context(), programs.Between)
-	site{t: t}.ok(err)
+	must.Do(t, err)
 	_, young, err := programs.Find(t.Context(), programs.Kube)
-	site{t: t}.ok(err)
+	must.Do(t, err)
 	s := inStaticPods(t, Options{
 		Kubernetes: []string{"version: " + old}, Kubelet: programs.BetweenNode,
 		Lab: hosts.Config{Binds: []hosts.Bind{{Source: dir, Target: "/opt/hactl/old"}}},
