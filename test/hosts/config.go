@@ -1,6 +1,7 @@
 package hosts
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -85,33 +86,20 @@ func (c Config) withDefaults() (Config, error) {
 	if c.Name == "" {
 		c.Name = "t" + strings.ToLower(rand.Text()[:8])
 	}
-	if c.Hosts == 0 {
-		c.Hosts = defaultHosts
-		if len(c.Names) > 0 {
-			c.Hosts = len(c.Names)
-		}
-	}
+	c.Hosts = cmp.Or(c.Hosts, len(c.Names), defaultHosts)
 	c.Names, c.Binds = slices.Clone(c.Names), slices.Clone(c.Binds)
 	if len(c.Names) == 0 {
 		for i := range min(max(c.Hosts, 0), wire.MaxHosts) {
 			c.Names = append(c.Names, fmt.Sprintf("m%d", i+1))
 		}
 	}
-	c.Suite = firstOf(c.Suite, defaultSuite)
-	c.Dir = firstOf(c.Dir, os.Getenv("HACTL_LAB_DIR"), defaultDir)
-	c.Cache = firstOf(c.Cache, os.Getenv("HACTL_LAB_CACHE"), defaultCache)
+	c.Suite = cmp.Or(c.Suite, defaultSuite)
+	c.Dir = cmp.Or(c.Dir, os.Getenv("HACTL_LAB_DIR"), defaultDir)
+	c.Cache = cmp.Or(c.Cache, os.Getenv("HACTL_LAB_CACHE"), defaultCache)
 	if c.Logger == nil {
 		c.Logger = logging.Discard()
 	}
 	return c, c.validate()
-}
-
-func firstOf(values ...string) string {
-	i := slices.IndexFunc(values, func(v string) bool { return v != "" })
-	if i < 0 {
-		return ""
-	}
-	return values[i]
 }
 
 func (c Config) validate() error {

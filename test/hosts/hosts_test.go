@@ -20,15 +20,14 @@ import (
 func TestConfigDefaults(t *testing.T) {
 	t.Setenv("HACTL_LAB_DIR", "/var/lib/elsewhere")
 	t.Setenv("HACTL_LAB_CACHE", "")
-	c, err := Config{}.withDefaults()
-	must.Do(t, err)
+	c := must.Get(Config{}.withDefaults())(t)
 	if c.Hosts != 3 || !slices.Equal(c.Names, []string{"m1", "m2", "m3"}) || c.Dir != "/var/lib/elsewhere" || c.Cache != defaultCache || c.Name == "" || c.Logger == nil {
 		t.Errorf("%+v", c)
 	}
 	if other, _ := (Config{}).withDefaults(); other.Name == c.Name {
 		t.Error("two labs have one name")
 	}
-	c, err = Config{Names: []string{"a", "w1"}}.withDefaults()
+	c, err := Config{Names: []string{"a", "w1"}}.withDefaults()
 	if err != nil || c.Hosts != 2 {
 		t.Errorf("%+v, %v", c, err)
 	}

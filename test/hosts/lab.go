@@ -178,7 +178,7 @@ func startGuard(ctx context.Context, cfg Config, dir string, lock *os.File) (own
 // Open returns the lab of that name in dir (empty: the default one), which must
 // be up. The error is ErrNoLab if it is not.
 func Open(dir, name string) (*Lab, error) {
-	return open(filepath.Join(firstOf(dir, os.Getenv("HACTL_LAB_DIR"), defaultDir), name))
+	return open(filepath.Join(cmp.Or(dir, os.Getenv("HACTL_LAB_DIR"), defaultDir), name))
 }
 
 func open(dir string) (*Lab, error) {
@@ -272,7 +272,7 @@ func (l *Lab) Down(ctx context.Context) error {
 // Down ends the lab of that name in dir (empty: the default folder), or removes what is left of it. It
 // returns ErrNoLab if there is nothing to remove.
 func Down(ctx context.Context, dir, name string) error {
-	dir = filepath.Join(firstOf(dir, os.Getenv("HACTL_LAB_DIR"), defaultDir), name)
+	dir = filepath.Join(cmp.Or(dir, os.Getenv("HACTL_LAB_DIR"), defaultDir), name)
 	lab, err := open(dir)
 	if err == nil {
 		return lab.Down(ctx)
@@ -323,9 +323,6 @@ type Status = wire.Status
 
 // HostStatus is the state of a host.
 type HostStatus = wire.HostStatus
-
-// SlowWay is a way that was made slow.
-type SlowWay = wire.SlowStatus
 
 // Way is one direction between two hosts.
 type Way = link.Way

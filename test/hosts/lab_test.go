@@ -47,8 +47,7 @@ func up(t *testing.T, cfg Config) *Lab {
 	if cfg.Dir == "" {
 		cfg.Dir = labs(t)
 	}
-	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
-	cfg.Logger = log
+	cfg.Logger = must.Get(logging.New(t.Output(), logging.Config{}))(t)
 	lab := must.Get(Up(t.Context(), cfg))(t)
 	t.Cleanup(func() {
 		if err := lab.Down(context.WithoutCancel(t.Context())); err != nil {
@@ -74,8 +73,7 @@ func labs(t *testing.T) string {
 
 func run(t *testing.T, h *Host, args ...string) string {
 	t.Helper()
-	out := must.Get(h.Exec(t.Context(), args...))(t)
-	return strings.TrimSpace(out)
+	return strings.TrimSpace(must.Get(h.Exec(t.Context(), args...))(t))
 }
 
 // reaches pings once and waits up to a second for the answer.
@@ -246,14 +244,12 @@ func TestFreezeAndThaw(t *testing.T) {
 
 func leader(t *testing.T, h *Host) int {
 	t.Helper()
-	s := must.Get(h.Status(t.Context()))(t)
-	return s.Leader
+	return must.Get(h.Status(t.Context()))(t).Leader
 }
 
 func state(t *testing.T, h *Host) string {
 	t.Helper()
-	s := must.Get(h.Status(t.Context()))(t)
-	return s.State
+	return must.Get(h.Status(t.Context()))(t).State
 }
 
 func TestPower(t *testing.T) {

@@ -27,8 +27,7 @@ func echoes(t *testing.T, h *Host) int {
 	// The first Icmp line has the names, the second the values.
 	lines := strings.Split(run(t, h, "grep", "^Icmp:", "/proc/net/snmp"), "\n")
 	i := slices.Index(strings.Fields(lines[0]), "InEchos")
-	n := must.Get(strconv.Atoi(strings.Fields(lines[1])[i]))(t)
-	return n
+	return must.Get(strconv.Atoi(strings.Fields(lines[1])[i]))(t)
 }
 
 // A bridge borrows the hardware address of one of its ports. A host that has learnt that one for the observer
@@ -78,8 +77,7 @@ func TestCut(t *testing.T) {
 	echo(t, m1)
 	conn := dial(t, lab, m1)
 	must.Do(t, lab.Isolate(t.Context(), "m1", true))
-	_, err := conn.Write([]byte("lost"))
-	must.Do(t, err)
+	must.Get(conn.Write([]byte("lost")))(t)
 	must.Do(t, conn.SetReadDeadline(time.Now().Add(300*time.Millisecond)))
 	if n, err := conn.Read(make([]byte, 9)); !errors.Is(err, os.ErrDeadlineExceeded) {
 		t.Errorf("read %d, %v through a cut: want neither an answer nor a reset", n, err)
@@ -114,8 +112,7 @@ func TestSlow(t *testing.T) {
 		if found == nil {
 			t.Fatalf("ping said %s", out)
 		}
-		ms := must.Get(strconv.ParseFloat(found[1], 64))(t)
-		return ms
+		return must.Get(strconv.ParseFloat(found[1], 64))(t)
 	}
 	must.Do(t, lab.Slow(t.Context(), "m1", "m2", Slowness{Delay: 60 * time.Millisecond}))
 	if ms := rtt(); ms < 120 {

@@ -5,6 +5,8 @@ package hosts
 import (
 	"os"
 	"testing"
+
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestEachLabGetsItsOwnCopyOfASnapshot(t *testing.T) {
@@ -13,10 +15,7 @@ func TestEachLabGetsItsOwnCopyOfASnapshot(t *testing.T) {
 	t.Run("save", func(t *testing.T) {
 		lab := up(t, cfg)
 		run(t, lab.Host(1), "sh", "-ec", "cp /etc/machine-id /root/id; touch /srv/kept; rm /etc/fstab")
-		var err error
-		if snapshot, err = lab.Save(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		snapshot = must.Get(lab.Save(t.Context()))(t)
 	})
 	if snapshot == nil {
 		return

@@ -35,8 +35,6 @@ type Config struct {
 	Result io.WriteCloser
 	// Owner is read until its end.
 	Owner io.Reader
-	// Program is started as `Program keeper DIR`. Default: this one.
-	Program string
 }
 
 // removeWithin is how long the removal of a lab may take.
@@ -127,11 +125,7 @@ func startKeeper(cfg Config) (keeper *exec.Cmd, ready *os.File, err error) {
 	}
 	defer readyEnd.Close()
 
-	program := cfg.Program
-	if program == "" {
-		program = "/proc/self/exe" // works after `go run` has removed the file
-	}
-	keeper = exec.Command(program, "keeper", cfg.Dir)
+	keeper = exec.Command("/proc/self/exe", "keeper", cfg.Dir) // works after `go run` has removed the file
 	keeper.Stdout, keeper.Stderr = log, log
 	keeper.ExtraFiles = []*os.File{readyEnd}
 	keeper.Dir = "/"

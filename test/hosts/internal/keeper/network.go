@@ -173,9 +173,7 @@ func (n *network) forward(way link.Way, from, to int) error {
 func (n *network) status() (cuts []link.Way, slows []wire.SlowStatus) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for w := range n.table.Cuts {
-		cuts = append(cuts, w)
-	}
+	cuts = slices.Collect(maps.Keys(n.table.Cuts))
 	for w, s := range n.table.Slows {
 		slows = append(slows, wire.SlowStatus{Way: w, Shape: s})
 	}

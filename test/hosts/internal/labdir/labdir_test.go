@@ -20,11 +20,9 @@ func makeLab(t *testing.T, root, name string) (dir string, lock *os.File) {
 	t.Helper()
 	dir = filepath.Join(root, name)
 	must.Do(t, os.MkdirAll(filepath.Join(dir, "m1", "upper"), 0o700))
-	lock, err := Create(dir)
-	must.Do(t, err)
+	lock = must.Get(Create(dir))(t)
 	t.Cleanup(func() { _ = lock.Close() })
-	err = Write(dir, State{Plan: wire.Plan{Name: name, Cgroup: "hactl-lab-test-that-never-was"}, KeeperPID: 7})
-	must.Do(t, err)
+	must.Do(t, Write(dir, State{Plan: wire.Plan{Name: name, Cgroup: "hactl-lab-test-that-never-was"}, KeeperPID: 7}))
 	return dir, lock
 }
 

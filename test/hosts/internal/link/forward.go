@@ -1,6 +1,7 @@
 package link
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"encoding/binary"
@@ -143,10 +144,8 @@ type queue struct {
 
 func (q *queue) Len() int { return len(q.items) }
 func (q *queue) Less(i, j int) bool {
-	if !q.items[i].at.Equal(q.items[j].at) {
-		return q.items[i].at.Before(q.items[j].at)
-	}
-	return q.items[i].nr < q.items[j].nr
+	a, b := q.items[i], q.items[j]
+	return cmp.Or(a.at.Compare(b.at), cmp.Compare(a.nr, b.nr)) < 0
 }
 func (q *queue) Swap(i, j int) { q.items[i], q.items[j] = q.items[j], q.items[i] }
 func (q *queue) Push(x any)    { q.items = append(q.items, x.(item)) }

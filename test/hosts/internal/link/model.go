@@ -10,6 +10,7 @@
 package link
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -92,9 +93,7 @@ type Model struct {
 
 // NewModel returns a Model for s, which must be valid.
 func NewModel(s Shape) *Model {
-	if s.Queue == 0 {
-		s.Queue = defaultQueue
-	}
+	s.Queue = cmp.Or(s.Queue, defaultQueue)
 	return &Model{shape: s, rng: rand.New(rand.NewPCG(s.Seed, 0x6861637463746c))}
 }
 

@@ -18,9 +18,6 @@ type Way struct {
 
 func (w Way) String() string { return w.From + " → " + w.To }
 
-// Back returns the opposite direction.
-func (w Way) Back() Way { return Way{From: w.To, To: w.From} }
-
 // Table records which ways of a lab are cut or slow. Use NewTable; the zero value is not usable. It
 // is not safe for concurrent use.
 type Table struct {
