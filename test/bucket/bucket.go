@@ -58,8 +58,7 @@ func (s Server) serve(t *testing.T, lab *hosts.Lab, h *hosts.Host, bucket, port 
 	t.Helper()
 	address, keys, data := h.Address().String()+":"+port, "/root/"+s.name, "/srv/"+s.name
 	s.endpoint, s.ca = "https://"+address, issue(t, h, keys)
-	_, err := h.Exec(t.Context(), "mkdir", "-p", data+"/"+bucket, "/srv/sidecar")
-	must.Do(t, err)
+	must.Get(h.Exec(t.Context(), "mkdir", "-p", data+"/"+bucket, "/srv/sidecar"))(t)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(stop)
 	server, err := h.Command(ctx, "env", "ROOT_ACCESS_KEY="+s.key, "ROOT_SECRET_KEY="+secret, "HOME=/root",
@@ -86,17 +85,10 @@ func (s Server) serve(t *testing.T, lab *hosts.Lab, h *hosts.Host, bucket, port 
 func issue(t *testing.T, h *hosts.Host, into string) (ca []byte) {
 	t.Helper()
 	dir := layout.Layout{Root: t.TempDir()}.PKI()
-	keys, err := pki.New(pki.Config{Dir: dir, Cluster: "s3"})
-	must.Do(t, err)
-	_, err = keys.EnsureCAs()
-	must.Do(t, err)
-	_, err = keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: h.Name(), Address: h.Address().String()}, ServiceIP: "10.96.0.1"})
-	must.Do(t, err)
-	read := func(name string) []byte {
-		text, err := os.ReadFile(filepath.Join(dir, name))
-		must.Do(t, err)
-		return text
-	}
+	keys := must.Get(pki.New(pki.Config{Dir: dir, Cluster: "s3"}))(t)
+	must.Get(keys.EnsureCAs())(t)
+	must.Get(keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: h.Name(), Address: h.Address().String()}, ServiceIP: "10.96.0.1"}))(t)
+	read := func(name string) []byte { return must.Get(os.ReadFile(filepath.Join(dir, name)))(t) }
 	for _, name := range []string{"apiserver.crt", "apiserver.key"} {
 		must.Do(t, h.WriteFile(t.Context(), into+"/"+name, read(name), 0o600))
 	}

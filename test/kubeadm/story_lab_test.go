@@ -75,8 +75,7 @@ const keepVariable = "HACTL_LAB_KEEP"
 func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 	ctx, program := t.Context(), informer.Program(t)
 	o.Detach = os.Getenv(keepVariable) != ""
-	dir, err := os.MkdirTemp("", "hactl-kubeadm-")
-	must.Do(t, err)
+	dir := must.Get(os.MkdirTemp("", "hactl-kubeadm-"))(t)
 	c, err := Boot(ctx, dir, o, masters, []string{"w1"}, spares)
 	if err != nil {
 		t.Fatal(err, os.RemoveAll(dir))
@@ -92,19 +91,16 @@ func begin(t *testing.T, o Options, masters []string, spares ...string) *story {
 	if err := c.Start(ctx, dir); err != nil {
 		t.Fatal(err, s.diagnosis())
 	}
-	conf, err := c.Host(1).ReadFile(ctx, "/etc/kubernetes/admin.conf")
-	must.Do(t, err)
+	conf := must.Get(c.Host(1).ReadFile(ctx, "/etc/kubernetes/admin.conf"))(t)
 	must.Do(t, errors.Join(c.Write(ctx, "w1", oldConf, string(conf), 0o600), c.Host(len(masters)+1).CopyTo(ctx, program, "/root/informer")))
-	s.tls, err = c.TLS(ctx, "admin.conf")
-	must.Do(t, err)
+	s.tls = must.Get(c.TLS(ctx, "admin.conf"))(t)
 	s.kubectl(t, "create", "deployment", "app", "--image="+node.ImageName, "--replicas=2", "--", "/podwork", "serve", ":8080")
 	s.kubectl(t, "create", "deployment", "later", "--image="+node.ImageName, "--replicas=0")
 	s.kubectl(t, "create", "secret", "generic", "old", "--from-literal=a=b")
 	s.kubectl(t, "rollout", "status", "deployment/app")
 	s.staticPods(t, 4*len(s.Masters))
 	s.pods, s.files = s.containers(t), s.kubeadmsFiles(t)
-	cmd, err := c.Command(context.WithoutCancel(ctx), "w1", "/root/informer", oldConf) // it ends in a cleanup
-	must.Do(t, err)
+	cmd := must.Get(c.Command(context.WithoutCancel(ctx), "w1", "/root/informer", oldConf))(t) // it ends in a cleanup
 	s.informer = informer.Start(t, cmd)
 	var running sync.WaitGroup
 	running.Go(func() { s.run(ctx) })
@@ -125,9 +121,7 @@ func (s *story) sh(t *testing.T, host, script string) string {
 // kubectl runs on the worker, with the kubeconfig from before.
 func (s *story) kubectl(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := s.tryKubectl(t, args...)
-	must.Do(t, err)
-	return out
+	return must.Get(s.tryKubectl(t, args...))(t)
 }
 
 func (s *story) tryKubectl(t *testing.T, args ...string) (string, error) {
@@ -378,11 +372,9 @@ const (
 func (s *story) secretsAre(t *testing.T, prefix string) {
 	t.Helper()
 	read := func(name string) []byte { return []byte(s.sh(t, "m1", "cat /etc/kubernetes/pki/etcd/"+name)) }
-	conf, err := pki.Kubeconfig{CA: read("ca.crt"), Cert: read("healthcheck-client.crt"), Key: read("healthcheck-client.key")}.TLS()
-	must.Do(t, err)
+	conf := must.Get(pki.Kubeconfig{CA: read("ca.crt"), Cert: read("healthcheck-client.crt"), Key: read("healthcheck-client.key")}.TLS())(t)
 	dial := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) { return s.DialContext(ctx, "tcp", address) })
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.Host(1).Address().String() + ":2379"}, TLS: conf, DialOptions: []grpc.DialOption{dial}})
-	must.Do(t, err)
+	etcd := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{"https://" + s.Host(1).Address().String() + ":2379"}, TLS: conf, DialOptions: []grpc.DialOption{dial}}))(t)
 	defer etcd.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()

@@ -26,6 +26,7 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -88,32 +89,27 @@ func newNode(t *testing.T, settings string, replace ...string) *node {
 	n := &node{t: t, root: t.TempDir(), address: freeAddress(t)}
 	pod, files := workload(t, config.AddonLogging, settings, "collector")
 	for _, m := range pod.Containers[0].VolumeMounts {
-		ok(t, os.MkdirAll(n.root+m.MountPath, 0o700))
+		must.Do(t, os.MkdirAll(n.root+m.MountPath, 0o700))
 		replace = append(replace, m.MountPath, n.root+m.MountPath)
 	}
 	n.append("etc/otelcol-contrib/config.yaml", strings.NewReplacer(append(replace, ":"+builtin.CollectorPort, n.address)...).Replace(files["config.yaml"]))
 
-	keys, err := pki.New(pki.Config{Dir: n.root + "/pki", Cluster: "prod"})
-	ok(t, err)
-	_, err = keys.EnsureCAs()
-	ok(t, err)
-	_, err = keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "192.0.2.1"}, ServiceIP: "10.96.0.1"})
-	ok(t, err)
-	pair, err := keys.RenewServer(builtin.CollectorHost, pki.Pair{})
-	ok(t, err)
+	keys := must.Get(pki.New(pki.Config{Dir: n.root + "/pki", Cluster: "prod"}))(t)
+	must.Get(keys.EnsureCAs())(t)
+	must.Get(keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "m1", Address: "192.0.2.1"}, ServiceIP: "10.96.0.1"}))(t)
+	pair := must.Get(keys.RenewServer(builtin.CollectorHost, pki.Pair{}))(t)
 	n.append("etc/certificate/tls.crt", string(pair.Cert))
 	n.append("etc/certificate/tls.key", string(pair.Key))
-	ok(t, os.Link(n.root+"/pki/etcd/ca.crt", n.root+"/etc/certificate/ca.crt"))
+	must.Do(t, os.Link(n.root+"/pki/etcd/ca.crt", n.root+"/etc/certificate/ca.crt"))
 	return n
 }
 
 func (n *node) append(file, text string) {
 	path := filepath.Join(n.root, file)
-	ok(n.t, os.MkdirAll(filepath.Dir(path), 0o700))
-	f, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	ok(n.t, err)
-	_, err = f.WriteString(text)
-	ok(n.t, errors.Join(err, f.Close()))
+	must.Do(n.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	f := must.Get(os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))(n.t)
+	_, err := f.WriteString(text)
+	must.Do(n.t, errors.Join(err, f.Close()))
 }
 
 func (n *node) start() (stop func(syscall.Signal)) {
@@ -225,11 +221,11 @@ func (n *node) survives(s store, f *front) {
 	n.grows("attempts at the store", &f.refused, 3)
 	n.grows("a master to learn of the failure", n.ship(), 1)
 	stop(syscall.SIGTERM)
-	ok(n.t, os.Remove(filepath.Join(n.root, logOf("job")))) // its lines are only in the queue now
+	must.Do(n.t, os.Remove(filepath.Join(n.root, logOf("job")))) // its lines are only in the queue now
 
 	n.print("web", 20)
 	web := filepath.Join(n.root, logOf("web"))
-	ok(n.t, os.Rename(web, web+".20260102-030405"))
+	must.Do(n.t, os.Rename(web, web+".20260102-030405"))
 	n.print("web", 20)
 	stop = n.start()
 	n.grows("attempts after the restart", &f.refused, 3)

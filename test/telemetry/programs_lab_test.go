@@ -30,25 +30,19 @@ import (
 
 const patience = 10 * time.Minute
 
-func ok(t *testing.T, err error) {
-	t.Helper()
-	must.Do(t, err)
-}
-
 // workload returns the pod of an add-on's workload, and the files in the ConfigMap of the same name.
 func workload(t *testing.T, addon, settings, name string) (pod corev1.PodSpec, files map[string]string) {
 	t.Helper()
 	c, err := config.Parse("cluster.yaml", fmt.Appendf(nil,
 		"apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\naddons: {%s: {%s}}\n", addon, settings))
-	ok(t, err)
-	objects, err := builtin.Render(addon, c)
-	ok(t, err)
+	must.Do(t, err)
+	objects := must.Get(builtin.Render(addon, c))(t)
 	for _, o := range objects {
 		if o.GetName() != name {
 			continue
 		}
 		if spec, found, _ := unstructured.NestedMap(o.Object, "spec", "template", "spec"); found {
-			ok(t, runtime.DefaultUnstructuredConverter.FromUnstructured(spec, &pod))
+			must.Do(t, runtime.DefaultUnstructuredConverter.FromUnstructured(spec, &pod))
 		} else if o.GetKind() == "ConfigMap" {
 			files, _, _ = unstructured.NestedStringMap(o.Object, "data")
 		}
@@ -59,14 +53,13 @@ func workload(t *testing.T, addon, settings, name string) (pod corev1.PodSpec, f
 func program(t *testing.T, set func(string) (programs.Set, error), name string) string {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), set)
-	ok(t, err)
+	must.Do(t, err)
 	return filepath.Join(dir, name)
 }
 
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	ok(t, err)
+	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	defer ln.Close()
 	return ln.Addr().String()
 }
@@ -74,11 +67,10 @@ func freeAddress(t *testing.T) string {
 // serve starts a program, and waits until it listens at the address. stop signals it and waits.
 func serve(t *testing.T, address string, env []string, argv ...string) (stop func(syscall.Signal)) {
 	t.Helper()
-	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
-	ok(t, err)
+	log := must.Get(os.Create(filepath.Join(t.TempDir(), "log")))(t)
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env, cmd.Stdout, cmd.Stderr = append(os.Environ(), env...), log, log
-	ok(t, cmd.Start())
+	must.Do(t, cmd.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- cmd.Wait() }()
 	wait := sync.OnceFunc(func() { <-ended })
@@ -147,8 +139,7 @@ func victoriaLogs(t *testing.T, flags ...string) store {
 
 // openSearch runs conda-forge's build, which has no security plugin.
 func openSearch(t *testing.T) store {
-	prefix, err := programs.Conda(t.Context(), "opensearch", "3.5.0")
-	ok(t, err)
+	prefix := must.Get(programs.Conda(t.Context(), "opensearch", "3.5.0"))(t)
 	server := filepath.Join(prefix, "libexec", "opensearch", "bin", "opensearch")
 	// It refuses to run as root, so it gets another identity in a user namespace.
 	address, dir := freeAddress(t), t.TempDir()

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/test/images"
+	"github.com/hactl/hactl/test/must"
 )
 
 // source returns a reader of a module's files. dir is a module that requires it, or empty if module has a version.
@@ -35,9 +36,7 @@ func source(t *testing.T, dir, module string) (read func(file string) string, ve
 		t.Fatalf("go mod download %s: %v\n%s", module, err, out)
 	}
 	return func(file string) string {
-		text, err := os.ReadFile(filepath.Join(found.Dir, file))
-		ok(t, err)
-		return string(text)
+		return string(must.Get(os.ReadFile(filepath.Join(found.Dir, file)))(t))
 	}, found.Version
 }
 
@@ -59,8 +58,7 @@ func mentions(t *testing.T, what, text string, words ...string) {
 func TestUpstreamsCollectorHasOurComponents(t *testing.T) {
 	const module = "../images/otelcol"
 	pod, _ := workload(t, config.AddonLogging, "", "collector")
-	main, err := os.ReadFile(module + "/main.go")
-	ok(t, err)
+	main := must.Get(os.ReadFile(module + "/main.go"))(t)
 	components := regexp.MustCompile(`"(\S+(?:receiver|exporter|connector|extension|filestorage))"`).FindAllStringSubmatch(string(main), -1)
 	if len(components) == 0 {
 		t.Fatal("the lab's collector has no components")
@@ -70,7 +68,7 @@ func TestUpstreamsCollectorHasOurComponents(t *testing.T) {
 		var metadata struct {
 			Status struct{ Distributions []string }
 		}
-		ok(t, yaml.Unmarshal([]byte(read("metadata.yaml")), &metadata))
+		must.Do(t, yaml.Unmarshal([]byte(read("metadata.yaml")), &metadata))
 		if image := pod.Containers[0].Image; !slices.Contains(metadata.Status.Distributions, "contrib") || minor(version) != minor(image) {
 			t.Errorf("%s %s is in %v, and not in %s", c[1], version, metadata.Status.Distributions, image)
 		}
@@ -81,8 +79,7 @@ func TestTheLabsVictoriaLogsIsLikeUpstreams(t *testing.T) {
 	pod, _ := workload(t, config.AddonLogging, "", "store")
 	ours := pod.Containers[0]
 	read, version := source(t, "../images/victorialogs", "github.com/VictoriaMetrics/VictoriaLogs")
-	lab, err := images.Upstream(ours.Image)
-	ok(t, err)
+	lab := must.Get(images.Upstream(ours.Image))(t)
 	mentions(t, "its Dockerfile", read("app/victoria-logs/multiarch/Dockerfile"), `ENTRYPOINT ["`+lab[0].Entrypoint[0]+`"]`, "EXPOSE 9428", builtin.LogStore().Capped(1)[0])
 	if minor(version) != minor(ours.Image) || ours.Command != nil {
 		t.Errorf("the lab runs %s, the add-on %s %v", version, ours.Image, ours.Command)
@@ -95,8 +92,7 @@ func TestOurPrometheusAgreesWithUpstreams(t *testing.T) {
 	ours := pod.Containers[0]
 	_, tag, _ := strings.Cut(ours.Image, ":v3.")
 	read, _ := source(t, "", "github.com/prometheus/prometheus@v0.3"+tag) // v3.13.2 is the module's v0.313.2
-	lab, err := images.Upstream(ours.Image)
-	ok(t, err)
+	lab := must.Get(images.Upstream(ours.Image))(t)
 	mentions(t, "its Dockerfile", read("Dockerfile"), `ENTRYPOINT [ "`+lab[0].Entrypoint[0]+`" ]`, ours.Args[0], ours.Args[1], "9090", "FROM quay.io/prometheus/busybox")
 	for _, arg := range ours.Args {
 		flag, _, _ := strings.Cut(arg, "=")
@@ -107,15 +103,13 @@ func TestOurPrometheusAgreesWithUpstreams(t *testing.T) {
 	}
 	mentions(t, "its example", read("documentation/examples/prometheus-kubernetes.yml"), regexp.MustCompile(`/var/run/\S+|/metrics/cadvisor`).FindAllString(files["prometheus.yml"], -1)...)
 
-	theirs, err := manifest.Parse("rbac-setup.yml", []byte(read("documentation/examples/rbac-setup.yml")))
-	ok(t, err)
-	objects, err := builtin.Render(config.AddonMonitoring, config.DefaultV1())
-	ok(t, err)
+	theirs := must.Get(manifest.Parse("rbac-setup.yml", []byte(read("documentation/examples/rbac-setup.yml"))))(t)
+	objects := must.Get(builtin.Render(config.AddonMonitoring, config.DefaultV1()))(t)
 	var roles []rbacv1.ClusterRole
 	for _, o := range append(theirs, objects...) {
 		if o.GetKind() == "ClusterRole" {
 			roles = append(roles, rbacv1.ClusterRole{})
-			ok(t, runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &roles[len(roles)-1]))
+			must.Do(t, runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &roles[len(roles)-1]))
 		}
 	}
 	granted := roles[0].Rules[0]
