@@ -5,13 +5,14 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/must"
@@ -23,13 +24,10 @@ import (
 func TestOneMaster(t *testing.T) {
 	t.Parallel() // one master: see the package comment
 	c := newCluster(t, "127.0.24.0")
-	files := t.TempDir()
-	policy, tokens, err := acceptance.ABACFiles(files)
+	policy, tokens, err := acceptance.ABACFiles(t.TempDir())
 	must.Do(t, err)
-	dropIn := filepath.Join(files, "abac.yaml")
 	text := fmt.Sprintf("apiServer:\n  authorizationModes: [Node, ABAC]\n  abacPolicyFile: %s\n  tokenAuthFile: %s\netcd: {backup: {continuous: true}}\n", policy, tokens)
-	must.Do(t, os.WriteFile(dropIn, []byte(text), 0o600))
-	c.up(t, "--masters", "1", "--drop-in", dropIn)
+	c.up(t, "--masters", "1", "--drop-in", tempFile(t, "abac.yaml", text))
 	t.Run("ABAC", func(t *testing.T) { acceptance.RunABAC(t, c.acceptance(t)) })
 	t.Run("renewed certificates", func(t *testing.T) { c.takesNewCertificates(t) })
 	t.Run("hactl addon", c.addonCommands)
@@ -40,7 +38,7 @@ func TestOneMaster(t *testing.T) {
 
 func (c *cluster) acceptance(t *testing.T) acceptance.Config {
 	t.Helper()
-	kwok := kwokPrograms(t)
+	kwok := folder(t, programs.KWOK)
 	return acceptance.Config{
 		Kubectl: c.kubectl, Kubeconfig: c.Kubeconfig(),
 		KWOK: filepath.Join(kwok, "kwok"), KWOKStages: filepath.Join(kwok, "kwok-stages"),
@@ -48,11 +46,8 @@ func (c *cluster) acceptance(t *testing.T) acceptance.Config {
 	}
 }
 
-// kwokPrograms returns the folder with KWOK, which it builds if necessary.
-func kwokPrograms(t *testing.T) string { return folder(t, programs.KWOK) }
-
-// folder returns the folder with the programs of a set.
-func folder(t *testing.T, of func(root string) (programs.Set, error)) string {
+// folder returns the folder with the programs of a set, which it builds if necessary.
+func folder(t testing.TB, of func(root string) (programs.Set, error)) string {
 	t.Helper()
 	dir, _, err := programs.Find(t.Context(), of)
 	must.Do(t, err)
@@ -60,15 +55,14 @@ func folder(t *testing.T, of func(root string) (programs.Set, error)) string {
 }
 
 // etcd returns a client with the first master's own certificate.
-func (c *cluster) etcd(t *testing.T) *clientv3.Client {
+func (c *cluster) etcd(t *testing.T) *clientv3.Client { return c.member(t, 1) }
+
+// member returns a client of the nth master's member, with that master's own certificate.
+func (c *cluster) member(t *testing.T, n int) *clientv3.Client {
 	t.Helper()
-	dir := filepath.Join(c.Dir, "m1", "etc/kubernetes/pki/etcd")
-	tlsConfig, err := pki.ClientTLS(pki.Files{
-		Cert: filepath.Join(dir, "healthcheck-client.crt"), Key: filepath.Join(dir, "healthcheck-client.key"), CA: filepath.Join(dir, "ca.crt"),
-	})
-	must.Do(t, err)
-	cl, err := clientv3.New(clientv3.Config{Endpoints: []string{"https://" + c.first() + ":2379"}, TLS: tlsConfig, Logger: zap.NewNop()})
-	must.Do(t, err)
+	files := etcdconf.ClientFiles(layout.Layout{Root: c.root(fmt.Sprint("m", n))})
+	conf := must.Get(pki.ClientTLS(pki.Files{Cert: files.Cert, Key: files.Key, CA: files.CA}))(t)
+	cl := must.Get(clientv3.New(clientv3.Config{Endpoints: []string{"https://" + c.Address(n) + ":2379"}, TLS: conf, Logger: zap.NewNop()}))(t)
 	t.Cleanup(func() { _ = cl.Close() })
 	return cl
 }

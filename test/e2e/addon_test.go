@@ -42,7 +42,7 @@ metadata: {name: x}
 
 // addonCommands takes an add-on through its life with hactl addon.
 func (c *cluster) addonCommands(t *testing.T) {
-	dir, root := t.TempDir(), filepath.Join(c.Dir, "m1")
+	dir, root := t.TempDir(), c.root("m1")
 	write := func(name, text string) {
 		t.Helper()
 		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600))

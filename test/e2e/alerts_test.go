@@ -3,11 +3,11 @@
 package e2e
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -19,14 +19,11 @@ import (
 // alert fires for its fault, and ends after the remedy that it names, or by itself.
 func TestAlerts(t *testing.T) {
 	c := newCluster(t, "127.0.62.0")
-	dropIn := filepath.Join(t.TempDir(), "drop-in.yaml")
 	// A test restore would fail while the backups are gone, and keep its alert for ten more minutes.
-	must.Do(t, os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi, backup: {rehearse: never}}\n"), 0o600))
-	c.up(t, "--drop-in", dropIn)
+	c.up(t, "--drop-in", tempFile(t, "drop-in.yaml", "etcd: {quota: 64Mi, backup: {rehearse: never}}\n"))
 	c.waitHealthy(t)
 	began := time.Now()
 	p := c.watched(t)
-	root := func(master string) string { return filepath.Join(c.Dir, master) }
 	fires := func(alerts ...string) {
 		t.Helper()
 		for _, a := range alerts {
@@ -43,9 +40,9 @@ func TestAlerts(t *testing.T) {
 	}
 	ends(allAlerts...)
 
-	c.must(t, "singleton", "pause", "kube-scheduler", "--yes", "--root", root("m1"))
+	c.must(t, "singleton", "pause", "kube-scheduler", "--yes", "--root", c.root("m1"))
 	fires("HactlSingletonStopped")
-	c.must(t, "singleton", "resume", "kube-scheduler", "--root", root("m1"))
+	c.must(t, "singleton", "resume", "kube-scheduler", "--root", c.root("m1"))
 
 	for range 3 {
 		c.restarted(t, p, "m1", "lb")
@@ -55,23 +52,23 @@ func TestAlerts(t *testing.T) {
 	// Begin with what the agents check only once a minute, so that the rest happens meanwhile.
 	// Without the CA's key, neither backups nor Prometheus' certificate can be made.
 	c.places(t, func(place string) error { return errors.Join(os.RemoveAll(place), os.WriteFile(place, nil, 0o600)) })
-	if r := c.run(t.Context(), "backup", "save", "--root", root("m2")); r.code == 0 {
+	if r := c.run(t.Context(), "backup", "save", "--root", c.root("m2")); r.code == 0 {
 		t.Fatalf("a backup in a file: %v", r)
 	}
-	caKey := filepath.Join(root("m3"), "etc/kubernetes/pki/ca.key")
-	rename(t, caKey, caKey+".away")
-	rename(t, filepath.Join(root("m3"), "etc/kubernetes/pki/scheduler.crt"), filepath.Join(t.TempDir(), "scheduler.crt"))
+	caKey := filepath.Join(c.root("m3"), "etc/kubernetes/pki/ca.key")
+	must.Do(t, os.Rename(caKey, caKey+".away"))
+	must.Do(t, os.Rename(filepath.Join(c.root("m3"), "etc/kubernetes/pki/scheduler.crt"), filepath.Join(t.TempDir(), "scheduler.crt")))
 
-	c.must(t, "watchdog", "pause", "--root", root("m2"))
+	c.must(t, "watchdog", "pause", "--root", c.root("m2"))
 	c.must(t, "dev", "pause", "m2", "kube-apiserver")
 	fires("HactlProgramSilent", "HactlWatchdogHolds")
 	c.must(t, "dev", "resume", "m2", "kube-apiserver")
-	c.must(t, "watchdog", "resume", "--root", root("m2"))
+	c.must(t, "watchdog", "resume", "--root", c.root("m2"))
 
 	c.fill(t, p)
 	fires("HactlEtcdFull")
 	c.answer(t, admin, "delete", "configmap", "--all", "--namespace=default", "--wait=false")
-	c.must(t, "etcd", "alarm", "repair", "--yes", "--root", root("m1"))
+	c.must(t, "etcd", "alarm", "repair", "--yes", "--root", c.root("m1"))
 
 	// Certificates from before this moment now expire too early, and later ones do not.
 	p.notice = fmt.Sprintf("(%d - time())", time.Now().Add(365*24*time.Hour-5*time.Second).Unix())
@@ -84,11 +81,11 @@ func TestAlerts(t *testing.T) {
 	fires("HactlCertificatesFail", "HactlBackupsFail")
 	p.change(t, `\+ 600`, "- 6900") // five minutes after the last backup, instead of two hours
 	fires("HactlBackupLate")
-	rename(t, caKey+".away", caKey)
+	must.Do(t, os.Rename(caKey+".away", caKey))
 	c.places(t, func(place string) error { // a new folder must be confirmed by a person
 		return errors.Join(os.Remove(place), os.Mkdir(place, 0o700), os.WriteFile(filepath.Join(place, ".hactl-backups"), nil, 0o600))
 	})
-	c.must(t, "backup", "save", "--root", root("m1"))
+	c.must(t, "backup", "save", "--root", c.root("m1"))
 	ends("HactlBackupLate")
 	c.render(t, p)
 	ends(allAlerts...)
@@ -107,11 +104,6 @@ var allAlerts = []string{
 	"HactlClusterSilent", "HactlMasterSilent", "HactlProgramSilent", "HactlEtcdNoLeader", "HactlNoAPIServer", "HactlSingletonStopped",
 	"HactlWatchdogHolds", "HactlProgramFlaps", "HactlEtcdFull", "HactlCertificatesFail", "HactlBackupsFail", "HactlBackupLate",
 	"HactlReaderCertificateEnds", "HactlCAExpires",
-}
-
-func rename(t *testing.T, from, to string) {
-	t.Helper()
-	must.Do(t, os.Rename(from, to))
 }
 
 // restarted kills a process and waits until Prometheus has seen its successor. A restart between two
@@ -150,8 +142,7 @@ func (c *cluster) places(t *testing.T, do func(string) error) {
 
 // fill writes to etcd until the alert fires, because it varies how much space a write takes.
 func (c *cluster) fill(t *testing.T, p *prometheus) {
-	file := filepath.Join(t.TempDir(), "filling")
-	must.Do(t, os.WriteFile(file, bytes.Repeat([]byte("x"), 1000<<10), 0o600))
+	file := tempFile(t, "filling", strings.Repeat("x", 1000<<10))
 	for i := range 64 {
 		c.answer(t, admin, "create", "configmap", fmt.Sprintf("filling-%d", i), "--from-file="+file)
 		if firing, err := p.query(t.Context(), `ALERTS{alertname="HactlEtcdFull",alertstate="firing"}`); err == nil && len(firing) > 0 {

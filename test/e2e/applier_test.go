@@ -5,8 +5,6 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -14,17 +12,14 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
 // applySecret makes an add-on of one Secret, with a command on that master, and waits until it is ready.
 func (c *cluster) applySecret(t *testing.T, master, addon, secret string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "secret.yaml")
 	text := fmt.Sprintf("apiVersion: v1\nkind: Secret\nmetadata: {name: %s}\nstringData: {word: kept}\n", secret)
-	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
-	c.must(t, "addon", "apply", addon, file, "--yes", "--root", filepath.Join(c.Dir, master))
+	c.must(t, "addon", "apply", addon, tempFile(t, "secret.yaml", text), "--yes", "--root", c.root(master))
 }
 
 // appliers kills the agent that applies the add-ons. Its lease expires, and the next holder prunes what it
@@ -61,7 +56,7 @@ func (c *cluster) appliers(t *testing.T) {
 	secrets("[second]")
 	c.waitHealthy(t)
 
-	c.must(t, "addon", "rm", "fenced", "--yes", "--root", filepath.Join(c.Dir, first))
+	c.must(t, "addon", "rm", "fenced", "--yes", "--root", c.root(first))
 	secrets("[]")
 	testwait.For(t, "the lease to end with the last add-on", time.Minute, func() error {
 		if now := holder(); now != "" {

@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,12 +16,6 @@ import (
 // TestKubernetesJudgesAConfiguration checks configurations with the real programs, without running
 // them: they accept a good one, and explain each error in a bad one.
 func TestKubernetesJudgesAConfiguration(t *testing.T) {
-	dir := t.TempDir()
-	file := func(name, text string) string {
-		path := filepath.Join(dir, name)
-		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
-		return path
-	}
 	six := func() *config.Cluster {
 		c := config.Default()
 		c.Name, c.Masters = "asked", []config.Master{{Name: "m1", Address: "2001:db8::1"}}
@@ -33,8 +26,8 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	const head = "apiVersion: apiserver.config.k8s.io/v1\nkind: "
 
 	right := six()
-	right.APIServer.AuthenticationFile = file("authentication.yaml", head+"AuthenticationConfiguration\n")
-	right.APIServer.AuthorizationFile = file("authorization.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Node, name: node}, {type: RBAC, name: rbac}]\n")
+	right.APIServer.AuthenticationFile = tempFile(t, "authentication.yaml", head+"AuthenticationConfiguration\n")
+	right.APIServer.AuthorizationFile = tempFile(t, "authorization.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Node, name: node}, {type: RBAC, name: rbac}]\n")
 	must.Do(t, right.Validate())
 	refusals, err := kube.Ask(t.Context(), right, "m1")
 	if err != nil || len(refusals) > 0 {
@@ -42,7 +35,7 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	}
 
 	wrong := six()
-	wrong.APIServer.AuthorizationFile = file("wrong.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Oracle, name: o}]\n")
+	wrong.APIServer.AuthorizationFile = tempFile(t, "wrong.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Oracle, name: o}]\n")
 	wrong.Singletons[0].ExtraArgs = map[string]string{"nosuch": "1"}
 	wrong.Singletons[1].ExtraArgs = map[string]string{"controllers": "nosuch"}
 	refusals, err = kube.Ask(t.Context(), wrong, "m1")

@@ -318,12 +318,7 @@ func (c *cluster) waitServedWithout(t *testing.T, m string) {
 		if rep.Verdict != "degraded" || r.code != 4 || !rep.tells("master-unreachable", m) {
 			return fmt.Errorf("%v", r)
 		}
-		for _, name := range singletons {
-			if n := len(processes(c.Dir, name)); n != 1 {
-				return fmt.Errorf("%d processes of %s, want 1", n, name)
-			}
-		}
-		return nil
+		return c.oneOfEachSingleton()
 	})
 	<-time.After(3 * time.Second)
 }
@@ -338,11 +333,15 @@ func (c *cluster) waitHealthy(t testing.TB) {
 		if r := c.run(ctx, "dev", "status"); r.code != 0 {
 			return fmt.Errorf("%v", r)
 		}
-		for _, name := range singletons {
-			if n := len(processes(c.Dir, name)); n != 1 {
-				return fmt.Errorf("%d processes of %s, want 1", n, name)
-			}
-		}
-		return nil
+		return c.oneOfEachSingleton()
 	})
+}
+
+func (c *cluster) oneOfEachSingleton() error {
+	for _, name := range singletons {
+		if n := len(processes(c.Dir, name)); n != 1 {
+			return fmt.Errorf("%d processes of %s, want 1", n, name)
+		}
+	}
+	return nil
 }

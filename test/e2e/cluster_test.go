@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/devcluster"
 	"github.com/hactl/hactl/test/must"
 )
@@ -29,8 +30,15 @@ type cluster struct {
 // repo returns the repository's root.
 func repo(tb testing.TB) string {
 	tb.Helper()
-	dir := must.Get(filepath.Abs(filepath.Join("..", "..")))(tb)
-	return dir
+	return must.Get(filepath.Abs(filepath.Join("..", "..")))(tb)
+}
+
+// tempFile writes a file that is removed after the test, and returns its path.
+func tempFile(tb testing.TB, name, text string) string {
+	tb.Helper()
+	file := filepath.Join(tb.TempDir(), name)
+	must.Do(tb, os.WriteFile(file, []byte(text), 0o600))
+	return file
 }
 
 // newCluster returns a cluster that does not run yet. Its directory has a short path, because it
@@ -68,6 +76,14 @@ func (r result) String() string {
 	return fmt.Sprintf("hactl %s: exit %d\n%s%s", strings.Join(r.args, " "), r.code, r.stdout, r.stderr)
 }
 
+// says fails the test unless the command's standard error has the words.
+func (r result) says(tb testing.TB, words string) {
+	tb.Helper()
+	if !strings.Contains(r.stderr, words) {
+		tb.Errorf("want %q from %v", words, r)
+	}
+}
+
 // run runs hactl and waits for it.
 func (c *cluster) run(ctx context.Context, args ...string) result {
 	cmd := c.Command(ctx, args...)
@@ -97,6 +113,14 @@ func (c *cluster) must(tb testing.TB, args ...string) result {
 	return r
 }
 
+// refuses runs hactl, and fails the test unless that is refused with the words.
+func (c *cluster) refuses(tb testing.TB, words string, args ...string) {
+	tb.Helper()
+	if r := c.run(tb.Context(), args...); r.code != exitcode.Refused || !strings.Contains(r.stderr, words) {
+		tb.Errorf("want a refusal with %q: %v", words, r)
+	}
+}
+
 // up starts the cluster.
 func (c *cluster) up(tb testing.TB, more ...string) {
 	tb.Helper()
@@ -107,6 +131,9 @@ func (c *cluster) up(tb testing.TB, more ...string) {
 
 // first returns the first master's address.
 func (c *cluster) first() string { return c.Address(1) }
+
+// root returns the folder with a master's files.
+func (c *cluster) root(m string) string { return filepath.Join(c.Dir, m) }
 
 // masters returns the names of the masters: m1, m2, …
 func (c *cluster) masters(tb testing.TB) []string {
@@ -138,15 +165,11 @@ func (c *cluster) keepLogs(tb testing.TB) {
 	keep := filepath.Join(os.TempDir(), "hactl-e2e-logs", strings.ReplaceAll(tb.Name(), "/", "_"))
 	_ = os.RemoveAll(keep)
 	for _, path := range append(logs, events...) {
-		rel, err := filepath.Rel(c.Dir, path)
-		if err != nil {
-			continue
-		}
 		data, err := os.ReadFile(path)
 		if err != nil {
 			continue
 		}
-		to := filepath.Join(keep, rel)
+		to := filepath.Join(keep, strings.TrimPrefix(path, c.Dir))
 		if os.MkdirAll(filepath.Dir(to), 0o700) == nil {
 			_ = os.WriteFile(to, data, 0o600)
 		}

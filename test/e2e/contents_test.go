@@ -4,11 +4,7 @@ package e2e
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
@@ -49,10 +45,7 @@ func TestClusterContents(t *testing.T) {
 	t.Parallel() // one master: see the package comment
 	c := contents{cluster: newCluster(t, "127.0.71.0")}
 	c.up(t, "--masters", "1")
-	var err error
-	if c.api, err = kube.API(filepath.Join(c.Dir, superAdmin)); err != nil {
-		t.Fatal(err)
-	}
+	c.api = must.Get(kube.API(filepath.Join(c.Dir, superAdmin)))(t)
 	defer c.api.Close()
 
 	t.Run("who can do what", c.whoCanDoWhat)
@@ -102,16 +95,10 @@ func (c contents) pod(t *testing.T, name, node, volumes string) {
 // askToServe requests a serving certificate as the node, under the node's name.
 func (c contents) askToServe(t *testing.T, node, address string) error {
 	t.Helper()
-	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{
-		Subject:  pkix.Name{CommonName: "system:node:" + node, Organization: []string{"system:nodes"}},
-		DNSNames: []string{node}, IPAddresses: []net.IP{net.ParseIP(address)},
-	}, key)
-	must.Do(t, err)
 	return c.asNode(node).Do(t.Context(), http.MethodPost, requestsPath, map[string]any{
 		"metadata": map[string]string{"name": node},
 		"spec": map[string]any{
-			"request":    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
+			"request":    nodeRequest(t, node, x509.CertificateRequest{DNSNames: []string{node}, IPAddresses: []net.IP{net.ParseIP(address)}}),
 			"signerName": "kubernetes.io/kubelet-serving", "usages": []string{"digital signature", "server auth"},
 		},
 	}, nil)
@@ -172,7 +159,7 @@ func (c contents) revokedNodeStaysOut(t *testing.T) {
 	c.pod(t, "shop", "stolen", `{name: a, secret: {secretName: db}}`)
 	testwait.For(t, "the node to read its pod's Secret", time.Minute, reads)
 
-	revoke := []string{"cert", "revoke-node", "stolen", "--root", filepath.Join(c.Dir, "m1")}
+	revoke := []string{"cert", "revoke-node", "stolen", "--root", c.root("m1")}
 	if r := c.must(t, revoke...); !strings.Contains(r.stderr, "default/db") || reads() != nil {
 		t.Errorf("without --yes: %v", r)
 	}

@@ -37,13 +37,11 @@ const inBucket = "s3://backups/prod"
 
 // serveBucket runs a real S3 server, and points this test's commands to it. It returns the settings for masters.
 func serveBucket(tb testing.TB) string {
-	dir, _, err := programs.Find(tb.Context(), programs.S3)
-	port, err2 := net.Listen("tcp", "127.0.0.1:0")
-	must.Do(tb, errors.Join(err, err2))
+	dir, port := folder(tb, programs.S3), must.Get(net.Listen("tcp", "127.0.0.1:0"))(tb)
 	address, data, credentials := port.Addr().String(), tb.TempDir(), filepath.Join(tb.TempDir(), "credentials")
 	server := exec.CommandContext(tb.Context(), filepath.Join(dir, "versitygw"), "--port", address, "--quiet", "posix", "--sidecar", tb.TempDir(), data)
 	server.Env = []string{"ROOT_ACCESS_KEY=key", "ROOT_SECRET_KEY=secret"}
-	err = errors.Join(port.Close(), os.Mkdir(filepath.Join(data, "backups"), 0o700),
+	err := errors.Join(port.Close(), os.Mkdir(filepath.Join(data, "backups"), 0o700),
 		os.WriteFile(credentials, []byte("[default]\naws_access_key_id = key\naws_secret_access_key = secret\n"), 0o600), server.Start())
 	must.Do(tb, err)
 	tb.Cleanup(func() { _ = server.Wait() }) // it was killed
@@ -51,11 +49,6 @@ func serveBucket(tb testing.TB) string {
 		tb.Setenv(name, value)
 	}
 	return fmt.Sprintf("s3: {endpoint: 'http://%s', region: us-east-1, credentialsFile: %s}", address, credentials)
-}
-
-func writeText(tb testing.TB, file, text string) string {
-	must.Do(tb, atomicfile.MkdirWrite(file, []byte(text), 0o600, 0o700))
-	return file
 }
 
 // streams waits until a master other than not keeps up with the bucket, and returns it.
@@ -105,7 +98,7 @@ func (c *cluster) rotateSecrets(t *testing.T) {
 			}
 		})
 	}
-	rotate := c.Command(ctx, "secrets", "rotate", "--yes", "--root", filepath.Join(c.Dir, "m1"))
+	rotate := c.Command(ctx, "secrets", "rotate", "--yes", "--root", c.root("m1"))
 	said, err := rotate.StderrPipe()
 	must.Do(t, errors.Join(err, rotate.Start()))
 	defer func() { cancel(); _ = rotate.Wait() }() // it was killed
@@ -166,10 +159,10 @@ func (c *cluster) writes(ctx context.Context, tb testing.TB, clients int, pause 
 // only full backup is from before all that.
 func TestContinuousBackup(t *testing.T) {
 	old, c := newCluster(t, "127.0.171.0"), newCluster(t, "127.0.172.0")
-	dropIn := writeText(t, filepath.Join(t.TempDir(), "backup.yaml"), "etcd: {backup: {continuous: true, to: ['dir:///var/backups/hactl', '"+inBucket+"'], "+serveBucket(t)+"}}\n")
+	dropIn := tempFile(t, "backup.yaml", "etcd: {backup: {continuous: true, to: ['dir:///var/backups/hactl', '"+inBucket+"'], "+serveBucket(t)+"}}\n")
 	old.up(t, "--drop-in", dropIn)
 	lost := old.streams(t, "")
-	key := writeText(t, filepath.Join(t.TempDir(), "key"), old.must(t, "backup", "key", "--root", filepath.Join(old.Dir, "m1")).stdout)
+	key := tempFile(t, "key", old.must(t, "backup", "key", "--root", old.root("m1")).stdout)
 	bases := old.must(t, "backup", "ls", inBucket).stdout
 	first := inBucket + "/" + strings.Fields(bases[strings.LastIndex(strings.TrimSpace(bases), "\n"):])[0]
 	k := kubectl{old.kubectl, old.Kubeconfig()}
@@ -179,7 +172,7 @@ func TestContinuousBackup(t *testing.T) {
 	written := make(chan []acknowledged, 1)
 	go func() { written <- old.writes(ctx, t, 1, 100*time.Millisecond) }()
 
-	old.lose(t, filepath.Join(old.Dir, lost))
+	old.lose(t, old.root(lost))
 	began := time.Now()
 	t.Logf("measure: %s has taken over from %s after %.1fs", old.streams(t, lost), lost, time.Since(began).Seconds())
 	old.must(t, "dev", "start", lost)
@@ -207,7 +200,7 @@ func TestContinuousBackup(t *testing.T) {
 	before, moment := mark("before"), time.Now()
 	k.must(t, "", "delete", "secret", "kept")
 	after := mark("after")
-	t.Log(old.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", filepath.Join(old.Dir, "m2")).stdout)
+	t.Log(old.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", old.root("m2")).stdout)
 
 	old.lose(t, old.Dir)
 	stop()
@@ -245,12 +238,12 @@ func TestContinuousBackup(t *testing.T) {
 func BenchmarkContinuousBackup(b *testing.B) {
 	const rounds, round = 6, 4 * time.Second
 	c := newCluster(b, "127.0.173.0")
-	c.up(b, "--drop-in", writeText(b, filepath.Join(b.TempDir(), "backup.yaml"), "etcd: {backup: {to: ['"+inBucket+"'], "+serveBucket(b)+"}}\n"))
+	c.up(b, "--drop-in", tempFile(b, "backup.yaml", "etcd: {backup: {to: ['"+inBucket+"'], "+serveBucket(b)+"}}\n"))
 	var saved struct{ Manifest backup.Manifest }
 	bucket, err := backup.NewTarget(inBucket, backup.Options{})
-	must.Do(b, errors.Join(err, json.Unmarshal([]byte(c.must(b, "backup", "save", "-o", "json", "--root", filepath.Join(c.Dir, "m1")).stdout), &saved)))
+	must.Do(b, errors.Join(err, json.Unmarshal([]byte(c.must(b, "backup", "save", "-o", "json", "--root", c.root("m1")).stdout), &saved)))
 	for _, m := range c.masters(b) {
-		writeText(b, filepath.Join(layout.Layout{Root: filepath.Join(c.Dir, m)}.ConfigDropIns(), "zz.yaml"), "etcd: {backup: {continuous: true}}\n")
+		must.Do(b, atomicfile.MkdirWrite(filepath.Join(layout.Layout{Root: c.root(m)}.ConfigDropIns(), "zz.yaml"), []byte("etcd: {backup: {continuous: true}}\n"), 0o600, 0o700))
 	}
 	stored := saved.Manifest.Revision
 	look := func() int64 {
@@ -272,7 +265,7 @@ func BenchmarkContinuousBackup(b *testing.B) {
 		}()
 		if continuous {
 			for _, m := range c.masters(b) {
-				cmd := c.Command(ctx, "backup", "stream", "--root", filepath.Join(c.Dir, m))
+				cmd := c.Command(ctx, "backup", "stream", "--root", c.root(m))
 				cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 				if commands = append(commands, cmd); cmd.Start() != nil {
 					b.Fatal("it does not start")

@@ -4,8 +4,6 @@ package e2e
 
 import (
 	"bufio"
-	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -20,7 +18,7 @@ import (
 // showsElsewhere opens the dashboard on a machine that has nothing but the file for it.
 func (c *cluster) showsElsewhere(t *testing.T) {
 	dir := t.TempDir()
-	file := c.must(t, "kubeconfig", "--user", "dashboard", "--root", filepath.Join(c.Dir, "m1")).stdout
+	file := c.must(t, "kubeconfig", "--user", "dashboard", "--root", c.root("m1")).stdout
 	must.Do(t, os.WriteFile(filepath.Join(dir, "dashboard.conf"), []byte(file), 0o600))
 	cmd := c.Command(t.Context(), "dashboard", "--kubeconfig", "dashboard.conf", "--listen", "127.0.0.1:0")
 	cmd.Dir = dir
@@ -35,20 +33,6 @@ func (c *cluster) showsElsewhere(t *testing.T) {
 		t.Fatalf("no address: %v", err)
 	}
 	testwait.For(t, "the page with the masters' figures", 5*time.Minute, func() error { // there is one figure per minute
-		resp, err := http.Get(strings.TrimSpace(url))
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		page, err := io.ReadAll(resp.Body)
-		if err != nil {
-			return err
-		}
-		for _, want := range []string{"<title>dev · ", "<h2>m3 ", `<path class="line0"`, `<path class="line2"`} {
-			if !strings.Contains(string(page), want) {
-				return fmt.Errorf("%s has no %q:\n%.2000s", url, want, page)
-			}
-		}
-		return nil
+		return pageHas(http.DefaultClient, strings.TrimSpace(url), "<title>dev · ", "<h2>m3 ", `<path class="line0"`, `<path class="line2"`)
 	})
 }

@@ -164,14 +164,13 @@ func TestThreeMasters(t *testing.T) {
 
 // daemonsTell checks the health and the metrics of each daemon on each host.
 func (c *cluster) daemonsTell(t *testing.T) {
-	base := strings.TrimSuffix(c.Network, "0")
 	for i := range c.masters(t) {
-		host := fmt.Sprintf("%s%d", base, i+1)
+		host := c.Address(i + 1)
 		for what, port := range map[string]int{"etcd": 2381, "balancer": 9445, "agent": 9446, "podmaster of the scheduler": 9450, "podmaster of the controllers": 9451} {
 			tells(t, host+" "+what, fmt.Sprintf("http://%s:%d", host, port))
 		}
 	}
-	tells(t, "front door", "http://"+base+"100:9445")
+	tells(t, "front door", "http://"+c.Address(100)+":9445")
 	for _, args := range [][]string{{"--version"}, {"version"}, {"agent", "--version"}, {"etcd", "run", "--version"}, {"lb", "run", "--version"}} {
 		if r := c.must(t, args...); !strings.HasPrefix(r.stdout, "hactl") {
 			t.Errorf("%v", r)
@@ -182,22 +181,27 @@ func (c *cluster) daemonsTell(t *testing.T) {
 func tells(t *testing.T, what, url string) {
 	t.Helper()
 	for path, want := range map[string]string{"/livez": "", "/readyz": "", "/metrics": "# HELP "} {
-		testwait.For(t, what+path, 20*time.Second, func() error {
-			resp, err := http.Get(url + path)
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			body, err := io.ReadAll(resp.Body)
-			if err != nil {
-				return err
-			}
-			if resp.StatusCode != http.StatusOK || !strings.Contains(string(body), want) {
-				return fmt.Errorf("%s: %.300s", resp.Status, body)
-			}
-			return nil
-		})
+		testwait.For(t, what+path, 20*time.Second, func() error { return pageHas(http.DefaultClient, url+path, want) })
 	}
+}
+
+// pageHas returns an error unless a page is served, with all of these texts.
+func pageHas(client *http.Client, url string, texts ...string) error {
+	resp, err := client.Get(url)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	page, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return err
+	}
+	for _, want := range texts {
+		if resp.StatusCode != http.StatusOK || !strings.Contains(string(page), want) {
+			return fmt.Errorf("%s: %s, want %q in:\n%.2000s", url, resp.Status, want, page)
+		}
+	}
+	return nil
 }
 
 // daemons returns the cluster's permanent processes, without an agent's backups.

@@ -75,11 +75,7 @@ func (c *cluster) drills(t *testing.T) {
 	}
 	k.must(t, "", "wait", "--for=delete", "namespace/hactl-drill-killed", "--timeout=3m")
 	begun("hactl-drill-other", time.Now().Add(time.Minute))
-	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes"); r.code != 3 || !strings.Contains(r.stderr, "another drill is in progress") {
-		t.Errorf("beside another drill: %v", r)
-	}
+	c.refuses(t, "another drill is in progress", "dev", "drill", "run", "kill-apiserver", "--yes")
 	k.must(t, "", "delete", "namespace", "hactl-drill-other", "--wait=false")
-	if r := c.run(t.Context(), "dev", "drill", "run", "kill-apiserver", "--yes", "--on", "m9"); r.code != 3 || !strings.Contains(r.stderr, "is not on m9") {
-		t.Errorf("a drill on a master that there is not: %v", r)
-	}
+	c.refuses(t, "is not on m9", "dev", "drill", "run", "kill-apiserver", "--yes", "--on", "m9")
 }

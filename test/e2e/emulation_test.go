@@ -32,7 +32,7 @@ func TestEmulation(t *testing.T) {
 	must.Do(t, errors.Join(err1, err2))
 	c := newCluster(t, "127.0.37.0")
 	c.Masters = 1
-	m1 := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
+	m1 := layout.Layout{Root: c.root("m1")}
 	asks := func(into any, args ...string) {
 		t.Helper()
 		r := c.must(t, append(args, "--root", m1.Root, "-o", "json")...)

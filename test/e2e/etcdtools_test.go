@@ -19,7 +19,7 @@ func (c *cluster) servesStockEtcdTools(t *testing.T) {
 	sh := func(script string) string {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "sh", "-euc", `eval "$(hactl etcd env --root "$MASTER")"; `+script)
-		cmd.Env = append(os.Environ(), "PATH="+folder(t, programs.Peers)+":"+c.Bin+":"+os.Getenv("PATH"), "MASTER="+filepath.Join(c.Dir, "m1"), "FILE="+file)
+		cmd.Env = append(os.Environ(), "PATH="+folder(t, programs.Peers)+":"+c.Bin+":"+os.Getenv("PATH"), "MASTER="+c.root("m1"), "FILE="+file)
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", script, err, out)

@@ -3,15 +3,11 @@
 package e2e
 
 import (
-	"bytes"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -19,11 +15,8 @@ import (
 // room by themselves, and the API accepts writes again. Then the same happens once more.
 func TestFullOfHistory(t *testing.T) {
 	c := newCluster(t, "127.0.63.0")
-	files := t.TempDir()
-	dropIn, large := filepath.Join(files, "drop-in.yaml"), filepath.Join(files, "large")
-	must.Do(t, os.WriteFile(dropIn, []byte("etcd: {quota: 64Mi}\n"), 0o600))
-	must.Do(t, os.WriteFile(large, bytes.Repeat([]byte("x"), 1000<<10), 0o600))
-	c.up(t, "--drop-in", dropIn)
+	large := tempFile(t, "large", strings.Repeat("x", 1000<<10))
+	c.up(t, "--drop-in", tempFile(t, "drop-in.yaml", "etcd: {quota: 64Mi}\n"))
 	c.waitHealthy(t)
 	k := kubectl{c.kubectl, c.Kubeconfig()}
 	k.must(t, "", "create", "configmap", "large", "--from-file="+large)

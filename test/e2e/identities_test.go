@@ -31,13 +31,9 @@ import (
 
 func (c contents) whoCanDoWhat(t *testing.T) {
 	cfg := must.Get(clientcmd.BuildConfigFromFlags("", filepath.Join(c.Dir, superAdmin)))(t)
-	root := filepath.Join(c.Dir, "m1")
+	root := c.root("m1")
 	identities.Run(t, cfg, identities.Master{Root: root, Read: os.ReadFile, Hactl: func(args ...string) (string, error) {
-		r := c.run(t.Context(), append(args, "--root", root)...)
-		if r.code != 0 {
-			return "", errors.New(r.String())
-		}
-		return r.stdout, nil
+		return c.Hactl(t.Context(), append(args, "--root", root)...)
 	}})
 }
 
@@ -70,12 +66,10 @@ func (c contents) policyIsRepaired(t *testing.T) {
 		}
 		return nil
 	})
-	if err := errors.Join(
+	must.Do(t, errors.Join(
 		send(t, c.api, http.MethodPatch, apiclient.PolicyBindings.Named(protect.Name), `{spec: {matchResources: {objectSelector: {matchLabels: {a: b}}}}}`),
 		send(t, c.api, http.MethodPatch, apiclient.AdmissionPolicies.Named(protect.Name), `{spec: {validations: [{expression: "true"}]}}`),
-	); err != nil {
-		t.Fatal(err)
-	}
+	))
 	set("a repair", c.api, true, whole)
 	set("no policy, as with security.configMaps: legacy", c.api, false, []any{nil, nil})
 	set("a new policy", c.api, true, whole)
@@ -87,7 +81,7 @@ func (c contents) policyIsRepaired(t *testing.T) {
 
 // tunnelNodes runs the agent's part itself, because a dev cluster has no tunnels.
 func (c contents) tunnelNodes(t *testing.T) {
-	l := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
+	l := layout.Layout{Root: c.root("m1")}
 	listed := func(when string, want ...string) {
 		t.Helper()
 		testwait.For(t, "the list "+when, time.Minute, func() error {

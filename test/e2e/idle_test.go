@@ -24,7 +24,7 @@ import (
 // nobody does, wherever in that minute it begins. A frequent loop would leave none.
 func (c *cluster) rests(t *testing.T) {
 	const stretch = 7 * time.Second // the agent's loops run three times or more
-	l := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
+	l := layout.Layout{Root: c.root("m1")}
 	files := []string{l.ConfigFile(), filepath.Join(l.PKI(), "ca.key"), filepath.Join(l.PKI(), "etcd", "ca.key"), filepath.Join(l.PKI(), "front-proxy-ca.key")}
 	opened := watchOpens(t, files)
 

@@ -39,14 +39,9 @@ func startKMS(t *testing.T, socket string) *kmsPlugin {
 	t.Helper()
 	secret := make([]byte, 32)
 	_, _ = rand.Read(secret)
-	block, err := aes.NewCipher(secret)
-	must.Do(t, err)
-	p := &kmsPlugin{}
-	if p.key, err = cipher.NewGCMWithRandomNonce(block); err != nil {
-		t.Fatal(err)
-	}
-	ln, err := net.Listen("unix", socket)
-	must.Do(t, err)
+	block := must.Get(aes.NewCipher(secret))(t)
+	p := &kmsPlugin{key: must.Get(cipher.NewGCMWithRandomNonce(block))(t)}
+	ln := must.Get(net.Listen("unix", socket))(t)
 	server := grpc.NewServer()
 	kmsv2.RegisterKeyManagementServiceServer(server, p)
 	ended := make(chan error, 1)

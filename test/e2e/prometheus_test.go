@@ -32,7 +32,7 @@ type prometheus struct {
 // tests the real delays.
 func (c *cluster) watched(t *testing.T) *prometheus {
 	t.Helper()
-	address := strings.TrimSuffix(c.Network, ".0") + ".200:9090"
+	address := c.Address(200) + ":9090"
 	p := &prometheus{dir: t.TempDir(), url: "http://" + address}
 	c.render(t, p)
 	cmd := exec.Command("prometheus", "--config.file="+filepath.Join(p.dir, "prometheus.yml"),
@@ -53,7 +53,7 @@ func (c *cluster) watched(t *testing.T) *prometheus {
 // render writes Prometheus' files, with shorter intervals.
 func (c *cluster) render(t *testing.T, p *prometheus) {
 	t.Helper()
-	c.must(t, "config", "render-monitoring", "--root", filepath.Join(c.Dir, "m1"), "--dir", p.dir)
+	c.must(t, "config", "render-monitoring", "--root", c.root("m1"), "--dir", p.dir)
 	edit(t, filepath.Join(p.dir, "prometheus.yml"), `(interval): 15s`, `$1: 1s`)
 	edit(t, filepath.Join(p.dir, "hactl-alerts.yml"), `for: \d+[ms]\n`, "for: 0s\n")
 	edit(t, filepath.Join(p.dir, "hactl-alerts.yml"), `\[15m\]`, "[2m]")

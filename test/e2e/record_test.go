@@ -34,7 +34,7 @@ var uses = []string{
 // TestRecordIsTrue compares the output of the first release's programs with the record, or writes
 // the record.
 func TestRecordIsTrue(t *testing.T) {
-	first := programsOf(t, programs.Releases()[0])
+	first := must.Get(programs.Releases()[0].Programs(t.Context()))(t)
 	run := func(program string, args ...string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(first, program), args...)
 		cmd.Env = []string{"HOME=" + compat.Home}
@@ -52,7 +52,7 @@ func TestRecordIsTrue(t *testing.T) {
 		args := strings.Fields(strings.ReplaceAll(use, "ROOT", t.TempDir()))
 		code := 0
 		_, err := run(args[0], args[1:]...)
-		if exit := (*exec.ExitError)(nil); errors.As(err, &exit) {
+		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			code = exit.ExitCode()
 		} else if err != nil {
 			t.Fatal(err)

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/test/acceptance"
 	"github.com/hactl/hactl/test/informer"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/programs"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -51,19 +52,14 @@ func TestBadDays(t *testing.T) {
 	old, c := newCluster(t, "127.0.27.0"), newCluster(t, "127.0.28.0")
 	key, file := filepath.Join(t.TempDir(), "key"), filepath.Join(t.TempDir(), "prod.age")
 	old.foundsStock(t)
-	programs, kubeconfig := kwokPrograms(t), filepath.Join(t.TempDir(), "kubeconfig")
-	text, err := os.ReadFile(old.Kubeconfig())
-	if err == nil {
-		err = os.WriteFile(kubeconfig, text, 0o600)
-	}
-	must.Do(t, err)
+	kwok, kubeconfig := folder(t, programs.KWOK), tempFile(t, "kubeconfig", string(must.Get(os.ReadFile(old.Kubeconfig()))(t)))
 	k := kubectl{old.kubectl, kubeconfig}
-	acceptance.StartKWOK(t, filepath.Join(programs, "kwok"), filepath.Join(programs, "kwok-stages"), kubeconfig)
-	watches := informer.Start(t, exec.Command(filepath.Join(programs, "informer"), kubeconfig))
+	acceptance.StartKWOK(t, filepath.Join(kwok, "kwok"), filepath.Join(kwok, "kwok-stages"), kubeconfig)
+	watches := informer.Start(t, exec.Command(filepath.Join(kwok, "informer"), kubeconfig))
 	k.eventually(t, "", "", "get", "namespace/default")
 	k.must(t, workload, "apply", "-f", "-")
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
-	root := filepath.Join(old.Dir, "m1")
+	root := old.root("m1")
 	old.applySecret(t, "m1", "backed-up", "of-an-add-on")
 	old.must(t, "backup", "save", file, "--root", root, "--name", "m1")
 	must.Do(t, os.WriteFile(key, []byte(old.must(t, "backup", "key", "--root", root).stdout), 0o600))
@@ -101,14 +97,12 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	k.eventually(t, "a2VwdA==", "", "get", "secret", "of-an-add-on", "-o", "jsonpath={.data.word}") // "kept"
 
 	// Running the same command again changes nothing, and says so.
-	if again := c.must(t, "dev", "up", "--restore", file, "--identity", key); !strings.Contains(again.stderr, "is not restored again") {
-		t.Errorf("restored a second time: %v", again)
-	}
+	c.must(t, "dev", "up", "--restore", file, "--identity", key).says(t, "is not restored again")
 	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
 
 	// Back to the same backup with the files of one master: the others join it, and keep their data.
 	c.must(t, "dev", "down")
-	c.must(t, "restore", file, "--identity", key, "--root", filepath.Join(c.Dir, "m1"), "--name", "m1", "--yes")
+	c.must(t, "restore", file, "--identity", key, "--root", c.root("m1"), "--name", "m1", "--yes")
 	began = time.Now()
 	up := c.must(t, "dev", "up")
 	t.Logf("measure: one master restored, two joined: %.1fs", time.Since(began).Seconds())

@@ -3,13 +3,8 @@
 package e2e
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/base64"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"os"
@@ -29,8 +24,7 @@ func (c *cluster) ask(t *testing.T, kubeconfig, stdin string, args ...string) (s
 	cmd := exec.CommandContext(t.Context(), c.kubectl, append([]string{"--kubeconfig", filepath.Join(c.Dir, kubeconfig), "--request-timeout=20s"}, args...)...)
 	cmd.Stdin = strings.NewReader(stdin)
 	out, err := cmd.Output()
-	var exit *exec.ExitError
-	if errors.As(err, &exit) {
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 		err = fmt.Errorf("kubectl %s: %w: %s", strings.Join(args, " "), err, exit.Stderr)
 	}
 	return strings.TrimSpace(string(out)), err
@@ -38,8 +32,16 @@ func (c *cluster) ask(t *testing.T, kubeconfig, stdin string, args ...string) (s
 
 func (c *cluster) answer(t *testing.T, kubeconfig string, args ...string) string {
 	t.Helper()
-	out := must.Get(c.ask(t, kubeconfig, "", args...))(t)
-	return out
+	return must.Get(c.ask(t, kubeconfig, "", args...))(t)
+}
+
+// awaitAnswer repeats a command of kubectl until it succeeds.
+func (c *cluster) awaitAnswer(t *testing.T, what string, timeout time.Duration, kubeconfig string, args ...string) {
+	t.Helper()
+	testwait.For(t, what, timeout, func() error {
+		_, err := c.ask(t, kubeconfig, "", args...)
+		return err
+	})
 }
 
 const (
@@ -60,11 +62,8 @@ func (c *cluster) rights(t *testing.T) {
 	})
 	t.Run("an API server may talk to kubelets, the agent read metrics by its certificate, and no more", func(t *testing.T) {
 		for _, m := range c.masters(t) {
-			text := must.Get(os.ReadFile(filepath.Join(c.Dir, m, "etc/kubernetes/pki/apiserver-kubelet-client.crt")))(t)
-			block, _ := pem.Decode(text)
-			cert, err := x509.ParseCertificate(block.Bytes)
-			if err != nil || cert.Subject.String() != "CN=kube-apiserver-kubelet-client" {
-				t.Errorf("%s: its certificate is made out to %s, %v", m, cert.Subject, err)
+			if cert := c.certificate(t, m, "apiserver-kubelet-client"); cert.Subject.String() != "CN=kube-apiserver-kubelet-client" {
+				t.Errorf("%s: its certificate is made out to %s", m, cert.Subject)
 			}
 		}
 		for what, want := range map[string]string{"create nodes --subresource=proxy": "yes", "get /metrics": "yes", "get secrets": "no"} {
@@ -88,10 +87,7 @@ func (c *cluster) rights(t *testing.T) {
 		c.answer(t, superAdmin, "delete", "clusterrolebinding", "kubeadm:cluster-admins", "kubeadm:apiserver-kubelet-client", renewal)
 		// An agent checks this when it starts, and every few minutes.
 		c.must(t, "dev", "kill", "m2", "agent")
-		testwait.For(t, "the bindings", time.Minute, func() error {
-			_, err := c.ask(t, admin, "", "get", "clusterrolebinding", "kubeadm:apiserver-kubelet-client", renewal)
-			return err
-		})
+		c.awaitAnswer(t, "the bindings", time.Minute, admin, "get", "clusterrolebinding", "kubeadm:apiserver-kubelet-client", renewal)
 		if got := c.answer(t, admin, "get", "clusterrolebinding", kept, "-o=jsonpath={.subjects}"); got != "" {
 			t.Errorf("%s, which is the administrator's, has subjects again: %s", kept, got)
 		}
@@ -101,10 +97,7 @@ func (c *cluster) rights(t *testing.T) {
 // nodeAsks sends a signing request like a kubelet, and waits for the certificate.
 func (c *cluster) nodeAsks(t *testing.T, name string, as []string) {
 	t.Helper()
-	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	subject := pkix.Name{CommonName: "system:node:n1", Organization: []string{"system:nodes"}}
-	der := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: subject}, key))(t)
-	request := base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
+	request := base64.StdEncoding.EncodeToString(nodeRequest(t, "n1", x509.CertificateRequest{}))
 	text := fmt.Sprintf(`{"apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": %q},
 		"spec": {"request": %q, "signerName": "kubernetes.io/kube-apiserver-client-kubelet", "usages": ["digital signature", "client auth"]}}`, name, request)
 	must.Get(c.ask(t, superAdmin, text, append([]string{"create", "--validate=false", "-f", "-"}, as...)...))(t)

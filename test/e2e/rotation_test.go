@@ -3,7 +3,6 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,6 +21,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/test/informer"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
@@ -33,14 +33,11 @@ func rotated(t *testing.T, network string, more ...string) *cluster {
 	c := newCluster(t, network)
 	// A change of the Secrets' key waits until etcd's history no longer has the old ones: by
 	// default five minutes.
-	dropIn := filepath.Join(t.TempDir(), "short.yaml")
-	must.Do(t, os.WriteFile(dropIn, []byte("apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\n"), 0o600))
+	dropIn := tempFile(t, "short.yaml", "apiServer: {extraArgs: {etcd-compaction-interval: 20s}}\n")
 	c.up(t, append([]string{"--drop-in", dropIn}, more...)...)
 	c.waitHealthy(t)
 	return c
 }
-
-func (c *cluster) root(m string) string { return filepath.Join(c.Dir, m) }
 
 // change runs a command that changes a key, without a time limit.
 func (c *cluster) change(t *testing.T, args ...string) result {
@@ -76,23 +73,17 @@ func (c *cluster) underLoad(t *testing.T, do func()) (ends []fault) {
 
 // apiServerEnds records when API servers stop, until ctx ends.
 func (c *cluster) apiServerEnds(ctx context.Context) (ends []fault) {
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for before := processes(c.Dir, "kube-apiserver"); ; {
-		seen := time.Now()
-		select {
-		case <-ctx.Done():
-			return ends
-		case <-tick.C:
-		}
+	before, seen := processes(c.Dir, "kube-apiserver"), time.Now()
+	for range sleep.Ticks(ctx, 50*time.Millisecond) {
 		now := processes(c.Dir, "kube-apiserver")
 		for _, pid := range before {
 			if !slices.Contains(now, pid) { // its connections end shortly before it does
 				ends = append(ends, fault{what: fmt.Sprintf("the end of API server %d", pid), at: seen.Add(-noticed), by: time.Now()})
 			}
 		}
-		before = now
+		before, seen = now, time.Now()
 	}
+	return ends
 }
 
 // TestRotateSecrets changes the key for Secrets while clients read and write them. The command is
@@ -105,18 +96,12 @@ func TestRotateSecrets(t *testing.T) {
 	for i := range many {
 		fmt.Fprintf(&list, "---\napiVersion: v1\nkind: Secret\nmetadata: {name: s%d}\nstringData: {word: kept%d}\n", i, i)
 	}
-	if out, err := c.ask(t, admin, list.String(), "create", "-f", "-"); err != nil {
-		t.Fatal(err, out)
-	}
-	if r := c.must(t, "secrets", "rotate", "--root", c.root("m1")); !strings.Contains(r.stderr, "Nothing was changed") {
-		t.Error(r)
-	}
+	must.Get(c.ask(t, admin, list.String(), "create", "-f", "-"))(t)
+	c.must(t, "secrets", "rotate", "--root", c.root("m1")).says(t, "Nothing was changed")
 	c.encryptedAs(t, "key1")
 
 	c.must(t, "dev", "stop", "m3")
-	if r := c.run(t.Context(), "secrets", "rotate", "--yes", "--root", c.root("m1")); r.code != exitcode.Refused || !strings.Contains(r.stderr, "m3") {
-		t.Errorf("without m3: %v", r)
-	}
+	c.refuses(t, "m3", "secrets", "rotate", "--yes", "--root", c.root("m1"))
 	c.must(t, "dev", "start", "m3")
 	c.waitHealthy(t)
 
@@ -170,13 +155,8 @@ func (c *cluster) encryptedAs(t *testing.T, key string) {
 func TestRotateServiceAccounts(t *testing.T) {
 	c := rotated(t, "127.0.34.0")
 	const forever = `{apiVersion: v1, kind: Secret, type: kubernetes.io/service-account-token, metadata: {name: forever, annotations: {kubernetes.io/service-account.name: default}}}`
-	testwait.For(t, "the default service account", time.Minute, func() error {
-		_, err := c.ask(t, admin, "", "get", "serviceaccount", "default")
-		return err
-	})
-	if out, err := c.ask(t, admin, forever, "create", "-f", "-"); err != nil {
-		t.Fatal(err, out)
-	}
+	c.awaitAnswer(t, "the default service account", time.Minute, admin, "get", "serviceaccount", "default")
+	must.Get(c.ask(t, admin, forever, "create", "-f", "-"))(t)
 	inSecret := func(not string) (token string) {
 		testwait.For(t, "a token in the Secret", time.Minute, func() (err error) {
 			if token, err = c.ask(t, admin, "", "get", "secret", "forever", "-o", "go-template={{.data.token | base64decode}}"); err == nil && (!strings.Contains(token, ".") || token == not) {
@@ -190,24 +170,18 @@ func TestRotateServiceAccounts(t *testing.T) {
 	c.tokenIs(t, old, http.StatusOK)
 	c.underLoad(t, func() {
 		// All masters must get the new key before any of them signs with it.
-		if r := c.change(t, "cert", "rotate-sa", "--yes", "--pause-between", "24h", "--root", c.root("m1")); !strings.Contains(r.stderr, "not used before") {
-			t.Errorf("the pause is not told: %v", r)
-		}
+		c.change(t, "cert", "rotate-sa", "--yes", "--pause-between", "24h", "--root", c.root("m1")).says(t, "not used before")
 		if keys := strings.Count(c.answer(t, admin, "get", "--raw", "/openid/v1/jwks"), `"kid"`); keys != 2 {
 			t.Errorf("%d keys are published in the pause", keys)
 		}
 		if now := c.answer(t, admin, "create", "token", "default"); keyOf(now) != keyOf(old) {
 			t.Error("the new key signs in the pause")
 		}
-		if r := c.change(t, "cert", "rotate-sa", "--yes", "--root", c.root("m2")); !strings.Contains(r.stderr, "not used before") {
-			t.Errorf("the pause is forgotten: %v", r)
-		}
+		c.change(t, "cert", "rotate-sa", "--yes", "--root", c.root("m2")).says(t, "not used before") // the pause is remembered
 		began := time.Now()
 		r := c.change(t, "cert", "rotate-sa", "--yes", "--pause-between", "0s", "--root", c.root("m1"))
 		t.Logf("measure: a new key that signs: %.0fs\n%s", time.Since(began).Seconds(), r.stderr)
-		if !strings.Contains(r.stderr, "default/forever") {
-			t.Errorf("who needs the old key is not told: %v", r)
-		}
+		r.says(t, "default/forever") // it needs the old key
 		c.tokenIs(t, old, http.StatusOK)
 		c.tokenIs(t, oldForever, http.StatusOK)
 		must.Get(c.ask(t, admin, "", "patch", "secret", "forever", "--type=json", "-p", `[{"op":"remove","path":"/data/token"}]`))(t)
@@ -237,7 +211,7 @@ func (c *cluster) tokenIs(t *testing.T, token string, want int) {
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
 		// Every authenticated user may ask for the API's groups.
-		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1), nil))(t)
+		req := must.Get(http.NewRequestWithContext(t.Context(), http.MethodGet, "https://"+c.Address(i+1)+":6444/apis", nil))(t)
 		req.Header.Set("Authorization", "Bearer "+token)
 		resp := must.Get(client.Do(req))(t)
 		resp.Body.Close()
@@ -257,11 +231,8 @@ func TestRotateCAs(t *testing.T) {
 			began := time.Now()
 			r := c.change(t, "cert", "rotate-ca", name, "--pause-between", "2s", "--yes", "--root", c.root("m2"))
 			t.Logf("measure: a new CA for %s: %.0fs\n%s", name, time.Since(began).Seconds(), r.stderr)
-			for _, pause := range []string{"is not used before", "is accepted until"} {
-				if !strings.Contains(r.stderr, pause) {
-					t.Errorf("%s: no pause that says %q", name, pause)
-				}
-			}
+			r.says(t, "is not used before") // the first pause
+			r.says(t, "is accepted until")  // the second
 			c.waitHealthy(t)
 		}
 	})
@@ -289,9 +260,7 @@ func TestRotateWithoutALostMaster(t *testing.T) {
 	c := rotated(t, "127.0.39.0")
 	c.must(t, "dev", "stop", "m3")
 	const takeOut = "if m3 is permanently lost: hactl etcd member remove m3, then remove it from cluster.yaml on the others"
-	if r := c.run(t.Context(), "cert", "rotate-ca", "front-proxy", "--yes", "--root", c.root("m1")); r.code != exitcode.Refused || !strings.Contains(r.stderr, takeOut) {
-		t.Errorf("a new CA without m3: %v", r)
-	}
+	c.refuses(t, takeOut, "cert", "rotate-ca", "front-proxy", "--yes", "--root", c.root("m1"))
 	if r := c.run(t.Context(), "upgrade", "plan", "--from", filepath.Dir(c.kubectl), "--name", "m1", "--root", c.root("m1")); r.code != exitcode.Unhealthy || !strings.Contains(r.stdout, takeOut) {
 		t.Errorf("an upgrade without m3: %v", r)
 	}
@@ -312,9 +281,7 @@ func TestRotateWithoutALostMaster(t *testing.T) {
 func TestRotateKubernetesCA(t *testing.T) {
 	c := rotated(t, "127.0.36.0")
 	before := c.certificate(t, "m1", "ca")
-	if r := c.must(t, "cert", "rotate-ca", "kubernetes", "--root", c.root("m1")); !strings.Contains(r.stderr, "What users have to do") {
-		t.Error(r)
-	}
+	c.must(t, "cert", "rotate-ca", "kubernetes", "--root", c.root("m1")).says(t, "What users have to do")
 	_, former := c.client(t)
 	rotate := func(m string, flags ...string) {
 		began := time.Now()
@@ -352,22 +319,10 @@ func (c *cluster) apiKnows(t *testing.T, conf *tls.Config, want bool) {
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: conf}, Timeout: 20 * time.Second}
 	defer client.CloseIdleConnections()
 	for i := range c.masters(t) {
-		resp := must.Get(client.Get(fmt.Sprintf("https://%s%d:6444/apis", strings.TrimSuffix(c.Network, "0"), i+1)))(t)
+		resp := must.Get(client.Get("https://" + c.Address(i+1) + ":6444/apis"))(t)
 		resp.Body.Close()
 		if (resp.StatusCode == http.StatusOK) != want {
 			t.Errorf("m%d answers a client of the old CA %s", i+1, resp.Status)
 		}
 	}
-}
-
-// certificate returns the only certificate in a file in a master's folder of keys.
-func (c *cluster) certificate(t *testing.T, m, name string) *x509.Certificate {
-	t.Helper()
-	text := must.Get(os.ReadFile(filepath.Join(c.root(m), "etc/kubernetes/pki", name+".crt")))(t)
-	block, rest := pem.Decode(text)
-	if block == nil || len(bytes.TrimSpace(rest)) > 0 {
-		t.Fatalf("%s's %s has not one certificate:\n%s", m, name, text)
-	}
-	cert := must.Get(x509.ParseCertificate(block.Bytes))(t)
-	return cert
 }

@@ -4,13 +4,10 @@ package e2e
 
 import (
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -24,16 +21,11 @@ import (
 // under another podmaster, b.
 func TestWarmScheduler(t *testing.T) {
 	c := newCluster(t, "127.0.58.0")
-	file := func(text string) string {
-		path := filepath.Join(t.TempDir(), "file.yaml")
-		must.Do(t, os.WriteFile(path, []byte(text), 0o600))
-		return path
-	}
-	c.Masters, c.DropIn = 1, file("kubernetes: {schedulerStandby: warm}")
+	c.Masters, c.DropIn = 1, tempFile(t, "file.yaml", "kubernetes: {schedulerStandby: warm}")
 	c.up(t)
 	api := must.Get(c.Client())(t)
 	api.TLS.InsecureSkipVerify = true // schedulers serve with their client certificate
-	l := layout.Layout{Root: filepath.Join(c.Dir, "m1")}
+	l := layout.Layout{Root: c.root("m1")}
 	key := func(name string) string { return filepath.Join(l.PKI(), name) }
 	singleton := func(args ...string) {
 		c.must(t, slices.Concat([]string{"singleton"}, args, []string{"kube-scheduler", "--yes", "--root", l.Root})...)
@@ -47,7 +39,7 @@ func TestWarmScheduler(t *testing.T) {
 			"--etcd-cafile", key("etcd/ca.crt"), "--etcd-certfile", key("etcd/healthcheck-client.crt"), "--etcd-keyfile", key("etcd/healthcheck-client.key"),
 			"--", filepath.Join(c.Bin, "kube/kube-scheduler"), "--leader-elect=false", "--bind-address="+addresses["b"],
 			"--tls-cert-file="+key("scheduler.crt"), "--tls-private-key-file="+key("scheduler.key"), "--authorization-always-allow-paths=/readyz,/metrics",
-			"--config="+file("---\n{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, clientConnection: {kubeconfig: "+l.Kubeconfig("scheduler")+"}}"))
+			"--config="+tempFile(t, "file.yaml", "---\n{apiVersion: kubescheduler.config.k8s.io/v1, kind: KubeSchedulerConfiguration, clientConnection: {kubeconfig: "+l.Kubeconfig("scheduler")+"}}"))
 		b.Env, b.Stderr, b.WaitDelay = env, t.Output(), time.Second
 		must.Do(t, b.Start())
 		t.Cleanup(func() { _ = b.Process.Kill(); _ = b.Wait() })
@@ -63,15 +55,7 @@ func TestWarmScheduler(t *testing.T) {
 		t.Helper()
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: api.TLS, DisableKeepAlives: true}, Timeout: 5 * time.Second}
 		testwait.For(t, fmt.Sprintf("%s to show %q", who, want), time.Minute, func() error {
-			resp, err := client.Get("https://" + addresses[who] + ":10259" + page)
-			if err != nil {
-				return err
-			}
-			defer resp.Body.Close()
-			if text, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
-				return fmt.Errorf("%s: %.200s", resp.Status, text)
-			}
-			return nil
+			return pageHas(client, "https://"+addresses[who]+":10259"+page, want)
 		})
 		return pids(who)[0]
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -90,7 +89,7 @@ func (c *cluster) statusTells(t *testing.T) {
 	}
 	for _, s := range states {
 		t.Run(s.name, func(t *testing.T) {
-			root := filepath.Join(c.Dir, s.master)
+			root := c.root(s.master)
 			if s.master != "" {
 				c.must(t, "watchdog", "pause", "--root", root) // it might restart the process before status has looked
 				c.must(t, "dev", "pause", s.master, s.process)

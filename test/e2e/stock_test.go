@@ -88,7 +88,7 @@ func (c *cluster) runsStock(t *testing.T) {
 	}
 	rep, _ := c.status(t)
 	kill(rep.Etcd.Leader)
-	c.must(t, "etcd", "defrag", "--root", filepath.Join(c.Dir, "m1"))
+	c.must(t, "etcd", "defrag", "--root", c.root("m1"))
 	work()
 	judge()
 
@@ -112,7 +112,7 @@ func (c *cluster) standsIn() error {
 	if err != nil {
 		return err
 	}
-	conn, err := net.Dial("tcp", net.JoinHostPort(strings.TrimSuffix(c.Network, "0")+"200", port))
+	conn, err := net.Dial("tcp", net.JoinHostPort(c.Address(200), port))
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,6 @@ import (
 	"golang.org/x/crypto/nacl/secretbox"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
@@ -44,12 +43,6 @@ import (
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
-
-func tempFile(t *testing.T, name, text string) string {
-	file := filepath.Join(t.TempDir(), name)
-	must.Do(t, os.WriteFile(file, []byte(text), 0o600))
-	return file
-}
 
 // killedAt runs a command, calls each function when the command prints its text, and kills it at the text last.
 func (c *cluster) killedAt(t *testing.T, last string, at map[string]func(), args ...string) {
@@ -88,9 +81,7 @@ const foreignToken = `{apiVersion: v1, kind: Secret, type: bootstrap.kubernetes.
 func (c *cluster) copyOf(t *testing.T, m string) formerMaster {
 	t.Helper()
 	own := m + "/etc/kubernetes/admin.conf"
-	if out, err := c.ask(t, own, foreignToken, "create", "-f", "-"); err != nil {
-		t.Fatal(err, out)
-	}
+	must.Get(c.ask(t, own, foreignToken, "create", "-f", "-"))(t)
 	c.must(t, "token", "rotate", "--yes", "--root", c.root(m))
 	from := layout.Layout{Root: c.root(m)}
 	f := formerMaster{layout.Layout{Root: t.TempDir()}, map[string]string{
@@ -188,11 +179,8 @@ func (f formerMaster) can(t *testing.T, c *cluster, base string) (can, cannot []
 	note("read an add-on's Secret", err)
 	file := filepath.Join(t.TempDir(), "now.age")
 	c.must(t, "backup", "save", file, "--root", m1.Root)
-	if r := c.run(ctx, "backup", "verify", "--identity", f.backupsKey, file); r.code != 0 {
-		note("open a new backup", errors.New(r.stderr))
-	} else {
-		note("open a new backup", nil)
-	}
+	_, err = c.Hactl(ctx, "backup", "verify", "--identity", f.backupsKey, file)
+	note("open a new backup", err)
 	now := must.Get(etcd.Get(ctx, layout.KeyProbe))(t).Header.Revision
 	testwait.For(t, "the continuous backup to have the latest change", 3*time.Minute, func() error { return c.changesUpTo(ctx, now, base, "--root", m1.Root) })
 	note("read new changes in the continuous backup", c.changesUpTo(ctx, now, base, "--identity", f.backupsKey))
@@ -326,9 +314,7 @@ func rotateAll(t *testing.T, masters int) {
 	t.Log(c.must(t, "backup", "verify", "--restore", "--to", "latest", "--root", m1, "dir://"+bases[0]))
 
 	c.must(t, "dev", "down")
-	if r := c.must(t, "restore", oldBackup, "--identity", former.backupsKey, "--root", m1, "--name", "m1", "--yes"); !strings.Contains(r.stderr, "hactl cert rotate-all") {
-		t.Errorf("nobody is told that the stolen keys are back: %v", r)
-	}
+	c.must(t, "restore", oldBackup, "--identity", former.backupsKey, "--root", m1, "--name", "m1", "--yes").says(t, "hactl cert rotate-all") // the stolen keys are back
 	c.up(t)
 	c.waitHealthy(t)
 	if word := c.answer(t, admin, "get", "secret", "login", "-o", "go-template={{.data.word | base64decode}}"); word != "kept" {
@@ -358,10 +344,7 @@ func (c *cluster) shortenCAs(t *testing.T, end time.Time) {
 	must.Do(t, up.Start())
 	defer func() { _ = up.Process.Kill(); _ = up.Wait() }()
 	for _, m := range c.masters(t) {
-		testwait.For(t, "the API of "+m, 5*time.Minute, func() error {
-			_, err := c.ask(t, m+"/etc/kubernetes/admin.conf", "", "get", "--raw", "/readyz")
-			return err
-		})
+		c.awaitAnswer(t, "the API of "+m, 5*time.Minute, m+"/etc/kubernetes/admin.conf", "get", "--raw", "/readyz")
 	}
 }
 
@@ -409,17 +392,13 @@ func TestRenewCAs(t *testing.T) {
 			if _, err := c.ask(t, admin, "", "get", "secret", "kept"); err == nil {
 				t.Fatal("the cluster works with expired CAs")
 			}
-			if r := c.run(t.Context(), "cert", "renew", "--root", m1); r.code != exitcode.Refused || !strings.Contains(r.stderr, "cert renew-ca") {
-				t.Errorf("the way out is not named: %v", r)
-			}
+			c.refuses(t, "cert renew-ca", "cert", "renew", "--root", m1)
 			t.Log(c.run(t.Context(), "status", "--root", m1))
 			c.renewCAs(t, func(m string) { c.run(t.Context(), "dev", "kill", m, "hactl-agent") })
 			c.answer(t, "m1/etc/kubernetes/admin.conf", "get", "secret", "kept")
 
 			c.must(t, "dev", "down")
-			if r := c.must(t, "restore", file, "--root", m1, "--name", "m1", "--yes"); !strings.Contains(r.stderr, "CAs that have expired") {
-				t.Error(r)
-			}
+			c.must(t, "restore", file, "--root", m1, "--name", "m1", "--yes").says(t, "CAs that have expired")
 			c.shortenCAs(t, time.Now().Add(200*day))
 			c.up(t)
 			c.answer(t, admin, "get", "secret", "kept")

@@ -20,7 +20,7 @@ import (
 // should.
 func (c *cluster) supports(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "support.tar.gz")
-	r := c.must(t, "support", "--root", filepath.Join(c.Dir, "m1"), file)
+	r := c.must(t, "support", "--root", c.root("m1"), file)
 	text := must.Get(os.ReadFile(file))(t)
 	unpacked := must.Get(gzip.NewReader(bytes.NewReader(text)))(t)
 	files := map[string][]byte{}
@@ -31,9 +31,7 @@ func (c *cluster) supports(t *testing.T) {
 		}
 		must.Do(t, err)
 		_, name, _ := strings.Cut(head.Name, "/")
-		if files[name], err = io.ReadAll(in); err != nil {
-			t.Fatal(err)
-		}
+		files[name] = must.Get(io.ReadAll(in))(t)
 	}
 	for _, want := range []string{
 		"CONTENTS.txt", "status.txt", "status.json", "events.json", "etcd-members.txt", "m1/cluster.yaml", "m2/flags.txt",

@@ -12,7 +12,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -62,23 +61,15 @@ func TestTestRestore(t *testing.T) {
 	k := kubectl{c.kubectl, c.Kubeconfig()}
 	k.eventually(t, "", "", "get", "namespace/default")
 	k.must(t, fmt.Sprintf(inTheBackup, webhook), "apply", "-f", "-")
-	root, file, lacking, snapshot := filepath.Join(c.Dir, "m1"), filepath.Join(work, "whole.age"), filepath.Join(work, "lacking.age"), filepath.Join(work, "snapshot.db")
+	root, file, lacking, snapshot := c.root("m1"), filepath.Join(work, "whole.age"), filepath.Join(work, "lacking.age"), filepath.Join(work, "snapshot.db")
 	c.must(t, "backup", "save", file, "--root", root)
 	c.must(t, "etcd", "snapshot", "save", snapshot, "--root", root)
 	must.Do(t, os.Remove(filepath.Join(files, "pods.yaml")))
-	if r := c.must(t, "backup", "save", lacking, "--root", root); !strings.Contains(r.stderr, "pods.yaml (named by "+files+"/admission.yaml) is not in the backup") {
-		t.Errorf("no warning: %v", r)
-	}
+	c.must(t, "backup", "save", lacking, "--root", root).says(t, "pods.yaml (named by "+files+"/admission.yaml) is not in the backup")
 	c.must(t, "dev", "down")
-	refused := func(want string, args ...string) {
-		t.Helper()
-		if r := c.run(t.Context(), args...); r.code != exitcode.Refused || !strings.Contains(r.stderr, want) {
-			t.Errorf("want a refusal with %q: %v", want, r)
-		}
-	}
 
 	write(files, "a") // the machine's files do not make up for the backup's
-	refused("pods.yaml, which "+files+"/admission.yaml names, is not in the backup", "backup", "verify", "--restore", lacking, "--root", root)
+	c.refuses(t, "pods.yaml, which "+files+"/admission.yaml names, is not in the backup", "backup", "verify", "--restore", lacking, "--root", root)
 	must.Do(t, os.RemoveAll(files))
 	ln := must.Get(net.Listen("tcp", webhook))(t)
 	called := make(chan error)
@@ -92,15 +83,15 @@ func TestTestRestore(t *testing.T) {
 
 	restore := []string{"restore", snapshot, "--yes", "--root", root}
 	write(files, "b")
-	refused("another key than the one of that name", restore...)
+	c.refuses(t, "another key than the one of that name", restore...)
 	write(files, "a")
 	must.Do(t, os.WriteFile(filepath.Join(files, "pods.yaml"), []byte("kind: Nonsense"), 0o600))
-	refused("kube-apiserver does not serve the restored data: it exits", restore...)
+	c.refuses(t, "kube-apiserver does not serve the restored data: it exits", restore...)
 	write(files, "a")
 	ranges := filepath.Join(root, "etc/hactl/cluster.yaml.d/ranges.yaml")
 	must.Do(t, os.WriteFile(ranges, []byte("kubernetes: {clusterCIDR: 10.233.64.0/18, serviceCIDR: 10.233.0.0/18}"), 0o600))
-	refused(`"w1" has "10.244.7.0/24"`, restore...)
-	refused(`pods reach the API at "10.96.0.1"`, restore...)
+	c.refuses(t, `"w1" has "10.244.7.0/24"`, restore...)
+	c.refuses(t, `pods reach the API at "10.96.0.1"`, restore...)
 	if moved, _ := filepath.Glob(filepath.Join(root, "var/lib/hactl/etcd.*restor*")); len(moved) > 0 {
 		t.Errorf("refused restores left %v", moved)
 	}

@@ -3,17 +3,12 @@
 package e2e
 
 import (
-	"crypto/ecdsa"
-	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/x509"
-	"crypto/x509/pkix"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net/http"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -40,7 +35,7 @@ type applicant struct {
 
 func (c *cluster) applicant(t *testing.T, flags ...string) applicant {
 	t.Helper()
-	ticket := must.Get(joining.ParseTicket(c.must(t, append([]string{"token", "create", "--worker", "--root", filepath.Join(c.Dir, "m1")}, flags...)...).stdout))(t)
+	ticket := must.Get(joining.ParseTicket(c.must(t, append([]string{"token", "create", "--worker", "--root", c.root("m1")}, flags...)...).stdout))(t)
 	api := must.Get(apiclient.New(apiclient.Config{Server: "https://" + ticket.Servers[0], CA: ticket.CA, Token: ticket.Token}))(t)
 	t.Cleanup(api.Close)
 	return applicant{t, api, ticket.Token[:6]}
@@ -49,18 +44,10 @@ func (c *cluster) applicant(t *testing.T, flags ...string) applicant {
 // asks requests a node's certificate like a kubelet, and returns the request's name.
 func (a applicant) asks(node string) string {
 	a.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		a.Fatal(err)
-	}
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "system:node:" + node, Organization: []string{"system:nodes"}}}, key)
-	if err != nil {
-		a.Fatal(err)
-	}
 	r := certificatesv1.CertificateSigningRequest{
 		ObjectMeta: metav1.ObjectMeta{Name: "join-" + strings.ToLower(rand.Text())},
 		Spec: certificatesv1.CertificateSigningRequestSpec{
-			Request: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}), SignerName: certificatesv1.KubeAPIServerClientKubeletSignerName,
+			Request: nodeRequest(a.T, node, x509.CertificateRequest{}), SignerName: certificatesv1.KubeAPIServerClientKubeletSignerName,
 			Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth},
 		},
 	}
@@ -99,7 +86,7 @@ func (a applicant) wants(node, fate string) {
 
 // oneNodeTokens tries the tokens that hactl apply gives to workers.
 func (c *cluster) oneNodeTokens(t *testing.T) {
-	m1 := filepath.Join(c.Dir, "m1")
+	m1 := c.root("m1")
 	create := []string{"token", "create", "--worker", "--root", m1, "--node"}
 	t.Run("one name, once", func(t *testing.T) {
 		a := c.applicant(t, "--node", "w1")

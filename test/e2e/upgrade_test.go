@@ -35,7 +35,7 @@ func TestUpgrade(t *testing.T) {
 }
 
 func upgradeFrom(t *testing.T, release programs.Release) {
-	old, bin := programsOf(t, release), t.TempDir()
+	old, bin := must.Get(release.Programs(t.Context()))(t), t.TempDir()
 	c := newCluster(t, "127.0.31.0")
 	today := c.Bin
 	c.Bin = bin
@@ -136,13 +136,6 @@ func areRecorded(t *testing.T, fields map[string]compat.Fields) {
 	}
 }
 
-// programsOf returns the folder with a release's programs.
-func programsOf(t *testing.T, r programs.Release) string {
-	t.Helper()
-	dir := must.Get(r.Programs(t.Context()))(t)
-	return dir
-}
-
 // install replaces the programs of a cluster like a package. Running processes continue.
 func install(t *testing.T, from, to string) {
 	t.Helper()
@@ -167,7 +160,7 @@ func (c *cluster) oldSecret(t *testing.T) {
 // fields returns the fields of all JSON that a healthy cluster prints.
 func (c *cluster) fields(t *testing.T) map[string]compat.Fields {
 	t.Helper()
-	root := filepath.Join(c.Dir, "m1")
+	root := c.root("m1")
 	wrong := filepath.Join(t.TempDir(), "wrong.yaml")
 	must.Do(t, os.WriteFile(wrong, []byte("apiVersion: hactl/v1alpha1\nkind: Cluster\nnonsense: 1\n"), 0o644))
 	all := map[string]compat.Fields{}
@@ -203,9 +196,8 @@ func (c *cluster) metrics(t *testing.T) []string {
 	t.Helper()
 	var pages strings.Builder
 	for _, port := range []int{2381, 9445, 9446, 9450} {
-		resp, err := http.Get(fmt.Sprintf("http://%s1:%d/metrics", strings.TrimSuffix(c.Network, "0"), port))
-		must.Do(t, err)
-		_, err = io.Copy(&pages, resp.Body)
+		resp := must.Get(http.Get(fmt.Sprintf("http://%s:%d/metrics", c.first(), port)))(t)
+		_, err := io.Copy(&pages, resp.Body)
 		_ = resp.Body.Close()
 		must.Do(t, err)
 	}
@@ -215,8 +207,7 @@ func (c *cluster) metrics(t *testing.T) []string {
 // tableIsWhole checks that the tables in docs/reference/state-files.md contain each file of a master, and
 // each of hactl's keys in etcd.
 func (c *cluster) tableIsWhole(t *testing.T) {
-	doc, err := os.ReadFile(filepath.Join(repo(t), "docs/reference/state-files.md"))
-	must.Do(t, err)
+	doc := must.Get(os.ReadFile(filepath.Join(repo(t), "docs/reference/state-files.md")))(t)
 	var known []*regexp.Regexp
 	for line := range strings.Lines(string(doc)) {
 		if cells := strings.Split(line, "|"); len(cells) > 2 {
@@ -231,16 +222,15 @@ func (c *cluster) tableIsWhole(t *testing.T) {
 			t.Errorf("docs/reference/state-files.md does not know %s", what)
 		}
 	}
-	root := filepath.Join(c.Dir, "m1")
-	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+	root := c.root("m1")
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			look(strings.TrimPrefix(path, root))
 		}
 		return nil // it was temporary
 	})
 	must.Do(t, err)
-	resp, err := c.etcd(t).Get(t.Context(), "/hactl/", clientv3.WithPrefix(), clientv3.WithKeysOnly())
-	must.Do(t, err)
+	resp := must.Get(c.etcd(t).Get(t.Context(), "/hactl/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	if len(resp.Kvs) < 5 {
 		t.Errorf("only %d keys of hactl's in etcd", len(resp.Kvs))
 	}
