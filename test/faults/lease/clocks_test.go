@@ -8,31 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/test/must"
 )
-
-// someFaults returns the faults for which clocks matter.
-func someFaults(t *testing.T) []fault {
-	t.Helper()
-	names := []string{
-		"kill podmaster", "freeze podmaster", "cut podmaster from etcd", "kill the etcd leader", "kill the etcd leader and podmaster", "clean stop",
-	}
-	var some []fault
-	for _, f := range faults() {
-		if slices.Contains(names, f.name) {
-			some = append(some, f)
-		}
-	}
-	if len(some) != len(names) {
-		t.Fatalf("%d of %d faults", len(some), len(names))
-	}
-	return some
-}
 
 // The wall clock of podmaster and its guard jumps every 700 ms, by an hour and by ten years,
 // forwards and backwards. A test must not set the machine's clock, so the program is built with a
@@ -56,15 +37,10 @@ func TestClocks(t *testing.T) {
 		t.Errorf("%d terms while nothing happened but the clock: %+v", len(terms), terms)
 	}
 	table := newTable(t)
-	for _, f := range someFaults(t) {
-		t.Run(f.name, func(t *testing.T) {
-			w.t = t
-			row := table.row("wrong clocks: " + f.name)
-			defer func() { w.t = w.root; row.done(t) }()
-			for range repeats(t) {
-				w.suffer(f, row)
-			}
-		})
+	// These are the faults for which clocks matter.
+	names := []string{"kill podmaster", "freeze podmaster", "cut podmaster from etcd", "kill the etcd leader", "kill the etcd leader and podmaster", "clean stop"}
+	for _, f := range named(t, names) {
+		w.repeat(f.name, table.row("wrong clocks: "+f.name), func(r *row) { w.suffer(f, r) })
 	}
 }
 
@@ -86,13 +62,10 @@ func jumping(t *testing.T) string {
 func Now() Time {
 	` + call + "\tsec += jump(mono)\n" + after
 	dir := t.TempDir()
-	file, overlay, bin := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json"), filepath.Join(dir, "podmaster")
+	file, overlay := filepath.Join(dir, "time.go"), filepath.Join(dir, "overlay.json")
 	replace := must.Get(json.Marshal(map[string]map[string]string{"Replace": {original: file}}))(t)
 	for name, data := range map[string][]byte{file: []byte(jumps), overlay: replace} {
 		must.Do(t, os.WriteFile(name, data, 0o600))
 	}
-	if out, err := exec.Command("go", "build", "-overlay", overlay, "-o", bin, "../../../cmd/podmaster").CombinedOutput(); err != nil {
-		t.Fatalf("build podmaster: %v\n%s", err, out)
-	}
-	return bin
+	return podmasterOfToday(t, "-overlay", overlay)
 }

@@ -3,13 +3,14 @@
 package lease
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
 	"slices"
 	"strings"
 	"syscall"
+	"testing"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -127,18 +128,36 @@ func faults() []fault {
 	}
 }
 
+// named returns the faults with these names.
+func named(t *testing.T, names []string) []fault {
+	t.Helper()
+	some := slices.DeleteFunc(faults(), func(f fault) bool { return !slices.Contains(names, f.name) })
+	if len(some) != len(names) {
+		t.Fatalf("%d of %d faults", len(some), len(names))
+	}
+	return some
+}
+
+// repeat is a subtest that causes a fault as often as requested, and prints its row.
+func (w *world) repeat(name string, r *row, once func(*row)) {
+	w.root.Run(name, func(t *testing.T) {
+		w.t = t
+		defer func() { w.t = w.root; r.done(t) }()
+		for range repeats(t) {
+			once(r)
+		}
+	})
+}
+
 // suffer restores the normal state, causes the fault, and checks the result.
 func (w *world) suffer(f fault, row *row) {
-	mode := f.mode
-	if mode == "" {
-		mode = plain
-	}
+	mode := cmp.Or(f.mode, plain)
 	// After a lost quick term, a podmaster begins no other for a day.
 	if quick() || slices.ContainsFunc(w.hosts, func(h *host) bool { return h.mode != mode }) {
 		w.restart(mode)
 	}
 	if quick() {
-		awaitQuickTerm(w.t, w.client)
+		w.awaitQuickTerm()
 	}
 	w.happen(f, row)
 }
@@ -218,9 +237,7 @@ func takesPart(info etcdlock.Info, name string, commandLine func(pid int) string
 func (w *world) allThere() {
 	w.t.Helper()
 	testwait.For(w.t, "all candidates to be there", 60*time.Second, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		info, err := etcdlock.Get(ctx, w.client, key, false)
+		info, err := w.info()
 		if err != nil {
 			return err
 		}
@@ -232,18 +249,4 @@ func (w *world) allThere() {
 		}
 		return err
 	})
-}
-
-// gap returns the longest time since start during which nobody wrote.
-func (w *world) gap(start time.Duration) time.Duration {
-	return terms.LongestGap(w.logs(), start)
-}
-
-// forget empties the logs and the sink, so that the lines of one fault are not checked again. What
-// is written at that moment, a few milliseconds, is never checked.
-func (w *world) forget() {
-	for _, h := range w.hosts {
-		_ = os.Truncate(h.log, 0)
-	}
-	w.sink.forget()
 }

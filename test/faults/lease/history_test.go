@@ -23,8 +23,6 @@ type lockHistory struct {
 	ops   int                     // checked so far
 }
 
-func newLockHistory() *lockHistory { return &lockHistory{files: map[string]*linear.Tail{}} }
-
 // follow reads a candidate's file from now on. ahead is how far its clock is ahead.
 func (h *lockHistory) follow(who, file string, ahead time.Duration) {
 	h.files[who] = &linear.Tail{Name: file, Ahead: ahead}

@@ -44,8 +44,7 @@ func TestAProgramOnAHungDiskIsNotReleased(t *testing.T) {
 	})
 	must.Do(t, err)
 	lock := &leasetest.Memory{}
-	e, err := lease.New(lease.Config{Lock: lock, Holder: "m1"})
-	must.Do(t, err)
+	e := must.Get(lease.New(lease.Config{Lock: lock, Holder: "m1"}))(t)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	ended := make(chan error, 1)

@@ -15,16 +15,6 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
-// termsIn returns the terms in the logs of all hosts, by their names.
-func termsIn(t *testing.T, logs map[string]string) []terms.Term {
-	t.Helper()
-	all, faults := terms.Of(logs)
-	for _, f := range faults {
-		t.Error(f)
-	}
-	return all
-}
-
 // lateAtSink lists arrivals with an older token after a newer one.
 func lateAtSink(in []arrival) []string {
 	var out []string

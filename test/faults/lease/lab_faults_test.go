@@ -20,24 +20,15 @@ import (
 func hostFaults() []labFault {
 	oneWay := func(out bool) func(*labWorld, *labHost) {
 		return func(w *labWorld, h *labHost) {
-			for _, other := range w.hosts {
+			for _, other := range w.others(h) {
 				from, to := h.Name(), other.Name()
 				if !out {
 					from, to = to, from
-				}
-				if other == h {
-					continue
 				}
 				must.Do(w.t, w.lab.CutOneWay(w.t.Context(), from, to))
 			}
 			w.wait(ttl + time.Second)
 		}
-	}
-	powerOff := func(w *labWorld, h *labHost) {
-		must.Do(w.t, h.PowerOff(w.t.Context()))
-	}
-	powerOn := func(w *labWorld, h *labHost) {
-		must.Do(w.t, h.PowerOn(w.t.Context()))
 	}
 	return []labFault{
 		{name: "clean stop", moves: true, hit: func(w *labWorld, h *labHost) { w.sh(h, "systemctl stop "+podmaster) },
@@ -72,10 +63,7 @@ func hostFaults() []labFault {
 		}},
 		{name: "packets come late, twice and out of order", mend: heal, hit: func(w *labWorld, h *labHost) {
 			bad := hosts.Slowness{Delay: 300 * time.Millisecond, Jitter: 200 * time.Millisecond, Duplicate: 0.2, Reorder: 0.25}
-			for _, other := range w.hosts {
-				if other == h {
-					continue
-				}
+			for _, other := range w.others(h) {
 				must.Do(w.t, w.lab.Slow(w.t.Context(), h.Name(), other.Name(), bad))
 			}
 			w.wait(2 * ttl)
@@ -87,12 +75,7 @@ func hostFaults() []labFault {
 		}},
 		{name: "etcd's leader killed, holder elsewhere", hit: func(w *labWorld, h *labHost) {
 			if w.leader() == h {
-				for _, other := range w.hosts {
-					if other != h {
-						w.lead(other)
-						break
-					}
-				}
+				w.lead(w.others(h)[0])
 			}
 			w.sh(w.leader(), "systemctl kill -s KILL etcd")
 			w.wait(ttl)

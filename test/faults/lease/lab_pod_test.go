@@ -50,6 +50,7 @@ func newPodWorld(t *testing.T) *podWorld {
 	image := must.Get(node.Image(t.Context(), t.TempDir()))(t)
 	w := &podWorld{labWorld: newLabWorldOf(t, cfg, false)}
 	w.servers = w.endpoints()
+	delete(w.logs, w.hosts[2].Name())
 	w.hosts = w.hosts[:2]
 	for _, h := range w.hosts {
 		must.Do(t, node.Install(t.Context(), h.Host, node.Options{Image: image, StaticPods: podFolder, Standalone: true}))
@@ -149,15 +150,6 @@ func (w *podWorld) working() (*labHost, int64) {
 	return found, process
 }
 
-// lastLine returns when h's pod last wrote.
-func (w *podWorld) lastLine(h *labHost) time.Duration {
-	recs := terms.Read(h.log)
-	if len(recs) == 0 {
-		return 0
-	}
-	return recs[len(recs)-1].At
-}
-
 // podFault is a fault on the host that has the lock.
 type podFault struct {
 	name      string
@@ -175,7 +167,7 @@ func (w *podWorld) suffer(f podFault, row *row) {
 	w.t.Helper()
 	w.allThere()
 	h, process := w.working()
-	w.wait(time.Duration(w.rng.Int64N(int64(800 * time.Millisecond))))
+	w.phase()
 	start := lease.Boottime{}.Now()
 	f.hit(w, h)
 	if f.moves || f.renews {
@@ -245,13 +237,10 @@ func confirmedFaults() []podFault {
 		{name: "restart of podmaster", renews: true, hit: func(w *podWorld, h *labHost) { w.sh(h, "systemctl restart "+podmaster) }},
 		// At that time, kubelet's list of running pods is older than the pod.
 		{name: "clean stop of a pod that has just begun", renews: true, hit: func(w *podWorld, h *labHost) {
-			other := w.hosts[0]
-			if other == h {
-				other = w.hosts[1]
-			}
+			other := w.others(h)[0]
 			w.sh(h, "systemctl restart --no-block "+podmaster)
 			testwait.For(w.t, "the first line of "+other.Name()+"'s pod", time.Minute, func() error {
-				if w.lastLine(other) <= w.lastLine(h) {
+				if other.lastLine().At <= h.lastLine().At {
 					return errors.New("none")
 				}
 				return nil
@@ -295,9 +284,6 @@ func stopWhile(begin, end string) func(*podWorld, *labHost) {
 
 // unconfirmedFaults end a term without a confirmation that the pod has stopped.
 func unconfirmedFaults() []podFault {
-	powerOn := func(w *podWorld, h *labHost) {
-		must.Do(w.t, h.PowerOn(w.t.Context()))
-	}
 	plain := func(f func(*labWorld, *labHost)) func(*podWorld, *labHost) {
 		return func(w *podWorld, h *labHost) { f(w.labWorld, h) }
 	}
@@ -311,9 +297,7 @@ func unconfirmedFaults() []podFault {
 			freezeHost(w.labWorld, h)
 			thaw(w.labWorld, h)
 		}},
-		{name: "host without power", moves: true, unconfirmed: true, mend: powerOn, hit: func(w *podWorld, h *labHost) {
-			must.Do(w.t, h.PowerOff(w.t.Context()))
-		}},
+		{name: "host without power", moves: true, unconfirmed: true, hit: plain(powerOff), mend: plain(powerOn)},
 	}
 }
 

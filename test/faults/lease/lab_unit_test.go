@@ -9,12 +9,12 @@ import (
 	"testing"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
+
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
-
-	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // unitFaults affect a podmaster whose work is a systemd unit.
@@ -53,10 +53,10 @@ func unitFaults() []labFault {
 				if now != h {
 					return
 				}
-				pid := w.pid(h)
+				pid := h.lastLine().PID
 				killWorkUnit(w, h)
 				testwait.For(w.t, "the unit to run again", 30*time.Second, func() error {
-					if now := w.holder(); now == h && w.pid(h) == pid {
+					if now := w.holder(); now == h && h.lastLine().PID == pid {
 						return fmt.Errorf("only pid %d", pid)
 					}
 					return nil
@@ -72,10 +72,7 @@ func unitFaults() []labFault {
 		}},
 		{name: "an administrator stops the unit", renews: true, hit: func(w *labWorld, h *labHost) { w.sh(h, "systemctl stop "+workUnit) }},
 		{name: "an administrator starts the unit elsewhere", hit: func(w *labWorld, h *labHost) {
-			for _, other := range w.hosts {
-				if other == h {
-					continue
-				}
+			for _, other := range w.others(h) {
 				if _, err := w.try(other, "systemctl start "+workUnit); err == nil {
 					w.t.Errorf("%s starts the unit without the lock", other.Name())
 				}
@@ -120,6 +117,10 @@ func cutFromOthers(w *labWorld, h *labHost) {
 	must.Do(w.t, w.lab.Isolate(w.t.Context(), h.Name(), false))
 	w.wait(ttl + time.Second)
 }
+
+func powerOff(w *labWorld, h *labHost) { must.Do(w.t, h.PowerOff(w.t.Context())) }
+
+func powerOn(w *labWorld, h *labHost) { must.Do(w.t, h.PowerOn(w.t.Context())) }
 
 func heal(w *labWorld, _ *labHost) {
 	must.Do(w.t, w.lab.Heal(w.t.Context()))

@@ -7,11 +7,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -35,17 +35,13 @@ const (
 // labWorld is three booted hosts, each with an etcd member and a podmaster under systemd, and the
 // sink on the observer.
 type labWorld struct {
-	t, root *testing.T
-	lab     *hosts.Lab
-	shared  string // a folder of this machine, which is /shared on every host
-	hosts   []*labHost
-	sink    *sink
-	gateTo  string
-	client  *etcdlock.Client
-	etcd    *clientv3.Client
-	rng     *rand.Rand
-	now     labMode
-	lock    *lockHistory
+	referee
+	lab    *hosts.Lab
+	shared string // a folder of this machine, which is /shared on every host
+	hosts  []*labHost
+	gateTo string
+	etcd   *clientv3.Client
+	now    labMode
 }
 
 // labHost is one host. log is the path, on this machine, of the file to which its work writes.
@@ -71,9 +67,7 @@ func newLabWorld(t *testing.T, smallDisks bool) *labWorld {
 // newLabWorldOf is newLabWorld with another configuration of the hosts.
 func newLabWorldOf(t *testing.T, cfg hosts.Config, smallDisks bool) *labWorld {
 	t.Helper()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	w := &labWorld{t: t, root: t, rng: rand.New(rand.NewPCG(seed, 1)), lock: newLockHistory()}
+	w := &labWorld{referee: newReferee(t)}
 	dir := must.Get(os.MkdirTemp("/var/tmp", "hactl-faults-"))(t)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	w.shared = filepath.Join(dir, "shared")
@@ -95,7 +89,8 @@ func newLabWorldOf(t *testing.T, cfg hosts.Config, smallDisks bool) *labWorld {
 		}
 	})
 	for _, h := range w.lab.Hosts() {
-		w.hosts = append(w.hosts, &labHost{Host: h, log: filepath.Join(w.shared, h.Name())})
+		w.logs[h.Name()] = filepath.Join(w.shared, h.Name())
+		w.hosts = append(w.hosts, &labHost{Host: h, log: w.logs[h.Name()]})
 		w.lock.follow(h.Name(), filepath.Join(w.shared, h.Name()+".history"), 0)
 	}
 	ln := must.Get(w.lab.Listen(t.Context(), "tcp", ":0"))(t)
@@ -119,28 +114,15 @@ func (w *labWorld) programs(dir string) string {
 	if err != nil {
 		w.t.Fatalf("where is stock etcd: %v", err)
 	}
-	self, err := os.Executable()
-	must.Do(w.t, err)
+	self := must.Get(os.Executable())(w.t)
 	for name, from := range map[string]string{"etcd": filepath.Join(strings.TrimSpace(string(out)), "etcd"), "work": self} {
-		if err := copyFile(from, filepath.Join(bin, name)); err != nil {
+		program, err := os.ReadFile(from)
+		if err != nil {
 			w.t.Fatalf("%v; make the peers with: go run ./tools/kubebin peers", err)
 		}
+		must.Do(w.t, os.WriteFile(filepath.Join(bin, name), program, 0o755))
 	}
 	return bin
-}
-
-func copyFile(from, to string) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close()
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_WRONLY, 0o755)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Close())
 }
 
 func (w *labWorld) endpoints() string {
@@ -175,14 +157,9 @@ func (w *labWorld) startEtcd(smallDisks bool) {
 	for _, h := range w.hosts {
 		eps = append(eps, "http://"+forward(w.t, w.lab, net.JoinHostPort(h.Address().String(), "2379")))
 	}
-	var err error
-	if w.client, err = etcdlock.Dial(etcdlock.Config{Endpoints: eps}); err != nil {
-		w.t.Fatal(err)
-	}
+	w.client = must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: eps}))(w.t)
 	w.t.Cleanup(func() { _ = w.client.Close() })
-	if w.etcd, err = clientv3.New(clientv3.Config{Endpoints: eps, DialTimeout: 5 * time.Second}); err != nil {
-		w.t.Fatal(err)
-	}
+	w.etcd = must.Get(clientv3.New(clientv3.Config{Endpoints: eps, DialTimeout: 5 * time.Second}))(w.t)
 	w.t.Cleanup(func() { _ = w.etcd.Close() })
 	testwait.For(w.t, "etcd to serve", 60*time.Second, func() error {
 		ctx, cancel := context.WithTimeout(w.t.Context(), 2*time.Second)
@@ -222,8 +199,7 @@ func forward(t *testing.T, lab *hosts.Lab, to string) string {
 // sh runs a script in a host.
 func (w *labWorld) sh(h *labHost, script string) string {
 	w.t.Helper()
-	out := must.Get(w.try(h, script))(w.t)
-	return out
+	return must.Get(w.try(h, script))(w.t)
 }
 
 func (w *labWorld) try(h *labHost, script string) (string, error) {
@@ -279,43 +255,21 @@ func (w *labWorld) setUp(m labMode) {
 	w.holder()
 	w.allThere()
 	if quick() && !m.unit {
-		awaitQuickTerm(w.t, w.client)
+		w.awaitQuickTerm()
 	}
 	w.forget()
 }
 
-// holder waits until a host has the lock and its work has written during that term.
+// holder is the host of holderName.
 func (w *labWorld) holder() *labHost {
 	w.t.Helper()
-	var found *labHost
-	testwait.For(w.t, "a working holder", 60*time.Second, func() error {
-		info, err := w.info()
-		if err != nil {
-			return err
-		}
-		for _, h := range w.hosts {
-			if h.Name() != info.Holder {
-				continue
-			}
-			recs := terms.Read(h.log)
-			if len(recs) == 0 || recs[len(recs)-1].Token != info.Token {
-				return fmt.Errorf("%s holds with token %d, and its work has not written", h.Name(), info.Token)
-			}
-			if age := (lease.Boottime{}).Now() - recs[len(recs)-1].At; age > 200*time.Millisecond {
-				return fmt.Errorf("the work of %s last wrote %v ago", h.Name(), age)
-			}
-			found = h
-			return nil
-		}
-		return fmt.Errorf("holder %q", info.Holder)
-	})
-	return found
+	name := w.holderName()
+	return w.hosts[slices.IndexFunc(w.hosts, func(h *labHost) bool { return h.Name() == name })]
 }
 
-func (w *labWorld) info() (etcdlock.Info, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-	defer cancel()
-	return etcdlock.Get(ctx, w.client, key, false)
+// others returns the hosts except h.
+func (w *labWorld) others(h *labHost) []*labHost {
+	return slices.DeleteFunc(slices.Clone(w.hosts), func(other *labHost) bool { return other == h })
 }
 
 // allThere waits until one candidate has the lock, and all others are waiting for it.
@@ -336,24 +290,14 @@ func (w *labWorld) allThere() {
 	})
 }
 
-// pid returns the work's process on h.
-func (w *labWorld) pid(h *labHost) int {
+// lastLine returns what the host's work wrote last; zero if nothing.
+func (h *labHost) lastLine() terms.Line {
 	recs := terms.Read(h.log)
 	if len(recs) == 0 {
-		return 0
+		return terms.Line{}
 	}
-	return recs[len(recs)-1].PID
+	return recs[len(recs)-1]
 }
-
-// forget empties the logs and the sink.
-func (w *labWorld) forget() {
-	for _, h := range w.hosts {
-		_ = os.Truncate(h.log, 0)
-	}
-	w.sink.forget()
-}
-
-func (w *labWorld) wait(d time.Duration) { <-time.After(d) }
 
 // leader returns the host whose etcd member is the leader.
 func (w *labWorld) leader() *labHost {
@@ -394,17 +338,13 @@ func (w *labWorld) lead(h *labHost) {
 				to = m.ID
 			}
 		}
-		for i, other := range w.hosts {
-			if other == now {
-				cl, err := clientv3.New(clientv3.Config{Endpoints: []string{w.etcd.Endpoints()[i]}, DialTimeout: 5 * time.Second})
-				if err != nil {
-					return err
-				}
-				defer cl.Close()
-				if _, err := cl.MoveLeader(ctx, to); err != nil {
-					return err
-				}
-			}
+		cl, err := clientv3.New(clientv3.Config{Endpoints: []string{w.etcd.Endpoints()[slices.Index(w.hosts, now)]}, DialTimeout: 5 * time.Second})
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		if _, err := cl.MoveLeader(ctx, to); err != nil {
+			return err
 		}
 		return fmt.Errorf("%s led", now.Name())
 	})
@@ -427,8 +367,8 @@ func (w *labWorld) suffer(f labFault, row *row) {
 	w.allThere()
 	h := w.holder()
 	before := len(w.terms())
-	pid := w.pid(h)
-	w.wait(time.Duration(w.rng.Int64N(int64(800 * time.Millisecond))))
+	pid := h.lastLine().PID
+	w.phase()
 	start := lease.Boottime{}.Now()
 	f.hit(w, h)
 	if f.moves {
@@ -441,7 +381,7 @@ func (w *labWorld) suffer(f labFault, row *row) {
 	}
 	if f.renews {
 		testwait.For(w.t, "another process to work", 60*time.Second, func() error {
-			if now := w.holder(); now == h && w.pid(h) == pid {
+			if now := w.holder(); now == h && h.lastLine().PID == pid {
 				return fmt.Errorf("only pid %d", pid)
 			}
 			return nil
@@ -458,20 +398,6 @@ func (w *labWorld) suffer(f labFault, row *row) {
 	}
 	row.add(w.gap(start), len(w.terms())-before, judge(w.t, w.terms(), w.sink.arrivals(), f.onlySink))
 	w.forget()
-}
-
-func (w *labWorld) logs() map[string]string {
-	logs := map[string]string{}
-	for _, h := range w.hosts {
-		logs[h.Name()] = h.log
-	}
-	return logs
-}
-
-func (w *labWorld) terms() []terms.Term { return termsIn(w.t, w.logs()) }
-
-func (w *labWorld) gap(start time.Duration) time.Duration {
-	return terms.LongestGap(w.logs(), start)
 }
 
 // all causes each fault as often as requested.

@@ -5,6 +5,9 @@ package lease
 import (
 	"fmt"
 	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"testing"
 	"time"
@@ -54,4 +57,15 @@ func repeats(t *testing.T) int {
 		t.Fatalf("HACTL_FAULT_REPEATS %q: want a number", text)
 	}
 	return n
+}
+
+// podmasterOfToday builds podmaster, with these flags of go build.
+func podmasterOfToday(t *testing.T, flags ...string) string {
+	t.Helper()
+	bin := filepath.Join(t.TempDir(), "podmaster")
+	args := slices.Concat([]string{"build"}, flags, []string{"-o", bin, "../../../cmd/podmaster"})
+	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+		t.Fatalf("build podmaster: %v\n%s", err, out)
+	}
+	return bin
 }

@@ -4,7 +4,6 @@ package lease
 
 import (
 	"path/filepath"
-	"slices"
 	"testing"
 
 	"github.com/hactl/hactl/internal/lease"
@@ -22,36 +21,28 @@ func TestTwoReleasesShareALock(t *testing.T) {
 	table := newTable(t)
 	names := []string{"freeze podmaster", "freeze podmaster and guard", "freeze the whole host", "cut podmaster from etcd",
 		"freeze all of etcd for a moment", "freeze the etcd leader", "kill the etcd leader and podmaster", "clean stop"}
-	for _, f := range faults() {
-		if !slices.Contains(names, f.name) {
-			continue
-		}
+	for _, f := range named(t, names) {
 		for release, bin := range map[string]string{"first": first, "today": today} {
-			t.Run(f.name+"/held by "+release, func(t *testing.T) {
-				w.t = t
-				row := table.row(f.name + ", held by " + release)
-				defer func() { w.t = w.root; row.done(t) }()
-				for range repeats(t) {
-					for i, h := range w.hosts {
-						if h.proc != nil {
-							h.kill()
-						}
-						h.bin, h.flags = today, quickTerms()
-						if i == 0 && bin == first || i == 1 && bin == today {
-							h.bin, h.flags = first, nil
-						}
+			w.repeat(f.name+"/held by "+release, table.row(f.name+", held by "+release), func(r *row) {
+				for i, h := range w.hosts {
+					if h.proc != nil {
+						h.kill()
 					}
-					dead := lease.Boottime{}.Now()
-					w.hosts[0].start(plain)
-					w.awaitWorkAfter(dead)
-					w.hosts[1].start(plain)
-					w.hosts[2].start(plain)
-					if bin == today {
-						awaitQuickTerm(w.t, w.client)
+					h.bin, h.flags = today, quickTerms()
+					if i == 0 && bin == first || i == 1 && bin == today {
+						h.bin, h.flags = first, nil
 					}
-					w.allThere()
-					w.happen(f, row)
 				}
+				dead := lease.Boottime{}.Now()
+				w.hosts[0].start(plain)
+				w.awaitWorkAfter(dead)
+				w.hosts[1].start(plain)
+				w.hosts[2].start(plain)
+				if bin == today {
+					w.awaitQuickTerm()
+				}
+				w.allThere()
+				w.happen(f, r)
 			})
 		}
 	}

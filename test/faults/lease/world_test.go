@@ -3,9 +3,7 @@
 package lease
 
 import (
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,26 +17,19 @@ import (
 
 	"github.com/prometheus/procfs"
 
-	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/units/process"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/history/terms"
 	"github.com/hactl/hactl/test/must"
-	"github.com/hactl/hactl/test/testwait"
 )
 
 // world is an etcd, the candidates, and the sink behind their gates.
 type world struct {
-	t      *testing.T // of the current fault
-	root   *testing.T // of all faults
-	dir    string
-	etcd   *etcdtest.Cluster
-	client *etcdlock.Client
-	sink   *sink
-	hosts  []*host
-	rng    *rand.Rand
-	lock   *lockHistory
+	referee
+	dir   string
+	etcd  *etcdtest.Cluster
+	hosts []*host
 }
 
 // host is one candidate, with its own connection to etcd.
@@ -59,13 +50,10 @@ type host struct {
 
 func newWorld(t *testing.T, bin string) *world {
 	t.Helper()
-	seed := rand.Uint64()
-	t.Logf("seed %d", seed)
-	w := &world{t: t, root: t, dir: t.TempDir(), rng: rand.New(rand.NewPCG(seed, 1)), lock: newLockHistory()}
+	w := &world{referee: newReferee(t), dir: t.TempDir()}
 	w.etcd = etcdtest.StartProcesses(t, 3, etcdtest.Options{})
-	client := must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: w.etcd.Endpoints()}))(t)
-	t.Cleanup(func() { _ = client.Close() })
-	w.client = client
+	w.client = must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: w.etcd.Endpoints()}))(t)
+	t.Cleanup(func() { _ = w.client.Close() })
 	ln := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	w.sink = newSink(t, ln)
 	for i := range 3 {
@@ -74,6 +62,7 @@ func newWorld(t *testing.T, bin string) *world {
 			h.flags = quickTerms()
 		}
 		h.log, h.history = filepath.Join(w.dir, h.name+".work"), filepath.Join(w.dir, h.name+".history")
+		w.logs[h.name] = h.log
 		w.lock.follow(h.name, h.history, 0)
 		for _, ep := range w.etcd.Endpoints() {
 			h.proxies = append(h.proxies, newProxy(t, strings.TrimPrefix(ep, "http://")))
@@ -91,14 +80,9 @@ func (h *host) start(mode string) {
 		eps = append(eps, "http://"+p.addr())
 	}
 	gate := etcdtest.Address(h.w.root) + ":6440" // a free ephemeral port could be taken before podmaster listens
-	self, err := os.Executable()
-	if err != nil {
-		h.w.t.Fatal(err)
-	}
+	self := must.Get(os.Executable())(h.w.t)
 	if h.out == nil {
-		if h.out, err = os.Create(filepath.Join(h.w.dir, h.name+".log")); err != nil {
-			h.w.t.Fatal(err)
-		}
+		h.out = must.Get(os.Create(filepath.Join(h.w.dir, h.name+".log")))(h.w.t)
 		h.w.root.Cleanup(func() { h.kill(); _ = h.out.Close() })
 	}
 	h.mode = mode
@@ -106,14 +90,11 @@ func (h *host) start(mode string) {
 		"--etcd-servers", strings.Join(eps, ","), "--key", key, "--whoami", h.name, "--gate", gate+"="+h.w.sink.addr(),
 		"--stop-grace", "2s", "--history", h.history)
 	command = append(append(command, h.flags...), "--", self)
-	h.proc, err = process.Start(process.Config{
+	h.proc = must.Get(process.Start(process.Config{
 		Path: command[0], Args: command[1:],
 		Env:    append(os.Environ(), workEnv+"="+strings.Join([]string{mode, h.log, gate, h.offset.String()}, ",")),
 		Stdout: h.out, Stderr: h.out,
-	})
-	if err != nil {
-		h.w.t.Fatal(err)
-	}
+	}))(h.w.t)
 }
 
 // kill kills the host's podmaster and its work.
@@ -126,13 +107,7 @@ func (h *host) kill() {
 }
 
 // tree returns the processes of podmaster, its guard, and all their descendants.
-func (h *host) tree() []int {
-	rest, err := h.proc.Remaining()
-	if err != nil {
-		h.w.t.Fatal(err)
-	}
-	return rest
-}
+func (h *host) tree() []int { return must.Get(h.proc.Remaining())(h.w.t) }
 
 func (h *host) signal(sig syscall.Signal) {
 	h.w.t.Helper()
@@ -175,57 +150,12 @@ func (h *host) link(m linkMode) {
 	}
 }
 
-// holder waits until a host has the lock and its work has written during that term.
+// holder is the host of holderName.
 func (w *world) holder() *host {
 	w.t.Helper()
-	var found *host
-	testwait.For(w.t, "a working holder", 60*time.Second, func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
-		defer cancel()
-		info, err := etcdlock.Get(ctx, w.client, key, false)
-		if err != nil {
-			return err
-		}
-		for _, h := range w.hosts {
-			if h.name != info.Holder {
-				continue
-			}
-			recs := terms.Read(h.log)
-			if len(recs) == 0 || recs[len(recs)-1].Token != info.Token {
-				return fmt.Errorf("%s holds with token %d, and its work has not written", h.name, info.Token)
-			}
-			if age := (lease.Boottime{}).Now() - recs[len(recs)-1].At; age > 200*time.Millisecond {
-				return fmt.Errorf("the work of %s last wrote %v ago", h.name, age)
-			}
-			found = h
-			return nil
-		}
-		return fmt.Errorf("holder %q", info.Holder)
-	})
-	return found
+	name := w.holderName()
+	return w.hosts[slices.IndexFunc(w.hosts, func(h *host) bool { return h.name == name })]
 }
-
-// awaitQuickTerm gives the holder's term half a minute to become a quick one. On a busy machine
-// etcd may be too slow for that. Then the fault happens in a term with the full TTL.
-func awaitQuickTerm(t *testing.T, client *etcdlock.Client) {
-	t.Helper()
-	lock := must.Get(client.Lock(key))(t)
-	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
-	defer cancel()
-	for ctx.Err() == nil {
-		if rec, err := lock.Read(ctx); err == nil && rec.ValidFor > 0 {
-			return
-		}
-		<-time.After(200 * time.Millisecond)
-	}
-	t.Log("etcd was too slow for a quick term")
-}
-
-// phase waits for a random part of the renewal interval, so that faults happen at any moment.
-func (w *world) phase() { w.wait(time.Duration(w.rng.Int64N(int64(800 * time.Millisecond)))) }
-
-// wait lets the fault last.
-func (w *world) wait(d time.Duration) { <-time.After(d) }
 
 // killWork kills whatever still writes to log.
 func killWork(log string) error {
@@ -251,18 +181,6 @@ func killWork(log string) error {
 		}
 	}
 }
-
-// logs returns the hosts' logs, by name.
-func (w *world) logs() map[string]string {
-	logs := map[string]string{}
-	for _, h := range w.hosts {
-		logs[h.name] = h.log
-	}
-	return logs
-}
-
-// terms returns the terms in all hosts' logs.
-func (w *world) terms() []terms.Term { return termsIn(w.t, w.logs()) }
 
 // judge fails the test if two terms overlap, if bytes arrive late, or if the lock's recorded
 // history is impossible for a single lock.
