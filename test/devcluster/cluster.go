@@ -24,6 +24,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"github.com/hactl/hactl/internal/base/inject"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -120,10 +121,8 @@ func WaitUntil(ctx context.Context, what string, f func() error) error {
 		if err == nil {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			return fmt.Errorf("waiting for %s: %w", what, err)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -293,21 +292,16 @@ func (cl *Client) Do(ctx context.Context, method, path, body string, out any) er
 	return json.Unmarshal(b, out)
 }
 
-// makeNode creates a node with free resources, but without a kubelet.
-func (cl *Client) makeNode(ctx context.Context) error {
+// needNode creates a node with free resources, but without a kubelet, unless it exists.
+func (cl *Client) needNode(ctx context.Context) error {
+	if cl.Do(ctx, "GET", "/api/v1/nodes/bench", "", nil) == nil {
+		return nil
+	}
 	if err := cl.Do(ctx, "POST", "/api/v1/nodes", `{"metadata":{"name":"bench"}}`, nil); err != nil {
 		return err
 	}
 	return cl.Do(ctx, "PUT", "/api/v1/nodes/bench/status",
 		`{"metadata":{"name":"bench"},"status":{"allocatable":{"cpu":"64","memory":"64Gi","pods":"10000"},"capacity":{"cpu":"64","memory":"64Gi","pods":"10000"}}}`, nil)
-}
-
-// needNode creates the node unless it exists.
-func (cl *Client) needNode(ctx context.Context) error {
-	if cl.Do(ctx, "GET", "/api/v1/nodes/bench", "", nil) == nil {
-		return nil
-	}
-	return cl.makeNode(ctx)
 }
 
 // BindPod creates a pod that can run on any node, and waits until it is bound.

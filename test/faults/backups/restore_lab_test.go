@@ -97,14 +97,8 @@ func TestS3GoesAwayDuringARestore(t *testing.T) {
 		Endpoint: "https://" + way.address, Region: o.Region, CAFile: o.CAFile, CredentialsFile: o.CredentialsFile, Addressing: config.S3PathStyle,
 	}})
 	cfg.Cluster.Masters = []config.Master{{Name: "m1", Address: etcdtest.Address(t)}}
-	text, err := config.Marshal(cfg.Cluster)
-	if err == nil {
-		err = os.WriteFile(cfg.Layout.ConfigFile(), text, 0o644)
-	}
-	if err == nil {
-		_, err = masters.EnsureSecrets(cfg.Layout, cfg.Cluster)
-	}
-	must.Do(t, err)
+	must.Do(t, os.WriteFile(cfg.Layout.ConfigFile(), must.Get(config.Marshal(cfg.Cluster))(t), 0o644))
+	must.Get(masters.EnsureSecrets(cfg.Layout, cfg.Cluster))(t)
 	cfg.Files = func() (map[string][]byte, error) { return masters.BackupFiles(cfg.Layout, cfg.Cluster) }
 	fill(t, etcd, 40)
 	saved, err := job.New(cfg).Save(t.Context())
@@ -167,10 +161,8 @@ func files(t *testing.T, dir string) string {
 	var b bytes.Buffer
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil {
-			var fi fs.FileInfo
-			if fi, err = d.Info(); err == nil {
-				fmt.Fprintln(&b, path, fi.Size(), fi.ModTime().UnixNano())
-			}
+			fi := must.Get(d.Info())(t)
+			fmt.Fprintln(&b, path, fi.Size(), fi.ModTime().UnixNano())
 		}
 		return err
 	})

@@ -120,10 +120,7 @@ func TestS3Refuses(t *testing.T) {
 		{"unknown key", "keys", s.place("prod", func(o *backup.S3) { o.CredentialsFile = stranger })},
 		{"unknown CA", "caFile", s.place("prod", func(o *backup.S3) { o.CAFile = "" })},
 		{"plain HTTP", "curl -I", s.place("prod", func(o *backup.S3) { o.Endpoint = "http://" + s.address })},
-		{"no bucket", "create the bucket", func() backup.Target {
-			p := must.Get(backup.NewTarget("s3://elsewhere/prod", backup.Options{S3: s.options()}))(t)
-			return p
-		}()},
+		{"no bucket", "create the bucket", must.Get(backup.NewTarget("s3://elsewhere/prod", backup.Options{S3: s.options()}))(t)},
 	} {
 		_, listErr := c.place.List(t.Context())
 		_, openErr := c.place.Open(t.Context(), name(1))

@@ -43,12 +43,10 @@ func startServer(t *testing.T, folder string) *server {
 	dir, _, err := programs.Find(t.Context(), programs.S3)
 	must.Do(t, err)
 	l := layout.Layout{Root: t.TempDir()}
-	keys, err := pki.New(pki.Config{Dir: l.PKI(), Cluster: "s3"})
-	must.Do(t, err)
+	keys := must.Get(pki.New(pki.Config{Dir: l.PKI(), Cluster: "s3"}))(t)
 	must.Get(keys.EnsureCAs())(t)
 	must.Get(keys.EnsureLeaves(pki.Leaves{Self: pki.Master{Name: "s3", Address: "127.0.0.1"}, ServiceIP: "10.96.0.1"}))(t)
-	port, err := net.Listen("tcp", "127.0.0.1:0")
-	must.Do(t, err)
+	port := must.Get(net.Listen("tcp", "127.0.0.1:0"))(t)
 	s := &server{t: t, program: filepath.Join(dir, "versitygw"), folder: folder, pki: l.PKI(), address: port.Addr().String()}
 	must.Do(t, port.Close())
 	must.Do(t, os.MkdirAll(filepath.Join(folder, bucketName), 0o755))
@@ -115,6 +113,5 @@ func (s *server) place(prefix string, change func(*backup.S3)) backup.Target {
 	if change != nil {
 		change(&o)
 	}
-	place := must.Get(backup.NewTarget("s3://"+bucketName+"/"+prefix, backup.Options{S3: o}))(s.t)
-	return place
+	return must.Get(backup.NewTarget("s3://"+bucketName+"/"+prefix, backup.Options{S3: o}))(s.t)
 }

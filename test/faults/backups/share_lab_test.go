@@ -12,6 +12,7 @@ import (
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/test/must"
 )
 
 // If a share is read-only or not mounted, that is reported, and nothing is written to the disk
@@ -20,21 +21,11 @@ func TestAShareThatIsAway(t *testing.T) {
 	share := filepath.Join(t.TempDir(), "back ups")
 	place := func(memory string) backup.Target {
 		t.Helper()
-		p, err := backup.NewTarget("dir://"+share+"/größe", backup.Options{Memory: filepath.Join(filepath.Dir(share), memory)})
-		if err != nil {
-			t.Fatal(err)
-		}
-		return p
+		return must.Get(backup.NewTarget("dir://"+share+"/größe", backup.Options{Memory: filepath.Join(filepath.Dir(share), memory)}))(t)
 	}
 	data := make([]byte, 136)
-	must := func(errs ...error) {
-		t.Helper()
-		if err := errors.Join(errs...); err != nil {
-			t.Fatal(err)
-		}
-	}
-	must(put(t.Context(), place("of another master"), 1, data)) // on the disk below
-	must(syscall.Mount("tmpfs", share, "tmpfs", 0, "size=1m"))
+	must.Do(t, put(t.Context(), place("of another master"), 1, data)) // on the disk below
+	must.Do(t, syscall.Mount("tmpfs", share, "tmpfs", 0, "size=1m"))
 	mounted := true
 	t.Cleanup(func() {
 		if mounted {
@@ -42,7 +33,7 @@ func TestAShareThatIsAway(t *testing.T) {
 		}
 	})
 	p := place("folders.json")
-	must(put(t.Context(), p, 2, data))
+	must.Do(t, put(t.Context(), p, 2, data))
 
 	refused := func(what, hint string, code int) {
 		t.Helper()
@@ -51,16 +42,16 @@ func TestAShareThatIsAway(t *testing.T) {
 			t.Errorf("%s: %v, %+v", what, err, coded)
 		}
 	}
-	must(syscall.Mount("", share, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	must.Do(t, syscall.Mount("", share, "", syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
 	refused("read-only", "root can write to it", exitcode.Failed)
-	must(syscall.Mount("", share, "", syscall.MS_REMOUNT, ""))
+	must.Do(t, syscall.Mount("", share, "", syscall.MS_REMOUNT, ""))
 	if err := put(t.Context(), p, 3, make([]byte, 2<<20)); !errors.Is(err, backup.ErrFull) {
 		t.Errorf("larger than the share: %v", err)
 	}
 	if all, err := p.List(t.Context()); err != nil || len(all) != 1 || all[0].Name != name(2) {
 		t.Errorf("on the share: %+v, %v", all, err)
 	}
-	must(syscall.Unmount(share, 0))
+	must.Do(t, syscall.Unmount(share, 0))
 	mounted = false
 	refused("away", "mount "+share, exitcode.Refused)
 	if files, err := os.ReadDir(filepath.Join(share, "größe")); err != nil || len(files) != 2 { // the first one and the marker

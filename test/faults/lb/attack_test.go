@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
@@ -116,7 +117,7 @@ func (a attack) large(ctx context.Context, made *atomic.Int64, full func()) {
 			for ctx.Err() == nil {
 				c, err := a.dial(ctx, i)
 				if err != nil {
-					testPause(ctx, 100*time.Millisecond)
+					sleep.For(ctx, 100*time.Millisecond)
 					continue
 				}
 				made.Add(1)
@@ -125,20 +126,13 @@ func (a attack) large(ctx context.Context, made *atomic.Int64, full func()) {
 				_, _ = io.Copy(io.Discard, c)
 				stop()
 				_ = c.Close()
-				testPause(ctx, 4*time.Second)
+				sleep.For(ctx, 4*time.Second)
 			}
 		})
 	}
 	testPoll(ctx, func() bool { return made.Load() >= int64(a.Conns) })
 	full()
 	wg.Wait()
-}
-
-func testPause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // drip sends each ClientHello with one byte per second, and replaces connections that are closed.
@@ -321,7 +315,7 @@ func underAttack(t *testing.T, attacks []attack, args []string, felt func(lb.Sta
 		running = append(running, a.start(t))
 	}
 	c := compare(t, tg, ours, calm)
-	watchFor(t, windows()*window)
+	sleep.For(t.Context(), windows()*window)
 	testwait.For(t, "the attack to be felt", patience, func() error {
 		if s := ours.mustStatus(t); !felt(s) {
 			return fmt.Errorf("%+v", s.Counts)
@@ -385,7 +379,7 @@ func TestLiars(t *testing.T) {
 				}
 				return nil
 			})
-			watchFor(t, windows()*window)
+			sleep.For(t.Context(), windows()*window)
 			c.end()
 			b := ours.backend(t, apis[0].addr)
 			t.Logf("%d connections were moved on from it after silence, %d after a reset", b.Replayed, b.Failed)
@@ -406,7 +400,7 @@ func TestOneByteThenStall(t *testing.T) {
 	calm := startOursAt(t, calmAddr, addrsOf(apis[1:]), "--ca-file", ca)
 	rss := ours.rss(t)
 	c := compare(t, tg, ours, calm)
-	watchFor(t, window)
+	sleep.For(t.Context(), window)
 	begin := time.Now()
 	apis[0].mode.Store(int32(oneByte))
 	testwait.For(t, "it to get nothing new", patience, func() error {
@@ -417,7 +411,7 @@ func TestOneByteThenStall(t *testing.T) {
 	})
 	out := time.Now()
 	ours.empties(t, apis[0].addr)
-	watchFor(t, windows()*window)
+	sleep.For(t.Context(), windows()*window)
 	c.end()
 	t.Logf("out of use after %v", out.Sub(begin).Round(10*time.Millisecond))
 	c.judge(t, 0)

@@ -69,12 +69,8 @@ func startOursAt(t *testing.T, addr string, backends []string, more ...string) *
 
 func (b *balancer) run(t *testing.T, path string, args ...string) {
 	t.Helper()
-	var err error
-	if b.log, err = os.Create(filepath.Join(t.TempDir(), "balancer.log")); err != nil {
-		t.Fatal(err)
-	}
-	b.proc, err = process.Start(process.Config{Path: path, Args: args, Stdout: b.log, Stderr: b.log, KeepGroup: true})
-	must.Do(t, err)
+	b.log = must.Get(os.Create(filepath.Join(t.TempDir(), "balancer.log")))(t)
+	b.proc = must.Get(process.Start(process.Config{Path: path, Args: args, Stdout: b.log, Stderr: b.log, KeepGroup: true}))(t)
 	t.Cleanup(func() {
 		_ = b.proc.SignalTree(syscall.SIGKILL)
 		b.proc.Wait()
@@ -106,8 +102,7 @@ func (b *balancer) status(t *testing.T) (lb.Status, error) {
 
 func (b *balancer) mustStatus(t *testing.T) lb.Status {
 	t.Helper()
-	s := must.Get(b.status(t))(t)
-	return s
+	return must.Get(b.status(t))(t)
 }
 
 // backend returns the balancer's status of the backend at address.

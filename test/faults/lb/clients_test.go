@@ -39,12 +39,9 @@ func (tg target) url(addr string) string { return "https://" + addr + tg.path }
 
 // newConnections sends each request on a new connection, like load.Run, until ctx ends.
 func (tg target) newConnections(ctx context.Context, addr string, every, timeout time.Duration) []load.Result {
-	return load.Run(ctx, load.Config{
-		Name: "new", TLS: tg.tls, Every: every, Timeout: timeout, RetryAfter: true,
-		Request: func(ctx context.Context, _ int) (*http.Request, error) {
-			return http.NewRequestWithContext(ctx, http.MethodGet, tg.url(addr), nil)
-		},
-	})
+	cfg := keptStream(tg, addr, every, timeout)
+	cfg.Name, cfg.KeepConnections = "new", false
+	return load.Run(ctx, cfg)
 }
 
 // keptStream sends requests on one HTTP/2 connection, whether or not earlier ones were answered. It
@@ -173,10 +170,6 @@ func (o *observed) dials() (n []int64) {
 
 func (o *observed) String() string {
 	var longest, gap time.Duration
-	all := 0
-	for _, k := range slices.Concat(o.hasty[:], o.patient[:]) {
-		all += len(k.results)
-	}
 	for _, k := range o.hasty {
 		gap = max(gap, k.gap())
 	}
@@ -187,7 +180,7 @@ func (o *observed) String() string {
 	}
 	s := fmt.Sprintf("new: %d of %d failed, p50 %v p99 %v max %v; kept: failed %v of %d in all, longest gap %v, longest wait of a patient one %v",
 		o.newFailed(), len(o.fresh), quantile(o.fresh, .5), quantile(o.fresh, .99), quantile(o.fresh, 1),
-		o.keptFailed(), all, gap.Round(10*time.Millisecond), longest.Round(10*time.Millisecond))
+		o.keptFailed(), len(o.keptResults()), gap.Round(10*time.Millisecond), longest.Round(10*time.Millisecond))
 	return s + firstErrors(o)
 }
 
@@ -196,11 +189,8 @@ func firstErrors(o *observed) string {
 	if f := load.Failed(o.fresh); len(f) > 0 {
 		fmt.Fprintf(&b, "; first new: %v", f[0].Err)
 	}
-	for _, k := range slices.Concat(o.hasty[:], o.patient[:]) {
-		if f := load.Failed(k.results); len(f) > 0 {
-			fmt.Fprintf(&b, "; first kept: %v", f[0].Err)
-			break
-		}
+	if f := load.Failed(o.keptResults()); len(f) > 0 {
+		fmt.Fprintf(&b, "; first kept: %v", f[0].Err)
 	}
 	return b.String()
 }

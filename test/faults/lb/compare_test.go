@@ -92,11 +92,7 @@ func (c *comparison) judge(t *testing.T, theirs int) {
 func (c *comparison) noneFailed(t *testing.T) {
 	t.Helper()
 	for _, o := range []*observed{c.attacked, c.calm} {
-		lost := o.newFailed()
-		for _, n := range o.keptFailed() {
-			lost += n
-		}
-		if lost > 0 {
+		if lost := o.newFailed() + len(load.Failed(o.keptResults())); lost > 0 {
 			t.Errorf("%d requests of others failed%s", lost, firstErrors(o))
 		}
 	}

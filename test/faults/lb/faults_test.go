@@ -5,13 +5,16 @@ package lb
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill/load"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/test/must"
@@ -110,7 +113,7 @@ func (f fault) run(t *testing.T, p *plane, balancers []*balancer) {
 	for i, b := range balancers {
 		wg.Go(func() { seen[i] = watch(ctx, p.target(), b.addr, crowd{newEvery, newTimeout, askTimeout}) })
 	}
-	watchFor(t, time.Second)
+	sleep.For(t.Context(), time.Second)
 	over := time.After(lasts)
 	mend := f.strike(t, p, balancers[0])
 	struck := time.Now()
@@ -219,14 +222,14 @@ func allDown(t *testing.T, p *plane, ours *balancer) {
 	var fresh []load.Result
 	var wg sync.WaitGroup
 	wg.Go(func() { fresh = p.target().newConnections(ctx, ours.addr, newEvery, newTimeout) })
-	watchFor(t, 500*time.Millisecond)
+	sleep.For(t.Context(), 500*time.Millisecond)
 	down := time.Now()
 	p.apis[1].start()
 	p.apis[1].waitReady(t)
 	back := time.Now()
 	ours.until(t, p.apis[1].hostPort(), pool.Ready)
 	t.Logf("it was ready %v after its start, and known to be after %v more", back.Sub(down).Round(10*time.Millisecond), time.Since(back).Round(10*time.Millisecond))
-	watchFor(t, time.Second)
+	sleep.For(t.Context(), time.Second)
 	stop()
 	wg.Wait()
 	failed, served := 0, 0
@@ -272,23 +275,18 @@ func rollingRestart(t *testing.T, p *plane, b *balancer, which []*apiServer, rat
 			results[i] = load.Run(ctx, keptStream(tg, b.addr, keptEvery, timeout))
 		})
 	}
-	watchFor(t, time.Second)
+	sleep.For(t.Context(), time.Second)
 	for _, a := range which {
 		a.signal(syscall.SIGTERM)
 		a.restart(t)
-		watchFor(t, 3*time.Second)
+		sleep.For(t.Context(), 3*time.Second)
 	}
 	stop()
 	wg.Wait()
 	lasted := time.Since(begin)
-	var all, failed []load.Result
-	for i, r := range results {
-		all = append(all, r...)
-		failed = append(failed, load.Failed(r)...)
-		if i == streams {
-			t.Logf("%s: new: %d of %d failed, p99 %v max %v", b.name, len(load.Failed(r)), len(r), quantile(r, .99), quantile(r, 1))
-		}
-	}
+	all, fresh := slices.Concat(results...), results[streams]
+	failed := load.Failed(all)
+	t.Logf("%s: new: %d of %d failed, p99 %v max %v", b.name, len(load.Failed(fresh)), len(fresh), quantile(fresh, .99), quantile(fresh, 1))
 	asked := 0
 	for _, r := range all {
 		asked += r.Asked
@@ -341,11 +339,7 @@ func returns(t *testing.T, p *plane, ours *balancer, clients int) {
 	}
 	loads := func() (n []int64) {
 		for _, a := range p.apis {
-			for _, m := range ours.mustStatus(t).Backends {
-				if m.Address == a.hostPort() {
-					n = append(n, m.Connections)
-				}
-			}
+			n = append(n, ours.backend(t, a.hostPort()).Connections)
 		}
 		return n
 	}
@@ -398,16 +392,8 @@ func haproxyUp(socket string) error {
 	if _, err := fmt.Fprint(c, "show stat\n"); err != nil {
 		return err
 	}
-	var b strings.Builder
-	buf := make([]byte, 32<<10)
-	for {
-		n, err := c.Read(buf)
-		b.Write(buf[:n])
-		if err != nil {
-			break
-		}
-	}
-	for line := range strings.Lines(b.String()) {
+	stats, _ := io.ReadAll(c) // what has arrived is checked
+	for line := range strings.Lines(string(stats)) {
 		f := strings.Split(line, ",")
 		if len(f) > 17 && strings.HasPrefix(f[1], "s") && f[17] != "UP" && f[1] != "svname" {
 			return fmt.Errorf("%s is %s", f[1], f[17])

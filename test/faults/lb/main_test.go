@@ -12,7 +12,6 @@ import (
 	"runtime"
 	"syscall"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -105,13 +104,4 @@ func program(tb testing.TB, path, how string) string {
 		tb.Fatalf("%v: run `%s` first", err, how)
 	}
 	return abs
-}
-
-// watchFor waits for d while clients continue.
-func watchFor(t *testing.T, d time.Duration) {
-	t.Helper()
-	select {
-	case <-t.Context().Done():
-	case <-time.After(d):
-	}
 }

@@ -11,7 +11,6 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"math/big"
 	"net/http"
@@ -95,8 +94,7 @@ func (a *apiServer) hostPort() string { return a.addr + ":6443" }
 func (a *apiServer) start() {
 	t, f := a.p.t, func(name string) string { return filepath.Join(a.p.dir, name) }
 	t.Helper()
-	var err error
-	a.proc, err = process.Start(process.Config{
+	a.proc = must.Get(process.Start(process.Config{
 		Path: program(t, "bin/kube/kube-apiserver", "make kube"),
 		Args: []string{
 			"--etcd-servers=" + strings.Join(a.p.etcd.Endpoints(), ","), "--bind-address=" + a.addr, "--secure-port=6443",
@@ -107,8 +105,7 @@ func (a *apiServer) start() {
 			"--shutdown-delay-duration=5s", "--goaway-chance=0", "--disable-admission-plugins=ServiceAccount", "--v=0",
 		},
 		Stdout: a.log, Stderr: a.log,
-	})
-	must.Do(t, err)
+	}))(t)
 }
 
 func (a *apiServer) signal(s syscall.Signal) {
@@ -150,15 +147,8 @@ func (a *apiServer) waitReady(t *testing.T) {
 			t.Logf("%s ended while it started (%v), and is started again", a.name, err)
 			a.start()
 		}
-		resp, err := c.Get("https://" + a.hostPort() + "/readyz")
-		if err != nil {
-			return err
-		}
-		defer resp.Body.Close()
-		if resp.StatusCode != http.StatusOK {
-			return errors.New(resp.Status)
-		}
-		return nil
+		_, err := get(c, "https://"+a.hostPort()+"/readyz")
+		return err
 	})
 }
 
@@ -205,7 +195,7 @@ type authority struct {
 
 func newAuthority(t *testing.T) *authority {
 	t.Helper()
-	key := newKey(t)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "test CA"}, IsCA: true, BasicConstraintsValid: true,
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour), KeyUsage: x509.KeyUsageCertSign,
@@ -216,7 +206,7 @@ func newAuthority(t *testing.T) *authority {
 // leaf signs a certificate for servers and clients.
 func (a *authority) leaf(t *testing.T, subject pkix.Name, names ...string) tls.Certificate {
 	t.Helper()
-	key := newKey(t)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
 	tmpl := &x509.Certificate{
 		SerialNumber: big.NewInt(a.next), Subject: subject, DNSNames: names, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
@@ -233,15 +223,8 @@ func (a *authority) pool() *x509.CertPool {
 	return p
 }
 
-func newKey(t *testing.T) *ecdsa.PrivateKey {
-	t.Helper()
-	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(t)
-	return key
-}
-
 func sign(t *testing.T, tmpl, parent *x509.Certificate, pub *ecdsa.PublicKey, key *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
 	der := must.Get(x509.CreateCertificate(rand.Reader, tmpl, parent, pub, key))(t)
-	cert := must.Get(x509.ParseCertificate(der))(t)
-	return cert
+	return must.Get(x509.ParseCertificate(der))(t)
 }

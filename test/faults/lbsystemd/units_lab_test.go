@@ -44,7 +44,7 @@ func newWorld(t *testing.T) *world {
 	t.Helper()
 	bin := must.Get(filepath.Abs(filepath.Join("..", "..", "..", "bin")))(t)
 	log := must.Get(logging.New(t.Output(), logging.Config{}))(t)
-	lab := must.Get(hosts.Up(t.Context(), hosts.Config{Hosts: 1, Dir: labDir(t), Logger: log, Binds: []hosts.Bind{{Source: bin, Target: "/opt/hactl/bin"}}}))(t)
+	lab := must.Get(hosts.Up(t.Context(), hosts.Config{Hosts: 1, Dir: t.TempDir(), Logger: log, Binds: []hosts.Bind{{Source: bin, Target: "/opt/hactl/bin"}}}))(t)
 	w := &world{t: t, lab: lab, host: lab.Host(1)}
 	t.Cleanup(func() {
 		ctx := context.WithoutCancel(t.Context())
@@ -64,12 +64,6 @@ func newWorld(t *testing.T) *world {
 	}
 	w.install(backends)
 	return w
-}
-
-// labDir returns a folder with a short path, because it will contain sockets.
-func labDir(t *testing.T) string {
-	t.Helper()
-	return t.TempDir()
 }
 
 // echo starts an echo server on the observer.
@@ -292,11 +286,8 @@ func (w *world) upgrade(c *crowd) {
 	t := w.t
 	var old []*conn
 	for range 10 {
-		k, err := w.dial(t.Context())
-		if err == nil {
-			err = k.say("before")
-		}
-		must.Do(t, err)
+		k := must.Get(w.dial(t.Context()))(t)
+		must.Do(t, k.say("before"))
 		defer k.Close()
 		old = append(old, k)
 	}

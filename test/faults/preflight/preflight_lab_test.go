@@ -65,17 +65,13 @@ func newWorld(t *testing.T) *world {
 
 func (w *world) write(path, text string, mode fs.FileMode) {
 	w.Helper()
-	if err := w.m1.WriteFile(w.Context(), path, []byte(text), mode); err != nil {
-		w.Fatal(err)
-	}
+	must.Do(w, w.m1.WriteFile(w.Context(), path, []byte(text), mode))
 }
 
 // do runs a command line on a host.
 func (w *world) do(h *hosts.Host, line string) {
 	w.Helper()
-	if _, err := h.Exec(w.Context(), "sh", "-c", line); err != nil {
-		w.Fatal(err)
-	}
+	must.Get(h.Exec(w.Context(), "sh", "-c", line))(w)
 }
 
 // look runs hactl preflight on the first host. The exit code must match the report.

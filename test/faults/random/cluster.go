@@ -18,6 +18,7 @@ import (
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/status"
@@ -269,10 +270,8 @@ func (c *cluster) healthy(ctx context.Context) (map[seat][]string, error) {
 		if err == nil {
 			return seats, nil
 		}
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, 500*time.Millisecond) {
 			return nil, fmt.Errorf("not healthy within %v: %.3000s", wellWithin, err.Error())
-		case <-time.After(500 * time.Millisecond):
 		}
 	}
 }

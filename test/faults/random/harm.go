@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/test/firewall"
 )
 
@@ -154,22 +155,15 @@ func again(ctx context.Context, do func(context.Context) error) func(context.Con
 	return func(context.Context) error { stop(); return <-done }
 }
 
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-}
-
 func starve(ctx context.Context, c *cluster, masters []string) (func(context.Context) error, error) {
 	return again(ctx, func(ctx context.Context) error {
 		thaw, err := freeze(anything)(ctx, c, masters)
 		if err != nil {
 			return err
 		}
-		pause(ctx, 190*time.Millisecond)
+		sleep.For(ctx, 190*time.Millisecond)
 		err = thaw(ctx)
-		pause(ctx, 10*time.Millisecond)
+		sleep.For(ctx, 10*time.Millisecond)
 		return err
 	}), nil
 }
@@ -179,7 +173,7 @@ func moveLeader(ctx context.Context, c *cluster, masters []string) (func(context
 		if _, err := c.Hactl(ctx, "etcd", "move-leader", "--root", filepath.Join(c.Dir, masters[0]), "--timeout", "5s"); err != nil && ctx.Err() == nil {
 			fmt.Printf("%.200s\n", err) // the other fault may prevent it
 		}
-		pause(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 		return nil
 	}), nil
 }
@@ -231,9 +225,9 @@ func flap(ctx context.Context, c *cluster, masters []string) (func(context.Conte
 		if err != nil {
 			return err
 		}
-		pause(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 		err = heal(context.WithoutCancel(ctx))
-		pause(ctx, time.Second)
+		sleep.For(ctx, time.Second)
 		return err
 	}), nil
 }

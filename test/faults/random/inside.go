@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
@@ -56,9 +57,9 @@ func loseHelper(first harm, sig syscall.Signal) harm {
 		if err != nil {
 			return heal, err
 		}
-		pause(ctx, unanswered)
+		sleep.For(ctx, unanswered)
 		_, err = signalAll(c, []string{helper}, etcd, sig)
-		pause(ctx, unanswered)
+		sleep.For(ctx, unanswered)
 		return heal, errors.Join(err, answer(context.WithoutCancel(ctx)))
 	}
 }
@@ -79,7 +80,7 @@ func defragment(ctx context.Context, c *cluster, masters []string) (func(context
 		return nothing, errors.Join(err, cl.Close())
 	}
 	stop := again(ctx, func(ctx context.Context) error {
-		pause(ctx, time.Second)                      // strace may not have begun
+		sleep.For(ctx, time.Second)                  // strace may not have begun
 		_, _ = cl.Defragment(ctx, cl.Endpoints()[0]) // helper reports if none ever works
 		return nil
 	})
@@ -101,7 +102,7 @@ func loseNextLeader(ctx context.Context, c *cluster, masters []string) (func(con
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	asked := etcdserverpb.NewMaintenanceClient(cl.ActiveConnection()) // cl.Status would connect each time
-	for ; ctx.Err() == nil; pause(ctx, time.Millisecond) {
+	for ; ctx.Err() == nil; sleep.For(ctx, time.Millisecond) {
 		if s, err := asked.Status(ctx, &etcdserverpb.StatusRequest{}); err == nil && s.Leader != 0 && c.masterOf(s.Leader) != masters[0] {
 			_, err = signalAll(c, []string{c.masterOf(s.Leader)}, etcd, syscall.SIGKILL)
 			return thaw, err

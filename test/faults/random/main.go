@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/test/devcluster"
 	"github.com/hactl/hactl/test/history/once"
@@ -215,7 +216,7 @@ func (t *trial) strike(ctx context.Context, p pair, seats map[seat][]string) (la
 	var both errgroup.Group
 	for _, s := range p {
 		both.Go(func() error {
-			if pause(ctx, s.after); ctx.Err() != nil {
+			if !sleep.For(ctx, s.after) {
 				return ctx.Err()
 			}
 			mu.Lock()
@@ -229,7 +230,7 @@ func (t *trial) strike(ctx context.Context, p pair, seats map[seat][]string) (la
 			} else if err != nil {
 				t.say("  %s: %v", s.name, err)
 			}
-			pause(ctx, s.lasts)
+			sleep.For(ctx, s.lasts)
 			t.say("  heal: %s", s.name)
 			if err = heal(ctx); errors.Is(err, errPrevented) {
 				mu.Lock()

@@ -31,6 +31,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -66,13 +67,6 @@ type machine struct {
 	stopping atomic.Bool // api fails its checks
 }
 
-func (l *lab) must(err error) {
-	l.Helper()
-	if err != nil {
-		l.Fatal(err)
-	}
-}
-
 func (l *lab) sh(script string, before ...string) string {
 	l.Helper()
 	args := append(before, "sh", "-ec", script)
@@ -91,14 +85,13 @@ func (l *lab) bridge() string      { return fmt.Sprint("br", l.n) }
 // is the lab's directory.
 func newLab(t *testing.T, more string) *lab {
 	t.Parallel()
-	dir, err := os.MkdirTemp("", "vip") // short enough for sockets
+	dir := must.Get(os.MkdirTemp("", "vip"))(t) // short enough for sockets
 	l := &lab{T: t, n: labs.Add(1), dir: dir}
-	l.must(err)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(l.read("log"))
 		}
-		l.must(os.RemoveAll(dir))
+		must.Do(l, os.RemoveAll(dir))
 	})
 	l.v4, l.v6 = l.ip4(10), l.ip6(10)
 	l.sh(fmt.Sprintf("ip link set lo up; ip link add %[1]s address 02:00:00:00:00:01 type bridge mcast_snooping 0; ip link set %[1]s up; "+
@@ -114,42 +107,37 @@ func newLab(t *testing.T, more string) *lab {
 	for i, m := range l.masters {
 		m.serve(firstAPIPort + i)
 		at := layout.Layout{Root: m.root()}
-		l.must(os.MkdirAll(at.Run(), 0o700))
-		l.must(atomicfile.MkdirWrite(at.ConfigFile(), []byte(file), 0o600, 0o700))
+		must.Do(l, os.MkdirAll(at.Run(), 0o700))
+		must.Do(l, atomicfile.MkdirWrite(at.ConfigFile(), []byte(file), 0o600, 0o700))
 		for name, text := range map[string][]byte{"ca.crt": l.cert, "healthcheck-client.crt": l.cert, "healthcheck-client.key": l.key} {
-			l.must(atomicfile.MkdirWrite(filepath.Join(at.PKI(), "etcd", name), text, 0o600, 0o700))
+			must.Do(l, atomicfile.MkdirWrite(filepath.Join(at.PKI(), "etcd", name), text, 0o600, 0o700))
 		}
 		m.supervise()
 		m.start("etcd", "lb")
 	}
-	l.client, err = etcdlock.Dial(etcdlock.Config{Endpoints: endpoints, TLS: l.trust()})
-	l.must(err)
+	l.client = must.Get(etcdlock.Dial(etcdlock.Config{Endpoints: endpoints, TLS: l.trust()}))(t)
 	t.Cleanup(func() { _ = l.client.Close() })
 	return l
 }
 
 func (l *lab) makeCertificate() {
 	public, private, err := ed25519.GenerateKey(rand.Reader)
-	l.must(err)
+	must.Do(l, err)
 	c := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), IsCA: true, BasicConstraintsValid: true}
 	c.DNSNames, c.IPAddresses = []string{"kubernetes"}, []net.IP{net.ParseIP(l.v6)}
 	for host := 10; host <= 13; host++ {
 		c.IPAddresses = append(c.IPAddresses, net.ParseIP(l.ip4(host)))
 	}
-	cert, err := x509.CreateCertificate(rand.Reader, c, c, public, private)
-	l.must(err)
-	key, err := x509.MarshalPKCS8PrivateKey(private)
-	l.must(err)
+	cert := must.Get(x509.CreateCertificate(rand.Reader, c, c, public, private))(l)
+	key := must.Get(x509.MarshalPKCS8PrivateKey(private))(l)
 	l.cert, l.key = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})
 }
 
 // serve is the machine's API server. It answers a write after the time that it asks for.
 func (m *machine) serve(port int) {
 	l := m.lab
-	pair, err := tls.X509KeyPair(l.cert, l.key)
-	l.must(err)
-	ln, err := net.Listen("tcp", fmt.Sprintf("%s:%d", l.ip4(1), port))
-	l.must(err)
+	pair := must.Get(tls.X509KeyPair(l.cert, l.key))(l)
+	ln := must.Get(net.Listen("tcp", fmt.Sprintf("%s:%d", l.ip4(1), port)))(l)
 	m.api = &http.Server{TLSConfig: &tls.Config{Certificates: []tls.Certificate{pair}}, ErrorLog: log.New(io.Discard, "", 0)}
 	m.api.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Method == http.MethodPost {
@@ -170,10 +158,9 @@ func (m *machine) serve(port int) {
 func (l *lab) writer(address string) func(takes time.Duration) error {
 	cfg := &rest.Config{Host: "https://" + net.JoinHostPort(address, "6443"), Timeout: patience, Dial: new(net.Dialer).DialContext}
 	cfg.CAData = l.cert
-	client, err := rest.HTTPClientFor(cfg)
-	l.must(err)
+	client := must.Get(rest.HTTPClientFor(cfg))(l)
 	base, _, err := rest.DefaultServerUrlFor(cfg)
-	l.must(err)
+	must.Do(l, err)
 	return func(takes time.Duration) error {
 		_, err := rest.NewRequestWithClient(base, "", rest.ClientContentConfig{}, client).Verb(http.MethodPost).
 			Param("takes", takes.String()).Body([]byte("{}")).DoRaw(l.Context())
@@ -256,7 +243,7 @@ func (l *lab) machine(name string, host int) *machine {
 	m := &machine{lab: l, name: name, host: host, parts: map[string]*exec.Cmd{}}
 	keep := exec.Command("sleep", "infinity")
 	keep.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
-	l.must(keep.Start())
+	must.Do(l, keep.Start())
 	m.pid, m.parts["namespace"] = strconv.Itoa(keep.Process.Pid), keep
 	l.Cleanup(func() {
 		for part := range m.parts {
@@ -298,20 +285,19 @@ func (m *machine) virtual() (lines []string) {
 }
 
 func (m *machine) start(parts ...string) {
-	out, err := os.OpenFile(filepath.Join(m.lab.dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
-	m.lab.must(err)
+	out := must.Get(os.OpenFile(filepath.Join(m.lab.dir, "log"), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600))(m.lab)
 	defer out.Close()
 	for _, part := range parts {
 		cmd := exec.Command("nsenter", "--net", "--target", m.pid, os.Args[0])
 		cmd.Env = append(os.Environ(), roleEnv+"="+part+" "+m.name+" "+m.root(), "NOTIFY_SOCKET="+m.root()+"/notify")
 		cmd.Stderr = out
-		m.lab.must(cmd.Start())
+		must.Do(m.lab, cmd.Start())
 		m.parts[part] = cmd
 	}
 }
 
 func (m *machine) signal(part string, sig syscall.Signal) {
-	m.lab.must(m.parts[part].Process.Signal(sig))
+	must.Do(m.lab, m.parts[part].Process.Signal(sig))
 }
 
 func (m *machine) kill(parts ...string) {
@@ -322,8 +308,7 @@ func (m *machine) kill(parts ...string) {
 }
 
 func (m *machine) supervise() {
-	socket, err := net.ListenPacket("unixgram", m.root()+"/notify")
-	m.lab.must(err)
+	socket := must.Get(net.ListenPacket("unixgram", m.root()+"/notify"))(m.lab)
 	m.lab.Cleanup(func() { _ = socket.Close() })
 	go func() {
 		for text := make([]byte, 4096); ; {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/test/must"
 )
 
 // tap has the times, by the kernel's clock, at which a machine's switch port has received packets about
@@ -39,16 +40,13 @@ const (
 
 func (m *machine) tap() *tap {
 	l, t := m.lab, &tap{at: map[string][]time.Time{}}
-	port, err := net.InterfaceByName(m.port())
-	l.must(err)
-	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
-	l.must(err)
+	port := must.Get(net.InterfaceByName(m.port()))(l)
+	fd := must.Get(unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0))(l)
 	all := binary.NativeEndian.Uint16([]byte{0, unix.ETH_P_ALL})
-	l.must(errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1), unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: port.Index})))
+	must.Do(l, errors.Join(unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TIMESTAMPNS, 1), unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: port.Index})))
 	file := os.NewFile(uintptr(fd), m.port())
 	l.Cleanup(func() { _ = file.Close() })
-	raw, err := file.SyscallConn()
-	l.must(err)
+	raw := must.Get(file.SyscallConn())(l)
 	go func() {
 		frame, control := make([]byte, 128), make([]byte, 64)
 		_ = raw.Read(func(fd uintptr) bool { // until the file is closed
@@ -125,9 +123,8 @@ func TestFewPacketsReachTheSwitch(t *testing.T) {
 		l := newLab(t, "")
 		for _, m := range l.masters {
 			file := layout.Layout{Root: m.root()}.ConfigFile()
-			text, err := os.ReadFile(file)
-			l.must(err)
-			l.must(atomicfile.Write(file, bytes.Replace(text, []byte(l.v4+","+l.v6), []byte(l.v6+","+l.v4), 1), 0o600))
+			text := must.Get(os.ReadFile(file))(l)
+			must.Do(l, atomicfile.Write(file, bytes.Replace(text, []byte(l.v4+","+l.v6), []byte(l.v6+","+l.v4), 1), 0o600))
 		}
 		fewPackets(l)
 	})

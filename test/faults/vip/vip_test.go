@@ -23,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/vip/link"
+	"github.com/hactl/hactl/test/must"
 )
 
 // The kernel removes what a killed or frozen process leaves behind (kube-vip/kube-vip#996).
@@ -64,13 +65,12 @@ func TestAHolderThatIsCutOffResetsItsClients(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
 	first := l.settled()
-	c, err := tls.Dial("tcp", l.v4+":6443", l.trust())
-	l.must(err)
+	c := must.Get(tls.Dial("tcp", l.v4+":6443", l.trust()))(l)
 	defer c.Close()
 	// The other masters' API servers are on the test's own address.
 	first.sh(fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; add rule ip t c iif eth0 ip saddr != %s drop; "+
 		"add rule ip t c tcp sport %d-%d tcp sport != %d drop'", l.ip4(1), firstAPIPort, firstAPIPort+2, firstAPIPort+slices.Index(l.masters, first)))
-	l.must(c.SetReadDeadline(time.Now().Add(10 * time.Second))) // before its first keep-alive, which the next holder would reset
+	must.Do(l, c.SetReadDeadline(time.Now().Add(10*time.Second))) // before its first keep-alive, which the next holder would reset
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the client reads: %v", err)
 	}
@@ -164,8 +164,7 @@ func TestAForeignOwnerIsNamed(t *testing.T) {
 	stranger := l.machine("x", 99)
 	stranger.sh(fmt.Sprintf("ip address add %s/24 dev eth0; ip address add %s/64 dev eth0 nodad", l.v4, l.v6))
 	for _, address := range []string{l.v4, l.v6} { // as preflight asks
-		here, err := link.Place{Address: netip.MustParseAddr(address)}.Find()
-		l.must(err)
+		here := must.Get(link.Place{Address: netip.MustParseAddr(address)}.Find())(l)
 		l.await("the owner of "+address, func() error {
 			if mac, err := here.Stranger(t.Context(), []string{l.ip4(11)}); mac.String() != stranger.mac() {
 				return errors.Join(fmt.Errorf("it is %q", mac), err)
@@ -177,8 +176,7 @@ func TestAForeignOwnerIsNamed(t *testing.T) {
 		}
 	}
 	// The record names a holder, as after a restore beside the original cluster.
-	lock, err := l.client.Lock(config.VIPSingleton)
-	l.must(err)
+	lock := must.Get(l.client.Lock(config.VIPSingleton))(l)
 	l.await("a record", func() error {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
@@ -237,7 +235,7 @@ func TestAShutdownFailsNoWrite(t *testing.T) {
 	first.signal("vip", syscall.SIGTERM)
 	first.says("hands over")
 	l.awaitWrites(l.writes.Load() + 500) // its --shutdown-delay-duration
-	l.must(errors.Join(first.api.Shutdown(t.Context()), first.parts["vip"].Wait()))
+	must.Do(l, errors.Join(first.api.Shutdown(t.Context()), first.parts["vip"].Wait()))
 	if have := first.virtual(); len(have) > 0 {
 		t.Errorf("a stopped master has %q", have)
 	}
@@ -254,17 +252,16 @@ func TestAnOrderedMove(t *testing.T) {
 	to := l.others(l.settled())[0]
 	slow, idle := l.writer(l.v4), l.writer(l.v6)
 	for range 2 { // after two, HTTP/2 has exchanged its settings
-		l.must(errors.Join(slow(0), idle(0)))
+		must.Do(l, errors.Join(slow(0), idle(0)))
 	}
-	lock, err := l.client.Lock(config.VIPSingleton)
-	l.must(err)
+	lock := must.Get(l.client.Lock(config.VIPSingleton))(l)
 	l.await("etcd", func() error { return l.client.Check(t.Context()) })
 	answer := make(chan error, 1)
 	go func() { answer <- slow(2 * time.Second) }()
 	l.awaitWrites(5)
-	l.must(lock.Move(t.Context(), to.name, "the test"))
+	must.Do(l, lock.Move(t.Context(), to.name, "the test"))
 	l.holder(l.others(to)...)
-	l.must(errors.Join(<-answer, slow(0), idle(0)))
+	must.Do(l, errors.Join(<-answer, slow(0), idle(0)))
 }
 
 // A fifth of the packets to and from the API servers are lost, and no others, so that the other masters have
@@ -291,7 +288,7 @@ func TestAHolderThatLosesPacketsYields(t *testing.T) {
 func TestHooks(t *testing.T) {
 	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/hook, take], release: [/bin/sh, DIR/hook, release], timeout: 1s}")
 	// The first take hangs.
-	l.must(os.WriteFile(filepath.Join(l.dir, "hook"), []byte(`cd "${0%/*}"
+	must.Do(l, os.WriteFile(filepath.Join(l.dir, "hook"), []byte(`cd "${0%/*}"
 echo "$1 $HACTL_VIP_MASTER $HACTL_VIP_TOKEN $HACTL_VIP" >>calls
 if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 `), 0o600))
@@ -332,10 +329,10 @@ if mkdir hung 2>/dev/null; then echo no answer from the cloud; sleep 600; fi
 // has also given each master a permanent copy of the address.
 func TestALateReleaseIsRepaired(t *testing.T) {
 	l := newLab(t, "vipHooks: {take: [/bin/sh, DIR/take], release: [/bin/sh, DIR/release], repeat: true}")
-	l.must(os.WriteFile(filepath.Join(l.dir, "take"), []byte(`cd "${0%/*}"
+	must.Do(l, os.WriteFile(filepath.Join(l.dir, "take"), []byte(`cd "${0%/*}"
 if [ -e refuse ]; then echo the cloud refuses; exit 1; fi
 printf %s "$HACTL_VIP_MASTER" >route`), 0o600))
-	l.must(os.WriteFile(filepath.Join(l.dir, "release"), []byte(`cd "${0%/*}"; : >route; echo released >calls`), 0o600))
+	must.Do(l, os.WriteFile(filepath.Join(l.dir, "release"), []byte(`cd "${0%/*}"; : >route; echo released >calls`), 0o600))
 	routed := func(not *machine) (to *machine) {
 		t.Helper()
 		l.await("a route", func() error {
@@ -352,7 +349,7 @@ printf %s "$HACTL_VIP_MASTER" >route`), 0o600))
 	first := routed(nil)
 	first.kill("vip")
 	routed(first)
-	l.must(os.WriteFile(filepath.Join(l.dir, "calls"), nil, 0o600))
+	must.Do(l, os.WriteFile(filepath.Join(l.dir, "calls"), nil, 0o600))
 	first.start("vip") // it owes a release
 	l.await("the release", func() error {
 		if l.read("calls") == "" {
@@ -365,10 +362,10 @@ printf %s "$HACTL_VIP_MASTER" >route`), 0o600))
 	for _, m := range l.masters {
 		m.sh("ip address replace " + l.v4 + "/32 dev eth0 valid_lft forever preferred_lft 0")
 	}
-	l.must(os.WriteFile(filepath.Join(l.dir, "refuse"), nil, 0o600))
+	must.Do(l, os.WriteFile(filepath.Join(l.dir, "refuse"), nil, 0o600))
 	holder.says("take hook: exit status 1: the cloud refuses")
 	holder.says("holding")
-	l.must(errors.Join(os.Remove(filepath.Join(l.dir, "route")), os.Remove(filepath.Join(l.dir, "refuse"))))
+	must.Do(l, errors.Join(os.Remove(filepath.Join(l.dir, "route")), os.Remove(filepath.Join(l.dir, "refuse"))))
 	if have := strings.Join(routed(nil).virtual(), ""); !strings.Contains(have, "valid_lft forever") {
 		t.Errorf("the permanent copy was changed: %s", have)
 	}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"slices"
 	"time"
@@ -65,12 +66,7 @@ func (t *Tail) Next() ([]history.Op, error) {
 
 // Open returns the calls that were not answered, in the order in which they began.
 func (t *Tail) Open() []history.Op {
-	var out []history.Op
-	for _, op := range t.open {
-		out = append(out, op)
-	}
-	slices.SortFunc(out, func(a, b history.Op) int { return cmp.Or(cmp.Compare(a.Call, b.Call), cmp.Compare(a.N, b.N)) })
-	return out
+	return slices.SortedFunc(maps.Values(t.open), func(a, b history.Op) int { return cmp.Or(cmp.Compare(a.Call, b.Call), cmp.Compare(a.N, b.N)) })
 }
 
 // more reads what was appended to the file.

@@ -9,6 +9,8 @@ import (
 	"io"
 	"net/http"
 	"strings"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 // KubeLists creates two lists for each of the API servers (https://HOST:PORT) in the namespace default.
@@ -104,7 +106,7 @@ func (l *kubeList) Watch(ctx context.Context, listed, changed func([]string)) {
 		return
 	}
 	listed(list.Items[0].items())
-	for version := list.Metadata.ResourceVersion; version != "" && ctx.Err() == nil; sleep(ctx, retryPause) {
+	for version := list.Metadata.ResourceVersion; version != "" && ctx.Err() == nil; sleep.For(ctx, retryPause) {
 		version = l.follow(ctx, query, version, changed)
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/hactl/hactl/internal/base/sleep"
 )
 
 const (
@@ -48,7 +50,7 @@ func Begin(ctx context.Context, pause time.Duration, lists ...List) *Clients {
 		c.all = append(c.all, cl)
 		writers.Go(func() { cl.write(writing, pause) })
 		watchers.Go(func() {
-			for ; watching.Err() == nil; sleep(watching, retryPause) {
+			for ; watching.Err() == nil; sleep.For(watching, retryPause) {
 				l.Watch(watching, cl.listed, cl.changed)
 			}
 		})
@@ -119,13 +121,13 @@ func (c *client) write(ctx context.Context, pause time.Duration) {
 		err := c.list.Append(call, item)
 		cancel()
 		if err != nil {
-			sleep(ctx, retryPause)
+			sleep.For(ctx, retryPause)
 			continue
 		}
 		c.mu.Lock()
 		c.acknowledged = append(c.acknowledged, item)
 		c.mu.Unlock()
-		sleep(ctx, pause)
+		sleep.For(ctx, pause)
 	}
 }
 
@@ -208,13 +210,6 @@ func until(ctx context.Context, f func() error) error {
 		if err := f(); err == nil || ctx.Err() != nil {
 			return err
 		}
-		sleep(ctx, retryPause)
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
+		sleep.For(ctx, retryPause)
 	}
 }
