@@ -113,6 +113,9 @@ func TestDamagedProgramsAreBuiltAgain(t *testing.T) {
 }
 
 func TestBuildFailures(t *testing.T) {
+	failing := func(message string) func(*testing.T, *Set, *Config) {
+		return func(t *testing.T, _ *Set, cfg *Config) { cfg.Go = fakeGo(t, "echo '"+message+"' >&2; exit 1") }
+	}
 	for _, c := range []struct {
 		name string
 		edit func(t *testing.T, set *Set, cfg *Config)
@@ -138,27 +141,19 @@ func TestBuildFailures(t *testing.T) {
 			[]string{"ask go for its version", "executable file not found"}, "install Go",
 		},
 		{
-			"no proxy", func(t *testing.T, set *Set, cfg *Config) {
-				cfg.Go = fakeGo(t, "echo 'go: example.com/x@v1.0.0: Get \"https://proxy\": dial tcp: lookup proxy: no such host' >&2; exit 1")
-			},
+			"no proxy", failing("go: example.com/x@v1.0.0: Get \"https://proxy\": dial tcp: lookup proxy: no such host"),
 			[]string{"find the packages of tiny", "no such host"}, "HACTL_KUBE_BIN=DIR",
 		},
 		{
-			"full disk", func(t *testing.T, set *Set, cfg *Config) {
-				cfg.Go = fakeGo(t, "echo 'write /x: no space left on device' >&2; exit 1")
-			},
+			"full disk", failing("write /x: no space left on device"),
 			[]string{"no space left on device"}, "free some space",
 		},
 		{
-			"out of memory", func(t *testing.T, set *Set, cfg *Config) {
-				cfg.Go = fakeGo(t, "echo 'x: link: signal: killed' >&2; exit 1")
-			},
+			"out of memory", failing("x: link: signal: killed"),
 			[]string{"signal: killed"}, "GOFLAGS=-p=1",
 		},
 		{
-			"tampered module", func(t *testing.T, set *Set, cfg *Config) {
-				cfg.Go = fakeGo(t, "echo 'verifying x@v1.0.0: checksum mismatch' >&2; exit 1")
-			},
+			"tampered module", failing("verifying x@v1.0.0: checksum mismatch"),
 			[]string{"checksum mismatch"}, "do not use it",
 		},
 	} {
@@ -194,16 +189,22 @@ func fakeGo(t *testing.T, script string) string {
 	return path
 }
 
+// beginFind calls Find in the background, and returns a channel for its error.
+func beginFind(ctx context.Context, s *Store, set Set) <-chan error {
+	built := make(chan error, 1)
+	go func() {
+		_, err := s.Find(ctx, set)
+		built <- err
+	}()
+	return built
+}
+
 func TestASecondBuildWaits(t *testing.T) {
 	set := tiny(t)
 	s, out := newStore(t, Config{})
 	must.Do(t, os.MkdirAll(s.cfg.Cache, 0o755))
 	unlock := must.Get(s.lock(t.Context(), "something long"))(t)
-	built := make(chan error, 1)
-	go func() {
-		_, err := s.Find(t.Context(), set)
-		built <- err
-	}()
+	built := beginFind(t.Context(), s, set)
 	testwait.For(t, "the message of the second build", 10*time.Second, func() error {
 		return out.wants(fmt.Sprintf("waiting for another build to end (pid %d, building something long has the lock", os.Getpid()))
 	})
@@ -228,11 +229,7 @@ func TestWaitingEndsWithTheContext(t *testing.T) {
 	unlock := must.Get(s.lock(t.Context(), "something long"))(t)
 	defer unlock()
 	ctx, cancel := context.WithCancel(t.Context())
-	built := make(chan error, 1)
-	go func() {
-		_, err := s.Find(ctx, set)
-		built <- err
-	}()
+	built := beginFind(ctx, s, set)
 	testwait.For(t, "the message", 10*time.Second, func() error { return out.wants("waiting for another build") })
 	cancel()
 	if err := <-built; !errors.Is(err, context.Canceled) {
@@ -280,11 +277,7 @@ echo $! > `+pidFile+`.new && mv `+pidFile+`.new `+pidFile+`
 echo some/package >&2
 wait`), Progress: progress.Printer{Every: time.Nanosecond}})
 	ctx, cancel := context.WithCancel(t.Context())
-	built := make(chan error, 1)
-	go func() {
-		_, err := s.Find(ctx, set)
-		built <- err
-	}()
+	built := beginFind(ctx, s, set)
 	var child int
 	testwait.For(t, "the build to run", 10*time.Second, func() error {
 		data, err := os.ReadFile(pidFile)
@@ -311,8 +304,7 @@ wait`), Progress: progress.Printer{Every: time.Nanosecond}})
 	if err := leftovers(s.cfg.Cache, set.Name); err != nil {
 		t.Error(err)
 	}
-	unlock, err := s.lock(t.Context(), "next")
-	must.Do(t, err)
+	unlock := must.Get(s.lock(t.Context(), "next"))(t)
 	unlock()
 }
 

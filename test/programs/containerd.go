@@ -7,9 +7,6 @@ func Containerd(root string) (Set, error) {
 	const containerd = "github.com/containerd/containerd/v2"
 	module := filepath.Join(root, "test", "containerd")
 	version, err := required(module, containerd)
-	if err != nil {
-		return Set{}, err
-	}
 	set := Set{
 		Name: "containerd", Module: module, Version: version,
 		Tags:    "grpcnotrace,no_btrfs,no_devmapper,no_zfs,urfave_cli_no_docs",
@@ -18,5 +15,5 @@ func Containerd(root string) (Set, error) {
 	for _, name := range []string{"containerd", "containerd-shim-runc-v2", "ctr"} {
 		set.Programs = append(set.Programs, Program{Name: name, Package: containerd + "/cmd/" + name})
 	}
-	return set, nil
+	return set, err
 }

@@ -61,8 +61,7 @@ func newStore(t *testing.T, cfg Config) (*Store, *screen) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = env()
 	}
-	s := must.Get(New(cfg))(t)
-	return s, out
+	return must.Get(New(cfg))(t), out
 }
 
 func write(t *testing.T, path, content string, perm os.FileMode) {
@@ -97,16 +96,12 @@ func main() { println("`+name+` version", version) }
 // leftovers returns an error if a directory of the cache with the set's name contains anything
 // incomplete.
 func leftovers(cache, name string) error {
-	found, err := filepath.Glob(filepath.Join(cache, name, "*"))
+	found, err := filepath.Glob(filepath.Join(cache, name, "*")) // also those that begin with a dot
 	if err != nil {
 		return err
 	}
-	hidden, err := filepath.Glob(filepath.Join(cache, name, ".*"))
-	if err != nil {
-		return err
-	}
-	if all := append(found, hidden...); len(all) > 0 {
-		return fmt.Errorf("left behind: %q", all)
+	if len(found) > 0 {
+		return fmt.Errorf("left behind: %q", found)
 	}
 	return nil
 }

@@ -127,9 +127,6 @@ func kubernetes(module, name string, programs ...string) (Set, error) {
 func KWOK(root string) (Set, error) {
 	module := filepath.Join(root, "test", "kwok")
 	version, err := required(module, "sigs.k8s.io/kwok")
-	if err != nil {
-		return Set{}, err
-	}
 	return Set{
 		Name: "kwok", Module: module, Version: version,
 		Tags:    "grpcnotrace",
@@ -139,7 +136,7 @@ func KWOK(root string) (Set, error) {
 			{Name: "kwok-stages", Package: "./stages"},
 			{Name: "informer", Package: "./informer"},
 		},
-	}, nil
+	}, err
 }
 
 // Peers is the set of stock programs with which hactl is compared: etcd, etcdctl, etcdutl.
@@ -159,30 +156,24 @@ func OldEtcd(root string) (Set, error) {
 // etcd returns a set with the etcd that a module pins.
 func etcd(module, name string) (Set, error) {
 	version, err := required(module, "go.etcd.io/etcd/server/v3")
-	if err != nil {
-		return Set{}, err
-	}
 	return Set{
 		Name: name, Module: module, Version: version,
 		Tags: "grpcnotrace",
 		Programs: []Program{
 			{Name: "etcd", Package: "go.etcd.io/etcd/server/v3", VersionArgs: []string{"--version"}},
 		},
-	}, nil
+	}, err
 }
 
 // S3 is the set with an S3 server that stores objects in a directory, for tests of backups.
 func S3(root string) (Set, error) {
 	module := filepath.Join(root, "test", "s3")
 	version, err := required(module, "github.com/versity/versitygw")
-	if err != nil {
-		return Set{}, err
-	}
 	return Set{
 		Name: "s3", Module: module, Version: version,
 		LDFlags:  "-X main.Version=" + version,
 		Programs: []Program{{Name: "versitygw", Package: "github.com/versity/versitygw/cmd/versitygw", VersionArgs: []string{"--version"}}},
-	}, nil
+	}, err
 }
 
 // FindRoot returns the root of hactl's repository that contains dir.

@@ -1,6 +1,7 @@
 package programs
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -48,9 +49,7 @@ func New(cfg Config) (*Store, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
 	}
-	if cfg.Cache == "" {
-		cfg.Cache = cfg.Getenv("HACTL_CACHE")
-	}
+	cfg.Cache = cmp.Or(cfg.Cache, cfg.Getenv("HACTL_CACHE"))
 	if cfg.Cache == "" {
 		user, err := os.UserCacheDir()
 		if err != nil {
@@ -63,15 +62,9 @@ func New(cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("find the cache directory: %w", err)
 	}
 	cfg.Cache = abs
-	if cfg.Go == "" {
-		cfg.Go = "go"
-	}
-	if cfg.Arch == "" {
-		cfg.Arch = runtime.GOARCH
-	}
-	if cfg.HTTP == nil {
-		cfg.HTTP = http.DefaultClient
-	}
+	cfg.Go = cmp.Or(cfg.Go, "go")
+	cfg.Arch = cmp.Or(cfg.Arch, runtime.GOARCH)
+	cfg.HTTP = cmp.Or(cfg.HTTP, http.DefaultClient)
 	return &Store{cfg: cfg}, nil
 }
 
