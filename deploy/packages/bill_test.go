@@ -57,9 +57,7 @@ func TestAnOfficialBuild(t *testing.T) {
 		b.root + "/kube/go.mod":                   pinned,
 		b.root + "/kube/go.sum":                   "",
 	} {
-		if err := write(path, []byte(text)); err != nil {
-			t.Fatal(err)
-		}
+		put(t, path, []byte(text))
 	}
 	for _, args := range [][]string{{"work", "vendor"}, {"build", "-trimpath", "-buildvcs=false", "-o", dir + "/kubelet", "./cmd/kubelet"}} {
 		if _, err := b.output(t.Context(), []string{"GOWORK=", "GOFLAGS="}, append([]string{"go", "-C", source}, args...)...); err != nil {

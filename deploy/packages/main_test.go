@@ -26,6 +26,22 @@ import (
 
 var update = flag.Bool("update", false, "write testdata/contents anew")
 
+func contentOf(t *testing.T, path string) []byte {
+	t.Helper()
+	data, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return data
+}
+
+func put(t *testing.T, path string, data []byte) {
+	t.Helper()
+	if err := write(path, data); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // staged returns a build with a small program instead of the real ones, and texts that only contain
 // their names.
 func staged(t *testing.T) *build {
@@ -42,23 +58,16 @@ func staged(t *testing.T) *build {
 	if out, err := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-buildvcs=false", "-ldflags", "-s -w", "-o", small, "./testdata/program").CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
-	program, err := os.ReadFile(small)
-	if err != nil {
-		t.Fatal(err)
-	}
+	program := contentOf(t, small)
 	for _, name := range slices.Concat(programsOf("hactl"), programsOf("hactl-kube"), programsOf("hactl-node")) {
-		if err := write(filepath.Join(dir, name), program); err != nil {
-			t.Fatal(err)
-		}
+		put(t, filepath.Join(dir, name), program)
 	}
 	for _, name := range []string{
 		"completion/hactl.bash", "completion/hactl.zsh", "completion/hactl.fish", "man/hactl.8.gz", "man/hactl-lb.8.gz", "man/podmaster.8.gz",
 		"units/podmaster@.service", "copyright/hactl", "copyright/hactl-kube", "copyright/hactl-node", "copyright/hactl-lb", "copyright/podmaster",
 		"doc/CHANGELOG.md", "doc/docs/guarantees.md", "doc/docs/podmaster.md", "doc/docs/dashboard.png", "doc/docs/reference/config.md",
 	} {
-		if err := write(filepath.Join(dir, name), []byte(name+"\n")); err != nil {
-			t.Fatal(err)
-		}
+		put(t, filepath.Join(dir, name), []byte(name+"\n"))
 	}
 	return b
 }
@@ -99,19 +108,14 @@ func TestContents(t *testing.T) {
 		if strings.HasSuffix(name, ".json") {
 			continue
 		}
-		data, err := os.ReadFile(filepath.Join(b.out, name))
-		if err != nil {
-			t.Fatal(err)
-		}
+		data := contentOf(t, filepath.Join(b.out, name))
 		fmt.Fprintf(&got, "%s\n", name)
 		for _, line := range list(t, name, data) {
 			fmt.Fprintf(&got, "    %s\n", line)
 		}
 	}
 	if *update {
-		if err := write(golden, []byte(got.String())); err != nil {
-			t.Fatal(err)
-		}
+		put(t, golden, []byte(got.String()))
 	}
 	want, err := os.ReadFile(golden)
 	if err != nil || got.String() != string(want) {
@@ -130,10 +134,7 @@ func TestReproducible(t *testing.T) {
 		b := staged(t)
 		all := map[string]string{}
 		for _, name := range append(packAll(t, b), sumsFile) {
-			data, err := os.ReadFile(filepath.Join(b.out, name))
-			if err != nil {
-				t.Fatal(err)
-			}
+			data := contentOf(t, filepath.Join(b.out, name))
 			all[name] = fmt.Sprintf("%x", sha256.Sum256(data))
 		}
 		return all
@@ -301,9 +302,7 @@ func TestVersionOf(t *testing.T) {
 func TestRemoveEarlier(t *testing.T) {
 	dir := t.TempDir()
 	for _, name := range []string{"a_1.deb", "kept"} {
-		if err := write(filepath.Join(dir, name), []byte("x")); err != nil {
-			t.Fatal(err)
-		}
+		put(t, filepath.Join(dir, name), []byte("x"))
 	}
 	if err := errors.Join(removeEarlier(dir), writeSums(dir, []string{"a_1.deb"}), removeEarlier(dir)); err != nil {
 		t.Fatal(err)
@@ -311,9 +310,7 @@ func TestRemoveEarlier(t *testing.T) {
 	if left, err := os.ReadDir(dir); err != nil || len(left) != 1 || left[0].Name() != "kept" {
 		t.Errorf("left %v, %v", left, err)
 	}
-	if err := write(filepath.Join(dir, sumsFile), []byte("00  ../evil\n")); err != nil {
-		t.Fatal(err)
-	}
+	put(t, filepath.Join(dir, sumsFile), []byte("00  ../evil\n"))
 	if err := removeEarlier(dir); err == nil {
 		t.Error("a name with a path was taken")
 	}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -15,10 +14,7 @@ func TestNeedrestartReadsItsFiles(t *testing.T) {
 		t.Fatal(files, err)
 	}
 	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		text := contentOf(t, name)
 		unit := "podmaster@kube-scheduler.service"
 		if name == "files/needrestart-hactl-node.conf" {
 			unit = "kubelet.service"

@@ -47,10 +47,7 @@ func (m machine) has(path string) bool {
 // run runs a script from files/, and returns its output.
 func (m machine) run(t *testing.T, script string, args ...string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("files", script))
-	if err != nil {
-		t.Fatal(err)
-	}
+	text := contentOf(t, filepath.Join("files", script))
 	cmd := exec.CommandContext(t.Context(), "/bin/sh", append([]string{"-c", m.paths.Replace(string(text)), script}, args...)...)
 	cmd.Env = []string{"PATH=" + m.root + "/usr/bin:" + os.Getenv("PATH")}
 	out, err := cmd.CombinedOutput()
@@ -67,10 +64,7 @@ func TestRemoveHactl(t *testing.T) {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
 			m := newMachine(t)
 			for _, path := range []string{etcd, apiserver} {
-				unit, err := os.ReadFile(filepath.Join("../../internal/units/systemd/testdata", filepath.Base(path)))
-				if err != nil {
-					t.Fatal(err)
-				}
+				unit := contentOf(t, filepath.Join("../../internal/units/systemd/testdata", filepath.Base(path)))
 				m.write(t, path, strings.ReplaceAll(string(unit), "/usr/local/bin", folder))
 			}
 			m.write(t, foreign, "[Service]\nExecStart=/usr/libexec/hactl/hactl version\n")
@@ -234,7 +228,7 @@ func TestHactlKubeLeavesAMasterAlone(t *testing.T) {
 		m.installKube(t, "v1.35.4")
 		m.run(t, "hactl-kube.pin", "remove")
 		runs("after its removal", "v1.35.4")
-		if err := os.Remove(m.root + unit); err != nil {
+		if err := os.Remove(filepath.Join(m.root, unit)); err != nil {
 			t.Fatal(err)
 		}
 		m.run(t, "hactl-kube.pin", "remove")
