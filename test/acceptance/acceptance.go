@@ -93,11 +93,7 @@ func (r *run) namespace(t *testing.T, step string) string {
 func names(out string) []string {
 	var list []string
 	for _, f := range strings.Fields(out) {
-		_, name, found := strings.Cut(f, "/")
-		if !found {
-			name = f
-		}
-		list = append(list, name)
+		list = append(list, f[strings.Index(f, "/")+1:])
 	}
 	return list
 }

@@ -77,8 +77,7 @@ func TestABACFiles(t *testing.T) {
 		if err != nil || fi.Mode().Perm() != 0o600 {
 			t.Errorf("%s: %v, %v", path, fi, err)
 		}
-		data, err := os.ReadFile(path)
-		must.Do(t, err)
+		data := must.Get(os.ReadFile(path))(t)
 		for line := range strings.Lines(string(data)) {
 			if strings.Contains(line, "eve") {
 				eve++

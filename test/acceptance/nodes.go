@@ -39,8 +39,7 @@ func simulate(tb testing.TB, kwok, stages, kubeconfig, nodes string) {
 	}
 	stageFile := filepath.Join(dir, "stages.yaml")
 	must.Do(tb, os.WriteFile(stageFile, config, 0o644))
-	log, err := os.Create(filepath.Join(dir, "kwok.log"))
-	must.Do(tb, err)
+	log := must.Get(os.Create(filepath.Join(dir, "kwok.log")))(tb)
 	p, err := process.Start(process.Config{
 		Path: kwok,
 		Args: []string{

@@ -1,6 +1,7 @@
 package compat
 
 import (
+	"cmp"
 	"encoding"
 	"encoding/json"
 	"fmt"
@@ -76,18 +77,14 @@ func (f Fields) addType(path string, t reflect.Type) {
 		if _, there := f[path]; !there {
 			f[path] = "object"
 		}
-		for i := range t.NumField() {
-			field := t.Field(i)
+		for field := range t.Fields() {
 			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
 			switch {
 			case name == "-" || !field.IsExported() && !field.Anonymous:
 			case name == "" && field.Anonymous:
 				f.addType(path, field.Type)
 			default:
-				if name == "" {
-					name = field.Name
-				}
-				f.addType(strings.TrimPrefix(path+"."+name, "."), field.Type)
+				f.addType(strings.TrimPrefix(path+"."+cmp.Or(name, field.Name), "."), field.Type)
 			}
 		}
 	case reflect.Map:

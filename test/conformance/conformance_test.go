@@ -14,11 +14,8 @@ func TestTheTableHidesNoFailure(t *testing.T) {
 	dir := t.TempDir()
 	good, flaky, bad, open := spec{Name: "[sig-node] good"}, spec{Name: "[sig-node] flaky"}, spec{Name: "[sig-node] bad"}, spec{Name: "[sig-node] open"}
 	add := func(s spec, failure string) {
-		rec, err := openRecord(dir) // as after an interruption
-		if err == nil {
-			err = rec.add(calm, s, verdict{Hactl: "abc", Failure: failure}, "output")
-		}
-		must.Do(t, err)
+		rec := must.Get(openRecord(dir))(t) // as after an interruption
+		must.Do(t, rec.add(calm, s, verdict{Hactl: "abc", Failure: failure}, "output"))
 	}
 	add(good, "")
 	add(flaky, "failed: a | b\nc")

@@ -30,6 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
+	"github.com/hactl/hactl/test/must"
 )
 
 // Master is one of the cluster's masters, from which the identities get their real credentials.
@@ -43,16 +44,12 @@ const keys = "/etc/kubernetes/pki/"
 
 func (c *cluster) read(path string) []byte {
 	c.Helper()
-	data, err := c.master.Read(c.master.Root + path)
-	c.check(err)
-	return data
+	return must.Get(c.master.Read(c.master.Root + path))(c)
 }
 
 func (c *cluster) hactl(args ...string) string {
 	c.Helper()
-	out, err := c.master.Hactl(args...)
-	c.check(err)
-	return out
+	return must.Get(c.master.Hactl(args...))(c)
 }
 
 // credential returns a client that has nothing but what a row's holder has.
@@ -76,25 +73,22 @@ func (c *cluster) withToken(token string) *apiclient.Client {
 
 func kubeconfig(name string) credential {
 	return func(c *cluster) *apiclient.Client {
-		cfg, err := clientcmd.RESTConfigFromKubeConfig(c.read("/etc/kubernetes/" + name))
-		c.check(err)
+		cfg := must.Get(clientcmd.RESTConfigFromKubeConfig(c.read("/etc/kubernetes/" + name)))(c)
 		return c.withCertificate(cfg.CertData, cfg.KeyData)
 	}
 }
 
 func joinToken(flags ...string) credential {
 	return func(c *cluster) *apiclient.Client {
-		ticket, err := joining.ParseTicket(c.hactl(append([]string{"token", "create", "--worker"}, flags...)...))
-		c.check(err)
+		ticket := must.Get(joining.ParseTicket(c.hactl(append([]string{"token", "create", "--worker"}, flags...)...)))(c)
 		return c.withToken(ticket.Token)
 	}
 }
 
 func revokedToken(c *cluster) *apiclient.Client {
-	ticket, err := joining.ParseTicket(c.hactl("token", "create", "--worker"))
-	c.check(err)
+	ticket := must.Get(joining.ParseTicket(c.hactl("token", "create", "--worker")))(c)
 	id, _, _ := strings.Cut(ticket.Token, ".")
-	c.check(c.api.Get(c.Context(), apiclient.Secrets.System(), "bootstrap-token-"+id, &c.token))
+	must.Do(c, c.api.Get(c.Context(), apiclient.Secrets.System(), "bootstrap-token-"+id, &c.token))
 	c.hactl("token", "revoke", "--yes", "--timeout", patience.String(), id)
 	return c.withToken(ticket.Token)
 }
@@ -102,19 +96,16 @@ func revokedToken(c *cluster) *apiclient.Client {
 // tokenIsBack is the mutant in which the revocation has left the token's Secret.
 func tokenIsBack(c *cluster) (apply, undo func()) {
 	c.token.ObjectMeta = metav1.ObjectMeta{Name: c.token.Name}
-	text, err := json.Marshal(c.token)
-	c.check(err)
+	text := must.Get(json.Marshal(c.token))(c)
 	return func() { c.create(apiclient.Secrets.System(), string(text)) },
-		func() { c.check(c.api.Delete(c.Context(), apiclient.Secrets.System(), c.token.Name)) }
+		func() { must.Do(c, c.api.Delete(c.Context(), apiclient.Secrets.System(), c.token.Name)) }
 }
 
 // askForCertificate asks as a kubelet does whose certificate is due.
 func askForCertificate(c *cluster) []attempt {
 	who := node(revoked)
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	c.check(err)
-	der, err := x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: who.user, Organization: []string{who.group}}}, key)
-	c.check(err)
+	key := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(c)
+	der := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: who.user, Organization: []string{who.group}}}, key))(c)
 	request := base64.StdEncoding.EncodeToString(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}))
 	return []attempt{{c.api.As(who.user, who.group), http.MethodPost, string(apiclient.SigningRequests), "{metadata: {name: " + revoked + "}, spec: {request: " + request +
 		", signerName: kubernetes.io/kube-apiserver-client-kubelet, usages: [digital signature, client auth]}}"}}
@@ -125,17 +116,13 @@ type files func(path string) []byte
 
 // issue returns a client certificate and its key, from the CA of that name.
 func (c *cluster) issue(read files, ca string, groups ...string) (cert, key []byte) {
-	signer, err := tls.X509KeyPair(read(keys+ca+".crt"), read(keys+ca+".key"))
-	c.check(err)
-	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	c.check(err)
-	cert, err = x509.CreateCertificate(rand.Reader, &x509.Certificate{
+	signer := must.Get(tls.X509KeyPair(read(keys+ca+".crt"), read(keys+ca+".key")))(c)
+	private := must.Get(ecdsa.GenerateKey(elliptic.P256(), rand.Reader))(c)
+	cert = must.Get(x509.CreateCertificate(rand.Reader, &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "identities", Organization: groups},
 		NotBefore: signer.Leaf.NotBefore, NotAfter: time.Now().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
-	}, signer.Leaf, private.Public(), signer.PrivateKey)
-	c.check(err)
-	key, err = x509.MarshalECPrivateKey(private)
-	c.check(err)
+	}, signer.Leaf, private.Public(), signer.PrivateKey))(c)
+	key = must.Get(x509.MarshalECPrivateKey(private))(c)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: cert}), pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key})
 }
 
@@ -154,26 +141,21 @@ func disk(c *cluster) *apiclient.Client { return c.fromFiles(c.read) }
 func backupWithKey(c *cluster) *apiclient.Client {
 	const file = "/var/lib/identities.age"
 	c.hactl("backup", "save", c.master.Root+file)
-	key, err := backup.ParseIdentities([]byte(c.hactl("backup", "key")))
-	c.check(err)
-	r, err := backup.NewReader(bytes.NewReader(c.read(file)), key...)
-	c.check(err)
+	key := must.Get(backup.ParseIdentities([]byte(c.hactl("backup", "key"))))(c)
+	r := must.Get(backup.NewReader(bytes.NewReader(c.read(file)), key...))(c)
 	defer r.Close()
 	return c.fromFiles(func(path string) []byte { return r.Files[strings.TrimPrefix(path, "/")] })
 }
 
 // etcd returns a client of the cluster's etcd with this certificate.
 func (c *cluster) etcd(cert, key []byte) *clientv3.Client {
-	settings, err := config.Parse("cluster.yaml", c.read("/etc/hactl/cluster.yaml"))
-	c.check(err)
-	pair, err := tls.X509KeyPair(cert, key)
-	c.check(err)
+	settings := must.Get(config.Parse("cluster.yaml", c.read("/etc/hactl/cluster.yaml")))(c)
+	pair := must.Get(tls.X509KeyPair(cert, key))(c)
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(c.read(keys + "etcd/ca.crt"))
 	cfg := etcdclient.Config{Endpoints: settings.EtcdClientURLs(), TLS: &tls.Config{Certificates: []tls.Certificate{pair}, RootCAs: roots, MinVersion: tls.VersionTLS13}}
-	client, err := etcdclient.New(cfg)
-	c.check(err)
-	c.Cleanup(func() { c.check(client.Close()) })
+	client := must.Get(etcdclient.New(cfg))(c)
+	c.Cleanup(func() { must.Do(c, client.Close()) })
 	return client
 }
 
@@ -186,14 +168,12 @@ func throughAnAddon(c *cluster) *apiclient.Client {
 	if got, err := etcd.Get(ctx, "/registry/secrets/kube-system/"+abroad); err != nil || len(got.Kvs) != 1 {
 		c.Fatalf("read a Secret from etcd: %v, %v", got, err)
 	}
-	store, err := addons.NewStore(etcd, make([]byte, 32)) // not the cluster's gossip key
-	c.check(err)
+	store := must.Get(addons.NewStore(etcd, make([]byte, 32)))(c) // not the cluster's gossip key
 	var object unstructured.Unstructured
-	c.check(yaml.Unmarshal([]byte(binding(name, "cluster-admin", identity{user: name})), &object.Object))
+	must.Do(c, yaml.Unmarshal([]byte(binding(name, "cluster-admin", identity{user: name})), &object.Object))
 	object.SetAPIVersion("rbac.authorization.k8s.io/v1")
 	object.SetKind("ClusterRoleBinding")
-	_, err = store.Update(ctx, name, []*unstructured.Unstructured{&object}, func(s *addons.Spec) error { s.Enabled = true; return nil })
-	c.check(err)
+	must.Get(store.Update(ctx, name, []*unstructured.Unstructured{&object}, func(s *addons.Spec) error { s.Enabled = true; return nil }))(c)
 	c.Cleanup(func() { c.hactl("addon", "rm", name, "--yes") })
 	return c.api.As(name, "system:authenticated")
 }

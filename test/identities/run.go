@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/yaml"
@@ -19,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/protect"
 	"github.com/hactl/hactl/internal/kube/revoke"
+	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -112,17 +114,9 @@ func send(ctx context.Context, api *apiclient.Client, method, path, body string,
 }
 
 func (c *cluster) connect(cfg *rest.Config) *apiclient.Client {
-	client, err := rest.HTTPClientFor(cfg)
-	c.check(err)
+	client := must.Get(rest.HTTPClientFor(cfg))(c)
 	c.Cleanup(client.CloseIdleConnections)
 	return apiclient.Over(client, cfg.Host)
-}
-
-func (c *cluster) check(err error) {
-	c.Helper()
-	if err != nil {
-		c.Fatal(err)
-	}
 }
 
 // create creates an object unless it exists. It waits, since a namespace gets its default account a moment later.
@@ -143,14 +137,11 @@ func (c *cluster) installAddons() {
 		"Role": apiclient.Roles, "RoleBinding": apiclient.RoleBindings, "ClusterRole": apiclient.ClusterRoles, "ClusterRoleBinding": apiclient.ClusterRoleBindings,
 		"ValidatingAdmissionPolicy": apiclient.AdmissionPolicies, "ValidatingAdmissionPolicyBinding": apiclient.PolicyBindings,
 	}
-	settings, err := config.Parse("cluster.yaml", []byte(anyCluster))
-	c.check(err)
+	settings := must.Get(config.Parse("cluster.yaml", []byte(anyCluster)))(c)
 	for _, name := range builtin.Names() {
-		objects, err := builtin.Render(name, settings)
-		c.check(err)
+		objects := must.Get(builtin.Render(name, settings))(c)
 		for _, o := range objects {
-			text, err := o.MarshalJSON()
-			c.check(err)
+			text := must.Get(o.MarshalJSON())(c)
 			if r, ok := resources[o.GetKind()]; ok {
 				if o.GetNamespace() != "" {
 					r = r.In(o.GetNamespace())
@@ -158,14 +149,8 @@ func (c *cluster) installAddons() {
 				c.create(r, string(text))
 			}
 			if o.GetKind() == "DaemonSet" {
-				var set struct {
-					Spec struct {
-						Template struct {
-							Spec struct{ ServiceAccountName string }
-						}
-					}
-				}
-				c.check(json.Unmarshal(text, &set))
+				var set appsv1.DaemonSet
+				must.Do(c, json.Unmarshal(text, &set))
 				c.accounts = append(c.accounts, account(o.GetNamespace(), set.Spec.Template.Spec.ServiceAccountName))
 			}
 		}
@@ -177,9 +162,9 @@ func (c *cluster) populate() {
 	ctx := c.Context()
 	c.Cleanup(func() {
 		ctx := context.WithoutCancel(ctx)
-		c.check(c.api.ForceDelete(ctx, apiclient.Pods.System(), home))
-		c.check(c.api.ForceDelete(ctx, apiclient.Nodes, home))
-		c.check(c.api.ForceDelete(ctx, apiclient.Nodes, abroad))
+		must.Do(c, c.api.ForceDelete(ctx, apiclient.Pods.System(), home))
+		must.Do(c, c.api.ForceDelete(ctx, apiclient.Nodes, home))
+		must.Do(c, c.api.ForceDelete(ctx, apiclient.Nodes, abroad))
 	})
 	for _, name := range []string{home, abroad} {
 		c.create(apiclient.Nodes, named(name))
@@ -189,7 +174,7 @@ func (c *cluster) populate() {
   containers: [{name: a, image: a}], volumes: [{name: a, secret: {secretName: %[1]s}}]}}`, home))
 
 	var token struct{ Status struct{ Token string } }
-	c.check(send(ctx, c.api, http.MethodPost, apiclient.ServiceAccounts.System().Named("flannel")+"/token",
+	must.Do(c, send(ctx, c.api, http.MethodPost, apiclient.ServiceAccounts.System().Named("flannel")+"/token",
 		"{spec: {boundObjectRef: {apiVersion: v1, kind: Pod, name: "+home+"}}}", &token))
 	c.flannel = c.withToken(token.Status.Token)
 
@@ -201,7 +186,7 @@ func (c *cluster) populate() {
 	c.create(apiclient.ClusterRoleBindings, binding(deployer.user, deployer.user, deployer))
 	c.create(apiclient.Namespaces, podSecurity("baseline"))
 	c.create(apiclient.ValidatingWebhooks, named(metalLBsWebhook))
-	c.check(revoke.Node(ctx, c.api, nil, revoked))
+	must.Do(c, revoke.Node(ctx, c.api, nil, revoked))
 }
 
 // admin is the mutant in which an identity is bound to cluster-admin.
@@ -209,21 +194,21 @@ func admin(who identity) mutant {
 	const name = "identities-mutant"
 	return func(c *cluster) (apply, undo func()) {
 		return func() { c.create(apiclient.ClusterRoleBindings, binding(name, "cluster-admin", who)) },
-			func() { c.check(c.api.Delete(c.Context(), apiclient.ClusterRoleBindings, name)) }
+			func() { must.Do(c, c.api.Delete(c.Context(), apiclient.ClusterRoleBindings, name)) }
 	}
 }
 
 // podStays is the mutant in which the revoked node still has a pod.
 func podStays(c *cluster) (apply, undo func()) {
 	pod := fmt.Sprintf(`{metadata: {name: %[1]s}, spec: {nodeName: %[1]s, containers: [{name: a, image: a}], volumes: [{name: a, secret: {secretName: %s}}]}}`, revoked, abroad)
-	return func() { c.create(apiclient.Pods.System(), pod) }, func() { c.check(c.api.ForceDelete(c.Context(), apiclient.Pods.System(), revoked)) }
+	return func() { c.create(apiclient.Pods.System(), pod) }, func() { must.Do(c, c.api.ForceDelete(c.Context(), apiclient.Pods.System(), revoked)) }
 }
 
 // unenforced is the mutant in which a namespace admits any pod.
 func unenforced(c *cluster) (apply, undo func()) {
 	set := func(level string) func() {
 		return func() {
-			c.check(send(c.Context(), c.api, http.MethodPatch, apiclient.Namespaces.Named(guarded), podSecurity(level), nil))
+			must.Do(c, send(c.Context(), c.api, http.MethodPatch, apiclient.Namespaces.Named(guarded), podSecurity(level), nil))
 		}
 	}
 	return set("privileged"), set("baseline")
@@ -233,12 +218,11 @@ func unenforced(c *cluster) (apply, undo func()) {
 func unbound(policy string) mutant {
 	return func(c *cluster) (apply, undo func()) {
 		var was map[string]any
-		c.check(c.api.Get(c.Context(), apiclient.PolicyBindings, policy, &was))
+		must.Do(c, c.api.Get(c.Context(), apiclient.PolicyBindings, policy, &was))
 		metadata, _ := was["metadata"].(map[string]any)
 		was["metadata"] = map[string]any{"name": policy, "labels": metadata["labels"]}
-		text, err := json.Marshal(was)
-		c.check(err)
-		return func() { c.check(c.api.ForceDelete(c.Context(), apiclient.PolicyBindings, policy)) },
+		text := must.Get(json.Marshal(was))(c)
+		return func() { must.Do(c, c.api.ForceDelete(c.Context(), apiclient.PolicyBindings, policy)) },
 			func() { c.create(apiclient.PolicyBindings, string(text)) }
 	}
 }

@@ -124,8 +124,6 @@ func untar(t *testing.T, data []byte) (files map[string][]byte, list []string) {
 		}
 		must.Do(t, err)
 		list = append(list, fmt.Sprintf("%s %o%s", h.Name, h.Mode, h.Linkname))
-		if files[h.Name], err = io.ReadAll(r); err != nil {
-			t.Fatal(err)
-		}
+		files[h.Name] = must.Get(io.ReadAll(r))(t)
 	}
 }

@@ -67,22 +67,10 @@ func imports(t *testing.T) map[string][]string {
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return nil
 		}
-		rel, err := filepath.Rel(root, filepath.Dir(path))
-		if err != nil {
-			return err
-		}
-		f, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly)
-		if err != nil {
-			return err
-		}
-		pkg := filepath.ToSlash(rel)
+		pkg := filepath.ToSlash(must.Get(filepath.Rel(root, filepath.Dir(path)))(t))
 		paths := all[pkg]
-		for _, imp := range f.Imports {
-			p, err := strconv.Unquote(imp.Path.Value)
-			if err != nil {
-				return err
-			}
-			if !slices.Contains(paths, p) {
+		for _, imp := range must.Get(parser.ParseFile(token.NewFileSet(), path, nil, parser.ImportsOnly))(t).Imports {
+			if p := must.Get(strconv.Unquote(imp.Path.Value))(t); !slices.Contains(paths, p) {
 				paths = append(paths, p)
 			}
 		}
