@@ -123,6 +123,11 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
+	if r.record.Pending { // the old port may be closed, and a later step may fail for a long time
+		if err := r.repointKubelet(ctx); err != nil {
+			return "", err
+		}
+	}
 	return "this machine's own at " + r.endpoint(), r.follow(ctx)
 }
 
@@ -130,7 +135,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 func (r *run) checkNewPort() error {
 	port := strconv.Itoa(r.cluster.FrontDoor.Port)
 	installed, err := r.cfg.Host.Installed(balancerName + ".socket")
-	if err != nil || regexp.MustCompile(`[:=]`+port+`\n`).Match(installed) { // it has the port itself, at another address
+	if err != nil || regexp.MustCompile(`(:|ListenStream=)`+port+`\n`).Match(installed) { // it has the port itself, at another address
 		return err
 	}
 	listener, err := net.Listen("tcp", r.endpoint())

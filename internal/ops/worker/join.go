@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"slices"
@@ -246,7 +247,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err := r.installEnabled(ctx, all, kubeletUnit); err != nil { // also makes systemd read the drop-in
 		return "", err
 	}
-	if err := r.repointKubelet(); err != nil {
+	if err := r.repointKubelet(ctx); err != nil {
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)
@@ -265,7 +266,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 
 // repointKubelet makes the kubelet follow its balancer to a new address or port. It first gives the kubelet's
 // configuration a new time, so that the next run restarts the kubelet if this one is interrupted.
-func (r *run) repointKubelet() error {
+func (r *run) repointKubelet(ctx context.Context) error {
 	file, want := r.cfg.Layout.Kubeconfig("kubelet"), "https://"+r.endpoint()
 	k, err := pki.ReadKubeconfig(file)
 	if err != nil || k.Server == want {
@@ -278,11 +279,16 @@ func (r *run) repointKubelet() error {
 	if err != nil {
 		return err
 	}
-	r.restart = true // also if systemd starts it between the two writes
-	if err := os.Chtimes(kubeletConfigFile(r.cfg.Layout), time.Time{}, time.Now()); err != nil {
+	if err := os.Chtimes(kubeletConfigFile(r.cfg.Layout), time.Time{}, time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600)
+	if err := atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600); err != nil {
+		return err
+	}
+	if s, _ := r.cfg.Host.State(ctx, kubeletUnit); s.Active != units.Active {
+		return nil // runKubelet starts it, or returns the error
+	}
+	return r.cfg.Host.Restart(ctx, kubeletUnit, false)
 }
 
 // runKubelet starts the kubelet, or restarts it if it is out of date. Its pods keep running.

@@ -331,6 +331,7 @@ func (w *world) publishNewPort() net.Listener {
 	return other
 }
 
+// It does so even if a later step fails, since the old port is closed.
 func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
@@ -338,7 +339,8 @@ func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	file, port := w.cfg.Layout.Kubeconfig("kubelet"), w.publishNewPort()
 	want := bytes.Replace(must.Get(os.ReadFile(file))(t), fmt.Appendf(nil, "127.0.0.1:%d", w.port), []byte(port.Addr().String()), 1)
 	must.Do(w.T, port.Close())
-	must.Do(w.T, w.join())
+	w.cfg.Host = failing{w, follower + ".timer"}
+	must.Fail(t, w.join(), "interrupted")
 	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
 		t.Errorf("%v\n%s", err, have)
 	}
