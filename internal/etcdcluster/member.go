@@ -424,6 +424,9 @@ func (m *Member) close(e *embed.Etcd) error {
 			// Close would wait for listeners and requests, which wait for a quorum.
 			e.Server.HardStop()
 		}
+		// The others may be stopping too. Close then waits for requests, and for a successor as the
+		// leader, each time for 5 s and two election timeouts.
+		defer time.AfterFunc(m.cfg.CloseTimeout/2, e.Server.HardStop).Stop()
 		e.Close()
 	}()
 	select {

@@ -167,6 +167,24 @@ func TestStopsWithoutAQuorum(t *testing.T) {
 	}
 }
 
+// When all masters stop at once, the last one has not yet noticed that its quorum is gone.
+func TestStopsBeforeItMissesItsQuorum(t *testing.T) {
+	t.Parallel()
+	ms := membertest.MakeCalm(membertest.NewMasters(t, 3)) // etcd lets a request wait for 11 s
+	membertest.StartAll(ms)
+	last := membertest.LeaderOf(t, ms)
+	cl := last.Client()
+	must.Get(cl.Put(t.Context(), "k", "v"))(t)
+	membertest.StopEach(slices.DeleteFunc(slices.Clone(ms), func(m *membertest.Master) bool { return m == last })...)
+	go func() { _, _ = cl.Put(t.Context(), "k", "waits") }()
+	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
+	defer cancel()
+	if _, err := cl.Put(ctx, "k", "v"); err == nil {
+		t.Fatal("a write without a quorum succeeded")
+	}
+	membertest.StopEach(last)
+}
+
 func TestARestartNeverFoundsASecondCluster(t *testing.T) {
 	t.Parallel()
 	ms := membertest.NewMasters(t, 3)
