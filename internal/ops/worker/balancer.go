@@ -124,7 +124,7 @@ func (r *run) balancer(ctx context.Context) (string, error) {
 		}
 	}
 	if r.record.Pending { // the old port may be closed, and a later step may fail for a long time
-		if err := r.repointKubelet(ctx); err != nil {
+		if err := r.moveKubelet(ctx); err != nil {
 			return "", err
 		}
 	}

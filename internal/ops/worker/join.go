@@ -247,7 +247,7 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	if err := r.installEnabled(ctx, all, kubeletUnit); err != nil { // also makes systemd read the drop-in
 		return "", err
 	}
-	if err := r.repointKubelet(ctx); err != nil {
+	if err := r.repointKubelet(); err != nil {
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)
@@ -264,9 +264,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 	return note, r.record.write(l)
 }
 
-// repointKubelet makes the kubelet follow its balancer to a new address or port. It first gives the kubelet's
-// configuration a new time, so that the next run restarts the kubelet if this one is interrupted.
-func (r *run) repointKubelet(ctx context.Context) error {
+// repointKubelet writes the balancer's new address or port into the kubelet's kubeconfig. It first gives the kubelet's
+// configuration a new time, so that the kubelet is restarted even if this run is interrupted.
+func (r *run) repointKubelet() error {
 	file, want := r.cfg.Layout.Kubeconfig("kubelet"), "https://"+r.endpoint()
 	k, err := pki.ReadKubeconfig(file)
 	if err != nil || k.Server == want {
@@ -282,10 +282,16 @@ func (r *run) repointKubelet(ctx context.Context) error {
 	if err := os.Chtimes(kubeletConfigFile(r.cfg.Layout), time.Time{}, time.Now()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600); err != nil {
+	return atomicfile.Write(file, bytes.ReplaceAll(text, []byte(k.Server), []byte(want)), 0o600)
+}
+
+// moveKubelet makes a running kubelet use the balancer's new port.
+func (r *run) moveKubelet(ctx context.Context) error {
+	if err := r.repointKubelet(); err != nil {
 		return err
 	}
-	if s, _ := r.cfg.Host.State(ctx, kubeletUnit); s.Active != units.Active {
+	s, _ := r.cfg.Host.State(ctx, kubeletUnit)
+	if s.Active != units.Active || !changedSince(s.Since, kubeletConfigFile(r.cfg.Layout)) {
 		return nil // runKubelet starts it, or returns the error
 	}
 	return r.cfg.Host.Restart(ctx, kubeletUnit, false)

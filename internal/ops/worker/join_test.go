@@ -331,7 +331,7 @@ func (w *world) publishNewPort() net.Listener {
 	return other
 }
 
-// It does so even if a later step fails, since the old port is closed.
+// It does so even if its first restart fails, and then a later step, since the old port is closed.
 func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	w := newWorld(t)
 	w.quick()
@@ -339,15 +339,15 @@ func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	file, port := w.cfg.Layout.Kubeconfig("kubelet"), w.publishNewPort()
 	want := bytes.Replace(must.Get(os.ReadFile(file))(t), fmt.Appendf(nil, "127.0.0.1:%d", w.port), []byte(port.Addr().String()), 1)
 	must.Do(w.T, port.Close())
-	w.cfg.Host = failing{w, follower + ".timer"}
-	must.Fail(t, w.join(), "interrupted")
+	for _, run := range []struct{ restarts, fails string }{{"hactl-lb.socket", kubeletUnit}, {kubeletUnit, follower + ".timer"}} {
+		w.cfg.Host = failing{w, run.fails}
+		must.Fail(t, w.join(), "interrupted")
+		if !slices.Contains(w.calls, "stop "+run.restarts) || w.active[run.restarts].IsZero() {
+			t.Errorf("%s was not restarted: %v", run.restarts, w.calls)
+		}
+	}
 	if have, err := os.ReadFile(file); err != nil || !bytes.Equal(have, want) {
 		t.Errorf("%v\n%s", err, have)
-	}
-	for _, unit := range []string{kubeletUnit, "hactl-lb.socket"} {
-		if !slices.Contains(w.calls, "stop "+unit) || w.active[unit].IsZero() {
-			t.Errorf("%s was not restarted: %v", unit, w.calls)
-		}
 	}
 }
 
