@@ -138,17 +138,22 @@ func awaitJoined(ctx context.Context, cfg Config, was map[string]string) (joined
 	}
 	err = steps.Wait{Every: joinedEvery, Ended: ended}.Until(ctx, func(ctx context.Context) (string, error) {
 		ms, err := Survey(ctx, cfg.Cluster, cfg.Layout, cfg.Locals)
+		why := ""
 		for _, m := range ms {
-			if old, waits := was[m.Name]; waits && hasJoined(m, old) {
+			old, waits := was[m.Name]
+			switch {
+			case waits && hasJoined(m, old):
 				cfg.Say("%s has joined", m.Name)
 				joined = append(joined, m)
 				delete(was, m.Name)
+			case waits && m.Error != "":
+				why += "; " + m.Name + ": " + m.Error
 			}
 		}
 		if len(was) == 0 {
 			return "", nil
 		}
-		return "not all masters have joined yet", err
+		return "not all masters have joined yet" + why, err
 	})
 	return joined, err
 }
