@@ -290,8 +290,10 @@ func (r *run) moveKubelet(ctx context.Context) error {
 	if err := r.repointKubelet(); err != nil {
 		return err
 	}
+	l := r.cfg.Layout
 	s, _ := r.cfg.Host.State(ctx, kubeletUnit)
-	if s.Active != units.Active || !changedSince(s.Since, kubeletConfigFile(r.cfg.Layout)) {
+	repointed := changedSince(s.Since, kubeletConfigFile(l)) && changedSince(s.Since, l.Kubeconfig("kubelet"))
+	if s.Active != units.Active || !repointed {
 		return nil // runKubelet starts it, or returns the error
 	}
 	return r.cfg.Host.Restart(ctx, kubeletUnit, false)

@@ -339,6 +339,8 @@ func TestTheKubeletFollowsItsBalancer(t *testing.T) {
 	file, port := w.cfg.Layout.Kubeconfig("kubelet"), w.publishNewPort()
 	want := bytes.Replace(must.Get(os.ReadFile(file))(t), fmt.Appendf(nil, "127.0.0.1:%d", w.port), []byte(port.Addr().String()), 1)
 	must.Do(w.T, port.Close())
+	w.active[kubeletUnit] = time.Now().Add(-time.Minute) // the times of files are coarse
+	must.Do(t, os.Chtimes(kubeletConfigFile(w.cfg.Layout), time.Time{}, time.Now().Add(-time.Hour)))
 	for _, run := range []struct{ restarts, fails string }{{"hactl-lb.socket", kubeletUnit}, {kubeletUnit, follower + ".timer"}} {
 		w.cfg.Host = failing{w, run.fails}
 		must.Fail(t, w.join(), "interrupted")
