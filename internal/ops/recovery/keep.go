@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -146,8 +147,8 @@ func awaitJoined(ctx context.Context, cfg Config, was map[string]string) (joined
 				cfg.Say("%s has joined", m.Name)
 				joined = append(joined, m)
 				delete(was, m.Name)
-			case waits && m.Error != "":
-				why += "; " + m.Name + ": " + m.Error
+			case waits && m.Error+m.Why != "":
+				why += "; " + m.Name + ": " + cmp.Or(m.Error, m.Why)
 			}
 		}
 		if len(was) == 0 {
