@@ -46,7 +46,7 @@ func TestAwaitWithoutSpace(t *testing.T) {
 }
 
 func TestAwaitWaitsForTheRule(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	r := request(client, m1, "++-")
@@ -73,7 +73,7 @@ func TestAwaitWaitsForTheRule(t *testing.T) {
 
 // A failed read alone does not prove that there is no quorum to lose, and neither does an interruption.
 func TestAwaitWithoutReads(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	client.KV = failingReads{client.KV}
 	r, waits := request(client, m1, "++-", "~--"), 0
 	r.Waiting = func(string) { waits++ }
@@ -95,7 +95,7 @@ func (failingReads) Get(context.Context, string, ...clientv3.OpOption) (*clientv
 
 // m1 waits for m3, whose repair needs the lock. Then m3 fails again, just after m1 has seen it healthy.
 func TestAwaitLetsTheRepairPass(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	r := request(client, m1, "++-", "++-", "+++", "++-", "+++")
 	look, locked := r.Look, ""
 	r.patience = time.Nanosecond
@@ -116,7 +116,7 @@ func TestAwaitLetsTheRepairPass(t *testing.T) {
 
 // Reads fail just when m3 is back. Another master that stepped aside may have the lock by then.
 func TestAwaitReturnsToTheLock(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	r := request(client, m1, "++-", "+++")
 	working, waits := client.KV, 0
 	r.patience = time.Nanosecond
@@ -135,7 +135,7 @@ func TestAwaitReturnsToTheLock(t *testing.T) {
 
 // A short refusal is usual after another master's restart, and does not cost the place in the queue.
 func TestAwaitKeepsItsPlace(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	r := request(client, m1, "++-", "++-", "+++")
 	look := r.Look
 	r.patience = time.Hour

@@ -15,7 +15,7 @@ import (
 func TestMain(m *testing.M) { etcdtest.VerifyTestMain(m) }
 
 func TestOneHolder(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	etcd := etcdtest.Shared(t)
 	m1, m2, m3 := etcd.Client(), etcd.Client(), etcd.Client()
 	held := must.Get(Try(t.Context(), m1))(t)
 	if _, err := Try(t.Context(), m2); !errors.Is(err, ErrTaken) {
@@ -79,7 +79,7 @@ func holds(t *testing.T, c *clientv3.Client, l *Lock) bool {
 
 // A restart begins as soon as another master's ends. If that takes long, the user is told.
 func TestTheNextRestart(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	etcd := etcdtest.Shared(t)
 	other := must.Get(Try(t.Context(), etcd.Client()))(t)
 	own := etcd.Client()
 	if _, err := TryFor(t.Context(), own, time.Millisecond); !errors.Is(err, ErrTaken) {

@@ -53,7 +53,7 @@ func TestMaintenanceAndItsMutants(t *testing.T) {
 }
 
 func TestAwaitWaitsForMaintenance(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	all := must.Get(downtime.Read(t.Context(), client))(t)
 	must.Get(all.Put(t.Context(), client, downtime.Record{Maintenance: status.Maintenance{Machine: "m3", Role: status.AsMaster, State: status.ReadyToGo}}))(t)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -32,7 +32,7 @@ func permitsOf(client *clientv3.Client, masters, index, budget int, file string)
 
 // Two masters never restart an API server or a member at the same time.
 func TestOnePermitInTheCluster(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	etcd := etcdtest.Shared(t)
 	m1, m2 := permitsOf(etcd.Client(), 2, 0, 10, ""), permitsOf(etcd.Client(), 2, 1, 10, "")
 	release := must.Get(m1.Permit(t.Context(), hungAPIServer))(t)
 	if _, err := m2.Permit(t.Context(), watchdog.RestartRequest{Unit: "hactl-etcd"}); !errors.Is(err, ErrTaken) {
@@ -57,7 +57,7 @@ func TestOnePermitInTheCluster(t *testing.T) {
 // All masters together stay within the budget, no matter which one asks, and even if an agent was
 // restarted and has forgotten everything. Later the budget is available again.
 func TestBudgetIsShared(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	etcd := etcdtest.Shared(t)
 	client := etcd.Client()
 	const budget = 3
 	permitted := 0

@@ -79,7 +79,7 @@ func TestMutexCountsWithoutSpace(t *testing.T) {
 
 // A lock that was taken while etcd was full is still held when it has space again.
 func TestRoleCountsWithSpace(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	held := must.Get(takeRole(t.Context(), client))(t)
 	if _, err := Try(t.Context(), client); !errors.Is(err, ErrTaken) {
 		t.Errorf("a second one: %v", err)
@@ -104,7 +104,7 @@ func TestRoleCountsWithSpace(t *testing.T) {
 }
 
 func TestExpiredRole(t *testing.T) {
-	client := etcdtest.Start(t, 1, etcdtest.Options{}).Client()
+	client := etcdtest.Shared(t).Client()
 	for _, c := range []struct {
 		age   time.Duration
 		taken bool
@@ -140,7 +140,7 @@ func (b *busy) Revoke(ctx context.Context, id clientv3.LeaseID) (*clientv3.Lease
 }
 
 func TestReleaseOutlastsABusyEtcd(t *testing.T) {
-	etcd := etcdtest.Start(t, 1, etcdtest.Options{})
+	etcd := etcdtest.Shared(t)
 	client := etcd.Client()
 	held := must.Get(Try(t.Context(), client))(t)
 	client.Lease = &busy{client.Lease, 3}
