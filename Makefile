@@ -196,9 +196,9 @@ nightly: build kube ## for a release: packages, virtual machines, conformance, l
 	@test/nightly $(PARTS)
 
 .PHONY: journey
-journey: ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
+journey: kube ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
 	@deploy/vagrant/lxc/packages restic
-	@for set in kube node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
+	@for set in node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
 	@mkdir -p bin
 	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
