@@ -216,7 +216,7 @@ func TestContinuousBackup(t *testing.T) {
 	// The restored cluster writes to the same bucket.
 	c.up(t, "--masters", "1", "--drop-in", dropIn, "--restore", first, "--identity", key, "--to", moment.Format(time.RFC3339Nano))
 	k = kubectl{c.kubectl, c.Kubeconfig()}
-	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
+	k.prints(t, "YmVmb3Jl", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
 	there := strings.Fields(k.must(t, "", "get", "configmaps", "-o", "jsonpath={.items[*].metadata.name}"))
 	if len(all) == 0 || all[0].revision > before || all[len(all)-1].sent.Before(moment) {
 		t.Errorf("the %d writes were not on both sides of the moment", len(all))

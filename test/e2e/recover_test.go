@@ -49,11 +49,11 @@ func (c *cluster) recover(t *testing.T, k kubectl) {
 	c.must(t, "dev", "stop", "m3") // the command starts what does not run
 	began := time.Now()
 	done := c.must(t, "dev", "recover", "--yes")
-	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "4")
+	k.must(t, "", "scale", "deployment", "web", "--replicas", "4")
 	t.Logf("measure: first write %.1fs after the command; %v", time.Since(began).Seconds(), done)
 	c.waitHealthy(t)
 	t.Logf("measure: three healthy masters after %.1fs", time.Since(began).Seconds())
-	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
+	k.prints(t, "YmVmb3Jl", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
 	k.eventually(t, "4", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
 	for name, now := range c.tokens(t) {
 		if now <= tokens[name] {

@@ -56,7 +56,6 @@ func TestBadDays(t *testing.T) {
 	k := kubectl{old.kubectl, kubeconfig}
 	acceptance.StartKWOK(t, filepath.Join(kwok, "kwok"), filepath.Join(kwok, "kwok-stages"), kubeconfig)
 	watches := informer.Start(t, exec.Command(filepath.Join(kwok, "informer"), kubeconfig))
-	k.eventually(t, "", "", "get", "namespace/default")
 	k.must(t, workload, "apply", "-f", "-")
 	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
 	root := old.root("m1")
@@ -86,7 +85,7 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	began := time.Now()
 	c.up(t, "--restore", file, "--identity", key)
 	t.Logf("measure: three masters from a backup: %.1fs", time.Since(began).Seconds())
-	k.eventually(t, "YmVmb3Jl", "", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
+	k.prints(t, "YmVmb3Jl", "get", "secret", "kept", "-o", "jsonpath={.data.word}") // "before"
 	if out, err := k.run(t.Context(), "", "get", "configmap", "lost"); err == nil || !strings.Contains(out, "NotFound") {
 		t.Errorf("what was written after the backup: %v, %s", err, out)
 	}
@@ -98,7 +97,7 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 
 	// Running the same command again changes nothing, and says so.
 	c.must(t, "dev", "up", "--restore", file, "--identity", key).says(t, "is not restored again")
-	k.eventually(t, "3", "", "get", "deployment", "web", "-o", "jsonpath={.status.readyReplicas}")
+	k.prints(t, "3", "get", "deployment", "web", "-o", "jsonpath={.spec.replicas}")
 
 	// Back to the same backup with the files of one master: the others join it, and keep their data.
 	c.must(t, "dev", "down")
@@ -106,7 +105,7 @@ func (c *cluster) restore(t *testing.T, k kubectl, file, key, revision string) {
 	began = time.Now()
 	up := c.must(t, "dev", "up")
 	t.Logf("measure: one master restored, two joined: %.1fs", time.Since(began).Seconds())
-	k.eventually(t, "2", "", "get", "deployment", "web", "-o", "jsonpath={.spec.replicas}")
+	k.prints(t, "2", "get", "deployment", "web", "-o", "jsonpath={.spec.replicas}")
 	for _, m := range []string{"m2", "m3"} {
 		kept, _ := filepath.Glob(filepath.Join(c.Dir, m, "var/lib/hactl/etcd.replaced-*"))
 		if len(kept) != 1 || !strings.Contains(up.stderr, "the old data is kept in "+kept[0]) {
@@ -146,6 +145,14 @@ func (k kubectl) must(t *testing.T, stdin string, args ...string) string {
 		t.Fatalf("kubectl %s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 	return out
+}
+
+// prints runs kubectl once, and ends the test unless it prints want.
+func (k kubectl) prints(t *testing.T, want string, args ...string) {
+	t.Helper()
+	if out := k.must(t, "", args...); out != want {
+		t.Fatalf("kubectl %s: %q, want %q", strings.Join(args, " "), out, want)
+	}
 }
 
 // eventually runs kubectl until it succeeds and prints want; an empty want matches everything.

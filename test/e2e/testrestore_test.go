@@ -59,7 +59,6 @@ func TestTestRestore(t *testing.T) {
 	c.up(t, "--masters", "1", "--drop-in", filepath.Join(files, "drop-in.yaml"))
 	webhook := c.first() + ":8443"
 	k := kubectl{c.kubectl, c.Kubeconfig()}
-	k.eventually(t, "", "", "get", "namespace/default")
 	k.must(t, fmt.Sprintf(inTheBackup, webhook), "apply", "-f", "-")
 	root, file, lacking, snapshot := c.root("m1"), filepath.Join(work, "whole.age"), filepath.Join(work, "lacking.age"), filepath.Join(work, "snapshot.db")
 	c.must(t, "backup", "save", file, "--root", root)

@@ -112,7 +112,7 @@ func (j *journey) applyWorker(s site) {
 }
 
 func (j *journey) fromTheDesk(s site) {
-	s.says("desk", atDesk("hactl status"), "prod is healthy")
+	s.prints("desk", atDesk("hactl status"), "prod is healthy")
 	s.prints("desk", atDesk("hactl events"), "bootstrap")
 	s.prints("desk", atDesk("kubectl get nodes"), "w1")
 }

@@ -64,7 +64,7 @@ func (j *journey) shows(s site, text string) {
 // sign adds an entry.
 func (j *journey) sign(s site, text string) {
 	s.t.Helper()
-	s.says("desk", fmt.Sprintf("%s -sS -m 15 --data-urlencode %q", inLab(j.manual.open), "text="+text), text)
+	s.prints("desk", fmt.Sprintf("%s -sS -m 15 --data-urlencode %q", inLab(j.manual.open), "text="+text), text)
 }
 
 // volume returns the node and the directory of the guestbook's entries.

@@ -229,7 +229,7 @@ func (j *journey) application(s site) {
 	all := commands(j.manual.deploy)
 	start, request := strings.Join(all[:len(all)-1], "\n"), all[len(all)-1]
 	s.must("m1", typed(j.manual.useKubectl+start))
-	s.says("m1", typed(j.manual.useKubectl+request), "this is web") // kube-proxy hears of the pod a moment after kubectl
+	s.says("m1", typed(j.manual.useKubectl+request), "this is web") // the page says that this may take a moment
 	s.t.Logf("measure: from the first command to a pod that reaches a Service by its name: %.1fs", time.Since(j.began).Seconds())
 	s.healthy("m1")
 	s.must("m1", kubectl+"create secret generic word --from-literal=word=kept")
@@ -260,7 +260,7 @@ func (j *journey) powerCut(s site) {
 	j.ledgerOn(s, lost)
 	j.visitDuring(s, lost, other)
 	s.says(other.Name(), "hactl status; echo exit $?", "exit 4")
-	s.says(other.Name(), kubectl+"get --raw /readyz", "ok")
+	s.prints(other.Name(), kubectl+"get --raw /readyz", "ok")
 	s.says(other.Name(), askAPI("w1"), apiAnswers)
 	s.deploy(other.Name(), "second")
 	s.answers(other.Name(), "second")

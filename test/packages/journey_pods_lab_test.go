@@ -80,7 +80,7 @@ func (s site) answers(master, name string) {
 	s.t.Helper()
 	s.must(master, apply(fmt.Sprintf(client, master, images.BusyboxName)))
 	s.says(master, fetch(master, name), "this is "+name)
-	s.says(master, kubectl+"logs deployment/"+name, " serves")
+	s.prints(master, kubectl+"logs deployment/"+name, " serves")
 }
 
 // A policy blocks one client and not the other, until it is deleted.
@@ -134,7 +134,7 @@ func (j *journey) webhook(s site) {
 	for _, h := range j.masters {
 		create := fmt.Sprintf("%s--server=https://%s:6444 -n guarded create configmap --dry-run=server ", kubectl, h.Address())
 		s.says(h.Name(), "! "+create+"refused", "podwork refuses it")
-		s.says(h.Name(), create+"admitted", "created")
+		s.prints(h.Name(), create+"admitted", "created")
 	}
 }
 

@@ -132,20 +132,14 @@ func (a *apiServer) restart(t *testing.T) {
 	a.waitReady(t)
 }
 
-// waitReady asks the server directly, not through a balancer. On a very busy machine,
-// kube-apiserver may exit while it starts; as a unit it would be started again.
+// waitReady asks the server directly, not through a balancer.
 func (a *apiServer) waitReady(t *testing.T) {
 	t.Helper()
 	tr := &http.Transport{TLSClientConfig: a.p.tls(), DisableKeepAlives: true}
 	c := &http.Client{Timeout: 5 * time.Second, Transport: tr}
-	starts := 1
 	testwait.For(t, a.name+" to be ready", patience, func() error {
 		if err := a.proc.Err(); err != nil {
-			if starts++; starts > 3 {
-				t.Fatalf("%s ended: %v\n%s", a.name, err, tail(a.log.Name(), 3<<10))
-			}
-			t.Logf("%s ended while it started (%v), and is started again", a.name, err)
-			a.start()
+			t.Fatalf("%s ended: %v\n%s", a.name, err, tail(a.log.Name(), 3<<10))
 		}
 		_, err := get(c, "https://"+a.hostPort()+"/readyz")
 		return err

@@ -76,20 +76,14 @@ func (w *referee) terms() []terms.Term {
 	return all
 }
 
-// awaitQuickTerm gives the holder's term half a minute to become a quick one. On a busy machine
-// etcd may be too slow for that. Then the fault happens in a term with the full TTL.
+// awaitQuickTerm waits until the holder's term is a quick one, for which etcd must have been fast for a while.
 func (w *referee) awaitQuickTerm() {
 	w.t.Helper()
 	lock := must.Get(w.client.Lock(key))(w.t)
-	ctx, cancel := context.WithTimeout(w.t.Context(), 30*time.Second)
-	defer cancel()
-	for ctx.Err() == nil {
-		if rec, err := lock.Read(ctx); err == nil && rec.ValidFor > 0 {
-			return
-		}
-		<-time.After(200 * time.Millisecond)
-	}
-	w.t.Log("etcd was too slow for a quick term")
+	testwait.Until(w.t, "a quick term", 2*time.Minute, func() bool {
+		rec, err := lock.Read(w.t.Context())
+		return err == nil && rec.ValidFor > 0
+	})
 }
 
 // phase waits for a random part of the renewal interval, so that faults happen at any moment.
