@@ -29,6 +29,7 @@ type Options struct {
 	Election  time.Duration // default 1s, as in production
 	Quota     int64         // bytes; default etcd's 2 GiB
 	Fsync     bool          // sync files, as in production; slower
+	Lagging   bool          // all members but m1 compact 100 revisions a second
 }
 
 // Cluster is a running etcd cluster. It stops at the end of the test.
@@ -102,7 +103,7 @@ func start(tb testing.TB, n int, opts Options, member func(spec) *Member) *Clust
 	}
 	for i, addr := range addrs {
 		s := base
-		s.Name, s.Address = fmt.Sprintf("m%d", i+1), addr
+		s.Name, s.Address, s.Lagging = fmt.Sprintf("m%d", i+1), addr, opts.Lagging && i > 0
 		s.Dir, s.LogFile = filepath.Join(dir, s.Name), filepath.Join(dir, s.Name+".log")
 		s.InitialCluster = strings.Join(initial, ",")
 		m := member(s)

@@ -28,6 +28,7 @@ type spec struct {
 	Election       time.Duration
 	Quota          int64
 	Fsync          bool
+	Lagging        bool
 	TLS            Files // empty: no TLS
 	LogFile        string
 }
@@ -69,6 +70,9 @@ func (s spec) embedConfig(streams context.Context) (*embed.Config, error) {
 	cfg.QuotaBackendBytes = s.Quota
 	cfg.UnsafeNoFsync = !s.Fsync
 	cfg.EnableGRPCGateway = false
+	if s.Lagging {
+		cfg.CompactionBatchLimit, cfg.CompactionSleepInterval = 5, 50*time.Millisecond
+	}
 	if s.TLS.CA != "" {
 		info := transport.TLSInfo{
 			CertFile: s.TLS.Cert, KeyFile: s.TLS.Key, TrustedCAFile: s.TLS.CA, ClientCertAuth: true,

@@ -220,9 +220,10 @@ func TestSpaceAlarm(t *testing.T) {
 	t.Parallel()
 	const quota = 2 << 20
 	opts := membertest.Calm
-	opts.Quota = quota
+	opts.Quota, opts.Lagging = quota, true // the repair must wait for a follower's compaction
 	c := etcdtest.Start(t, 3, opts)
 	admin := New(Config{Endpoints: c.Endpoints()})
+	must.Get(admin.MoveLeader(membertest.Within(t), "m1"))(t)
 	cl := c.Client()
 	// etcd refuses the write that would not fit: a small one leaves a database that is full for Disarm too.
 	value := strings.Repeat("x", quota/100)

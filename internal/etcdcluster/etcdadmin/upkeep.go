@@ -261,8 +261,14 @@ func (a *Admin) RepairSpace(ctx context.Context, done func(Defragmented)) error 
 	if ms, err = repairable(ms); err != nil {
 		return err
 	}
-	if _, err := a.Compact(ctx); err != nil {
+	revision, err := a.Compact(ctx)
+	if err != nil {
 		return err
+	}
+	for _, m := range ms { // a follower that still compacts would keep the rest of its history in the new file
+		if err := a.compactOn(ctx, m, revision); err != nil {
+			return err
+		}
 	}
 	if err := a.defragAll(ctx, ms, done); err != nil {
 		return err
@@ -290,15 +296,21 @@ func (a *Admin) Compact(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, fmt.Errorf("compact: %w", err)
 	}
-	if lead.Revision <= 1 {
-		return lead.Revision, nil
+	return lead.Revision, a.compactOn(ctx, lead, lead.Revision)
+}
+
+// compactOn makes all members compact, and returns when m has finished. etcd also waits if it
+// has been asked before. A learner takes no such request.
+func (a *Admin) compactOn(ctx context.Context, m MemberStatus, revision int64) error {
+	if revision <= 1 || m.Role == Learner {
+		return nil
 	}
-	err = a.callFor(ctx, defragTimeout, lead, func(ctx context.Context, conn *grpc.ClientConn) error {
-		_, err := etcdserverpb.NewKVClient(conn).Compact(ctx, &etcdserverpb.CompactionRequest{Revision: lead.Revision, Physical: true})
+	err := a.callFor(ctx, defragTimeout, m, func(ctx context.Context, conn *grpc.ClientConn) error {
+		_, err := etcdserverpb.NewKVClient(conn).Compact(ctx, &etcdserverpb.CompactionRequest{Revision: revision, Physical: true})
 		return err
 	})
 	if err != nil && !strings.Contains(err.Error(), "has been compacted") {
-		return 0, fmt.Errorf("compact at revision %d: %w", lead.Revision, plainError(err))
+		return fmt.Errorf("compact %s at revision %d: %w", nameOf(m), revision, plainError(err))
 	}
-	return lead.Revision, nil
+	return nil
 }
