@@ -326,6 +326,7 @@ func TestTwoMachinesOfOneName(t *testing.T) {
 		}
 		return nil
 	})
+	ms[1].waitCard("m1", "alive", func(s Seen) bool { return s.Alive }) // it may have met its twin first
 	if why := ms[1].refusal(); !strings.Contains(why, "two machines") {
 		t.Error(why)
 	}
