@@ -78,6 +78,7 @@ UNIT = $(if $(filter 1,$(RACE)),CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) tes
 
 .PHONY: unit
 unit: ## only the unit tests; RACE=1 adds the race detector
+	@PATH=$$PATH:/usr/sbin type curl ip nft ssh systemd-analyze &>/dev/null || deploy/vagrant/lxc/packages curl iproute2 nftables openssh-client systemd
 	$(UNIT) -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
 	$(GO) test -vet=off -count=1 ./test/macos # a type check: the race detector leaves it out, and Go's cache misses a new file
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
@@ -195,10 +196,13 @@ nightly: build kube ## for a release: packages, virtual machines, conformance, l
 	@for set in peers node; do $(KUBEBIN) $$set >/dev/null; done
 	@test/nightly $(PARTS)
 
-.PHONY: journey
-journey: kube ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
-	@deploy/vagrant/lxc/packages restic
+.PHONY: journey-programs
+journey-programs: kube
 	@for set in node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
+
+.PHONY: journey
+journey: journey-programs ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
+	@deploy/vagrant/lxc/packages restic
 	@mkdir -p bin
 	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
