@@ -18,7 +18,7 @@ func For(tb testing.TB, what string, timeout time.Duration, f func() error) {
 		asked := time.Now()
 		err := f()
 		if err == nil {
-			if took := time.Since(began); took > 5*time.Second {
+			if took := time.Since(began); took > 5*time.Second && last != nil {
 				tb.Logf("measure: waiting for %s: %.0fs, in the end because of %.200q", what, took.Seconds(), last)
 			}
 			return
