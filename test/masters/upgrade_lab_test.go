@@ -41,6 +41,9 @@ printf '#!/bin/sh\ncase "$*" in */absent*) exec /opt/hactl/kube/%s "$@";; --vers
 	if t.Log(stopped); stopped.code != 4 || !strings.Contains(stopped.stdout, "kube-apiserver of m") {
 		t.Error("want exit code 4, and the part that has failed")
 	}
+	for _, n := range three {
+		m.shell(t, n, "systemctl is-active kube-apiserver") // as the message says
+	}
 	m.must(t, "m1", "upgrade", "rollback", "--yes")
 	m.runs(t, before, three...)
 	m.healthy(t, three...)

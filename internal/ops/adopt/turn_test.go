@@ -158,6 +158,14 @@ func TestThePortIsTakenAfterAStartThatFailed(t *testing.T) {
 	}
 }
 
+func TestTheBridgeReturnsAfterAReboot(t *testing.T) {
+	s, h := inItsTurn(t)
+	must.Get(s.startBridge(t.Context()))(t)
+	if !h.Enabled[systemd.FileName(bridgeUnit)] {
+		t.Errorf("only these are enabled: %v", h.Enabled)
+	}
+}
+
 // unanswering is a host whose units run, although the calls to start them fail. Any other call panics.
 type unanswering struct{ units.Host }
 
