@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,11 +15,15 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
+	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
 // repeats is the warning that goes with discarded writes: they may be all that records a run.
 const repeats = "CronJobs and Jobs whose runs are only recorded in those writes may run again"
+
+// apiPatience is how long the command waits for the API once etcd serves.
+const apiPatience = time.Minute
 
 // Options are those of the whole command, hactl recover.
 type Options struct {
@@ -70,7 +75,24 @@ func Recover(ctx context.Context, o Options) (*Report, error) {
 		return nil, etcdadmin.Explain(err)
 	}
 	report.Recovered = &done
+	o.awaitAPI(ctx)
 	return report, nil
+}
+
+// awaitAPI waits until this master's balancer serves the new data, so that a script's next request works.
+// The data is recovered either way, so this is never an error.
+func (o Options) awaitAPI(ctx context.Context) {
+	o.Say("waiting for the API")
+	api, err := connect.API(o.Layout)
+	if err == nil {
+		defer api.Close()
+		err = steps.Wait{Every: servesEvery, Limit: askTimeout, Patience: apiPatience}.Retry(ctx, func(ctx context.Context) error {
+			return api.Do(ctx, http.MethodGet, "/readyz", nil, nil)
+		})
+	}
+	if err != nil {
+		o.Say("the API does not serve yet; hactl status says why")
+	}
 }
 
 // assess fills in and prints what the masters have. It returns an error unless this master may recover.
@@ -194,6 +216,9 @@ func (o Options) carryOut(ctx context.Context, report *MergeReport, question str
 	o.Manager = manager
 	if err := do(ctx, o.Config); err != nil {
 		return nil, etcdadmin.Explain(err)
+	}
+	if self, _ := split(report.Masters, o.Self); !self.Spare { // a spare has no balancer
+		o.awaitAPI(ctx)
 	}
 	o.Say("Next: hactl status")
 	return report, nil
