@@ -29,13 +29,15 @@ func TestVMMaster(t *testing.T) {
 	})
 }
 
-// TestVMWorker does the same to a worker, whose master is a container.
+// TestVMWorker does the same to a worker that is like a hardened Ubuntu 24.04. Its master is a container.
 func TestVMWorker(t *testing.T) {
 	v, s := setOutVM(t, vm.Cloud, "w1", "m1")
 	s.resume([]step{
 		{"images", v.registry},
 		{"a desk", v.furnish},
 		{"first boot", v.firstBoot},
+		{"containerd 2", v.installContainerd},
+		{"the umask 027", v.strictUmask},
 		{"a cluster", func(s site) {
 			v.writeFile(s, s.Host(1).Address(), fmt.Sprintf("workers: [{name: w1, address: %s}]", vm.Address()))
 			v.apply(s)

@@ -13,6 +13,12 @@ import (
 	"github.com/hactl/hactl/test/programs"
 )
 
+// strictUmask gives every login the umask 027, with and without sudo.
+func (v *vmSite) strictUmask(s site) {
+	v.run(s, "echo 'session optional pam_umask.so nousergroups umask=0027' | tee -a /etc/pam.d/common-session{,-noninteractive}")
+	v.desk(s, fmt.Sprintf(`test "$(ssh %s 'umask; sudo sh -c umask' | xargs)" = '0027 0027'`, vm.Address()))
+}
+
 // apply runs the manual's command.
 func (v *vmSite) apply(s site) { v.desk(s, block(s.t, "docs/apply.md", "hactl apply")) }
 
