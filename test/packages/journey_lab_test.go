@@ -121,8 +121,6 @@ func setOut(t *testing.T) (*journey, site) {
 	return setOutWith(t, allPackages(t), hosts.Config{})
 }
 
-func allPackages(t *testing.T) string { return officialPackages(t, "deb") }
-
 // setOutWith is setOut with the packages in dist, and with the further hosts, packages and binds of more.
 func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 	cfg := hosts.Config{

@@ -4,9 +4,12 @@ package packages
 
 import (
 	"net"
+	"os"
+	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/kubemirror"
@@ -39,6 +42,22 @@ func officialPackages(t *testing.T, formats string) string {
 	s, m, dist := site{t: t}, startMirror(t, nil), t.TempDir()
 	s.publish(m, programs.Kube, programs.Node)
 	s.ok(m.MakePackages(t.Context(), readManual(t).makePackages, dist, "-arch "+runtime.GOARCH+" -formats "+formats+" -only hactl,hactl-kube,hactl-node"))
+	return dist
+}
+
+// debs keeps the packages for the process's later tests, because making them takes over a minute.
+var debs = fstest.MapFS{}
+
+// allPackages returns a directory with the test's own copy of a cluster's Debian packages.
+func allPackages(t *testing.T) string {
+	if len(debs) == 0 {
+		made := officialPackages(t, "deb")
+		for _, f := range must.Get(os.ReadDir(made))(t) {
+			debs[f.Name()] = &fstest.MapFile{Data: must.Get(os.ReadFile(filepath.Join(made, f.Name())))(t)}
+		}
+	}
+	dist := t.TempDir()
+	must.Do(t, os.CopyFS(dist, debs))
 	return dist
 }
 
