@@ -57,7 +57,7 @@ func (m machine) run(t *testing.T, script string, args ...string) string {
 	return strings.ReplaceAll(string(out), m.root, "")
 }
 
-// Removing a package stops the master only if it runs the program from that package.
+// Removing a package stops the master, etcd last, but only if it runs the program from that package.
 func TestRemoveHactl(t *testing.T) {
 	const etcd, apiserver, foreign = "/etc/systemd/system/hactl-etcd.service", "/etc/systemd/system/kube-apiserver.service", "/etc/systemd/system/sshd.service"
 	for folder, own := range map[string]bool{"/usr/libexec/hactl": true, "/usr/local/bin": false} {
@@ -75,7 +75,7 @@ func TestRemoveHactl(t *testing.T) {
 			}
 			for _, arg := range []string{"remove", "0"} {
 				out := m.run(t, "hactl.prerm", arg)
-				if stops := strings.Contains(out, "systemctl stop hactl-etcd.service kube-apiserver.service\n"); stops != own || !own && out != "" {
+				if stops := strings.Contains(out, "systemctl stop kube-apiserver.service\nsystemctl stop hactl-etcd.service kube-apiserver.service\n"); stops != own || !own && out != "" {
 					t.Errorf("prerm %s: %s", arg, out)
 				}
 			}
