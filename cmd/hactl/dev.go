@@ -374,7 +374,7 @@ func devRecover(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			cfg := recovery.Config{Cluster: o.Config, Layout: o.Layout, Self: filepath.Base(o.Layout.Root), Locals: o.Locals, Lost: c.StringSlice("lost")}
+			cfg := recovery.Config{Cluster: o.Config, Layout: o.Layout, Self: filepath.Base(o.Layout.Root), Locals: o.Locals, Lost: c.StringSlice("lost"), Balancer: f.EndpointMetrics()}
 			self, err := os.Executable()
 			if err != nil {
 				return err

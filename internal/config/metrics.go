@@ -23,6 +23,11 @@ type MetricsSource struct {
 	Elsewhere bool
 }
 
+// BalancerMetricsAddress is where the master's balancer serves /metrics, /livez and /readyz.
+func (m Master) BalancerMetricsAddress() string {
+	return hostPort(m.MetricsAddress(), BalancerMetricsPort)
+}
+
 // MetricsSources lists the endpoints of m in a fixed order, starting with the agent's.
 func (c *Cluster) MetricsSources(m Master) []MetricsSource {
 	at := func(port int) string { return hostPort(m.MetricsAddress(), port) }
@@ -30,7 +35,7 @@ func (c *Cluster) MetricsSources(m Master) []MetricsSource {
 		{Program: AgentUnit, Address: at(AgentMetricsPort)},
 		{Program: EtcdUnit, Address: at(EtcdMetricsPort)},
 		{Program: APIServerUnit, Address: c.APIServerAddress(m), Kubernetes: true},
-		{Program: BalancerUnit, Address: at(BalancerMetricsPort)},
+		{Program: BalancerUnit, Address: m.BalancerMetricsAddress()},
 	}
 	if c.Tunnels() {
 		sources = append(sources, MetricsSource{Program: EgressUnit, Address: m.EgressMetricsAddress()})

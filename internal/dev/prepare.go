@@ -326,7 +326,7 @@ func (f *Directory) prepareEndpoint(ctx context.Context, p master.Binaries) erro
 			return err
 		}
 	}
-	return install(ctx, units.Plan{Layout: l, Services: []units.Service{{Unit: master.FrontDoor(l, p, f.Info.FrontDoor, f.endpointMetrics())}}})
+	return install(ctx, units.Plan{Layout: l, Services: []units.Service{{Unit: master.FrontDoor(l, p, f.Info.FrontDoor, f.EndpointMetrics())}}})
 }
 
 func (f *Directory) writeKubeconfig(c *config.Cluster) error {

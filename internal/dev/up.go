@@ -318,7 +318,7 @@ func (f *Directory) checkPorts(hosts []string) error {
 	var addrs, shared []string
 	for _, h := range hosts {
 		if h == EndpointHost {
-			addrs = append(addrs, f.Info.FrontDoor, f.endpointMetrics())
+			addrs = append(addrs, f.Info.FrontDoor, f.EndpointMetrics())
 			continue
 		}
 		if m, ok := c.MasterByName(h); ok {
@@ -334,8 +334,8 @@ func (f *Directory) checkPorts(hosts []string) error {
 	return checkFree(addrs, shared)
 }
 
-// endpointMetrics is the address of the endpoint balancer's metrics.
-func (f *Directory) endpointMetrics() string {
+// EndpointMetrics is the address of the endpoint balancer's metrics.
+func (f *Directory) EndpointMetrics() string {
 	host, _, _ := net.SplitHostPort(f.Info.FrontDoor)
 	return net.JoinHostPort(host, strconv.Itoa(config.BalancerMetricsPort))
 }

@@ -2,9 +2,7 @@ package master
 
 import (
 	"fmt"
-	"net"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
@@ -165,8 +163,7 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 	if h.isOnOnlyMaster(s) {
 		// The controller manager exits after 10 s without a healthy API server, and each start takes CPU
 		// time from that server. With more masters, a holder that waits would keep the others from working.
-		balancer := net.JoinHostPort(h.self.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))
-		env = append(env, "PODMASTER_NEEDS_URL=http://"+balancer+"/readyz")
+		env = append(env, "PODMASTER_NEEDS_URL=http://"+h.self.BalancerMetricsAddress()+"/readyz")
 	}
 	return units.Unit{
 		Name: Podmaster + s.Name, Description: s.Name + ", on one master at a time",

@@ -49,7 +49,7 @@ func (c *cluster) recover(t *testing.T, k kubectl) {
 	c.must(t, "dev", "stop", "m3") // the command starts what does not run
 	began := time.Now()
 	done := c.must(t, "dev", "recover", "--yes")
-	k.eventually(t, "", "", "scale", "deployment", "web", "--replicas", "4") // the command only asks m3's own balancer
+	k.must(t, "", "scale", "deployment", "web", "--replicas", "4")
 	t.Logf("measure: first write %.1fs after the command; %v", time.Since(began).Seconds(), done)
 	c.waitHealthy(t)
 	t.Logf("measure: three healthy masters after %.1fs", time.Since(began).Seconds())

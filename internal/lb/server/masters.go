@@ -58,6 +58,6 @@ func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string
 		}
 	}
 	if o.Metrics == "" {
-		o.Metrics = net.JoinHostPort(m.MetricsAddress(), strconv.Itoa(config.BalancerMetricsPort))
+		o.Metrics = m.BalancerMetricsAddress()
 	}
 }

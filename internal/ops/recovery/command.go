@@ -12,11 +12,13 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // repeats is the warning that goes with discarded writes: they may be all that records a run.
@@ -79,15 +81,18 @@ func Recover(ctx context.Context, o Options) (*Report, error) {
 	return report, nil
 }
 
-// awaitAPI waits until this master's balancer serves the new data, so that a script's next request works.
+// awaitAPI waits until the API serves the new data, so that a script's next request works. One answer is not
+// enough: until a balancer has found a ready API server, it tries any, and one that is starting says "Forbidden".
 // The data is recovered either way, so this is never an error.
 func (o Options) awaitAPI(ctx context.Context) {
 	o.Say("waiting for the API")
+	self, _ := o.Cluster.MasterByName(o.Self)
+	found := watchdog.HTTP(health.NewClient(nil), "http://"+cmp.Or(o.Balancer, self.BalancerMetricsAddress())+"/readyz")
 	api, err := connect.API(o.Layout)
 	if err == nil {
 		defer api.Close()
 		err = steps.Wait{Every: servesEvery, Limit: askTimeout, Patience: apiPatience}.Retry(ctx, func(ctx context.Context) error {
-			return api.Do(ctx, http.MethodGet, "/readyz", nil, nil)
+			return cmp.Or(api.Do(ctx, http.MethodGet, "/readyz", nil, nil), found(ctx))
 		})
 	}
 	if err != nil {

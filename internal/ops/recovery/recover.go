@@ -42,6 +42,8 @@ type Config struct {
 	Self    string                   // this master's name
 	Locals  map[string]layout.Layout // all masters with files on this machine; nil: only this one
 	Manager Manager
+	// Balancer is the metrics address of the balancer in front of the user's kubectl; "": this master's.
+	Balancer string
 	// Lost are the masters that, according to the user, are permanently lost.
 	Lost []string
 	// UseDamaged accepts this master's data although it differs from that of other members.
