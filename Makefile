@@ -104,6 +104,7 @@ e2e-tools: build kube ## those that need KWOK, kubeadm or etcd's tools
 
 .PHONY: upgrade
 upgrade: build kube ## from each release's programs to these, under load
+	@$(KUBEBIN) between >/dev/null
 	$(GO) test -tags e2e,upgrade -count=1 -timeout 60m -run '^Test(Upgrade|Emulation|RecordIsTrue|WarmScheduler)$$' ./test/e2e
 	$(GO) test -tags faults,upgrade -count=1 -timeout 20m -run '^TestTwoReleasesShareALock$$' ./test/faults/lease
 	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutants' ./internal/ops/upgrade
