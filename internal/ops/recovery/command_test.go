@@ -1,8 +1,20 @@
 package recovery
 
 import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"net/http"
+	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
+
+	"github.com/hactl/hactl/internal/base/atomicfile"
+	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/test/must"
 )
 
 // warnsOfCronJobs runs a command up to its question, and declines.
@@ -29,6 +41,37 @@ func TestRecoverAsksWhetherTheSilentAreGone(t *testing.T) {
 	} {
 		if got := question(f, named); got != want {
 			t.Errorf("with %v named: %q, want %q", named, got, want)
+		}
+	}
+}
+
+// A balancer that has found no ready API server tries any, so one good answer through it proves nothing.
+func TestRecoverAwaitsTheBalancer(t *testing.T) {
+	api := httptest.NewTLSServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	defer api.Close()
+	cert := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: api.Certificate().Raw})
+	key := pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: must.Get(x509.MarshalPKCS8PrivateKey(api.TLS.Certificates[0].PrivateKey))(t)})
+	k, l := pki.Kubeconfig{Cluster: "prod", User: "admin", Server: api.URL, CA: cert, Cert: cert, Key: key}, layout.Layout{Root: t.TempDir()}
+	must.Do(t, atomicfile.MkdirWrite(l.Kubeconfig("super-admin"), must.Get(k.Marshal())(t), 0o600, 0o700))
+
+	for ready, want := range map[bool]string{true: "waiting for the API", false: "the API does not serve yet; hactl status says why"} {
+		ctx, giveUp := context.WithCancel(t.Context())
+		var asked atomic.Int32
+		balancer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			if asked.Add(1) < 3 {
+				w.WriteHeader(http.StatusServiceUnavailable)
+			} else if !ready {
+				giveUp()
+				w.WriteHeader(http.StatusServiceUnavailable)
+			}
+		}))
+		var said string
+		say := func(format string, _ ...any) { said = format }
+		Options{Config: Config{Cluster: &config.Cluster{}, Layout: l, Balancer: balancer.Listener.Addr().String(), Say: say}}.awaitAPI(ctx)
+		balancer.Close()
+		giveUp()
+		if asked.Load() < 3 || said != want {
+			t.Errorf("after %d questions to the balancer: %q, want 3 and %q", asked.Load(), said, want)
 		}
 	}
 }
