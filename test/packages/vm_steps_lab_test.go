@@ -94,13 +94,15 @@ func (v *vmSite) reboot(s site) {
 	v.serves(s)
 }
 
-// What the kernel had not written is lost.
+// What the kernel had not written is lost. So that the proof is no race, the flusher sleeps, and the file
+// has a file system of its own: unmounting a container's overlay syncs the root file system.
 func (v *vmSite) powerCut(s site) {
-	v.run(s, "sysctl vm.dirty_expire_centisecs=360000; echo lost >/root/unsynced") // so that the proof below is no race
+	const mount = "mount -o loop /root/apart /mnt; "
+	v.run(s, "sysctl vm.dirty_writeback_centisecs=360000; mke2fs -qt ext4 /root/apart 1G; "+mount+"echo lost >/mnt/unsynced")
 	v.desk(s, "kubectl create configmap acknowledged")
 	s.ok(v.machine.PowerOff(s.t.Context()))
 	v.powerOn(s)
-	v.run(s, "test ! -s /root/unsynced")
+	v.run(s, mount+"test ! -s /mnt/unsynced; umount /mnt; rm /root/apart")
 }
 
 // What the API had acknowledged before the power cut is still there.
