@@ -30,6 +30,22 @@ put etc/hostname <<<vm
 put etc/hosts <<<$'127.0.0.1 localhost\n127.0.1.1 vm\n::1 localhost'
 systemd-id128 new | put etc/machine-id
 
+# This halves the kernel's switches between processes, each of which empties the emulator's caches. The kernel patches
+# its own code for it. A second processor of QEMU 7.2 can keep a half-done patch, and the kernel then panics with "int3".
+put etc/systemd/system/fewer-switches.service <<-END
+	[Unit]
+	DefaultDependencies=no
+	RequiresMountsFor=/sys/kernel/debug
+	Before=sysinit.target
+	[Service]
+	Type=oneshot
+	WorkingDirectory=/sys/kernel/debug/sched
+	ExecStart=sh -ec 'chcpu -d 1; echo NO_WAKEUP_PREEMPTION >features; chcpu -e 1; echo 20000000 >base_slice_ns'
+	[Install]
+	RequiredBy=sysinit.target
+END
+systemctl --root "$root" enable fewer-switches
+
 ssh-keygen -q -t ed25519 -N '' -C lab -f "$dir/key"
 put home/debian/.ssh/authorized_keys <"$dir/key.pub"
 put etc/sudoers.d/debian <<<'debian ALL=(ALL) NOPASSWD:ALL'

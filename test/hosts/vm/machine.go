@@ -125,10 +125,6 @@ func (m *Machine) BootID(ctx context.Context) (string, error) {
 	return m.Run(ctx, "cat /proc/sys/kernel/random/boot_id")
 }
 
-// fewerSwitches halves the kernel's switches between processes. Each of them empties the emulator's caches.
-const fewerSwitches = `mountpoint -q /sys/kernel/debug || mount -t debugfs none /sys/kernel/debug
-	cd /sys/kernel/debug/sched; echo NO_WAKEUP_PREEMPTION >features; echo 20000000 >base_slice_ns`
-
 // AwaitBoot waits until one can log in to a boot other than the given one.
 func (m *Machine) AwaitBoot(ctx context.Context, old string) error {
 	for {
@@ -137,8 +133,7 @@ func (m *Machine) AwaitBoot(ctx context.Context, old string) error {
 		id, err := m.BootID(try)
 		cancel()
 		if err == nil && id != old {
-			_, err = m.Run(ctx, fewerSwitches)
-			return err
+			return nil
 		}
 		if !sleep.For(ctx, 5*time.Second) {
 			return fmt.Errorf("wait for the virtual machine to boot: %w", errors.Join(context.Cause(ctx), err))
