@@ -16,9 +16,6 @@ import (
 // Data is the name of the mirror in its directory.
 const Data = "data"
 
-// livePasses is how often the mirror catches up before it pauses the writers.
-const livePasses = 2
-
 var (
 	// ErrNoSpace is returned when the disk cannot spare the room for the mirror.
 	ErrNoSpace = errors.New("its disk has no reflinks, and no room for a second copy of it")
@@ -31,44 +28,66 @@ type Mirror struct {
 	Source string
 	Dir    string       // it exists, on the source's filesystem, and only root can enter it
 	Room   func() int64 // how many more bytes may be written there
-	// Pause calls its argument while nothing writes to the source.
-	Pause func(context.Context, func(context.Context) error) error
 }
 
 // Result describes a mirror that is up to date.
 type Result struct {
-	At      time.Time     // the instant
-	Files   int           // without directories
-	Read    int64         // bytes, from the source
-	Paused  time.Duration // 0: that was not necessary
-	changes int           // in the last pass
+	At      time.Time // the instant
+	Files   int       // without directories
+	Read    int64     // bytes, from the source
+	changes int       // in the last pass
 }
 
-// Update makes Dir/Data the source at one instant. After an error, its content must not be used.
-func (m Mirror) Update(ctx context.Context) (Result, error) {
+// Update brings a mirror up to date: CatchUp beside the writers, then Finish while they are paused, and Close.
+// Dir/Data is only the source at one instant after Finish, or while Still holds.
+type Update struct {
+	copier
+	top  *entry
+	took time.Duration // the last CatchUp
+	full bool          // the disk has run out of room
+}
+
+// Open begins an Update.
+func (m Mirror) Open() (*Update, error) {
 	top, err := takeIndex(m.Dir)
 	if err != nil {
-		return Result{}, err
+		return nil, err
 	}
-	c := &copier{Mirror: m, ours: make([]byte, chunk), theirs: make([]byte, chunk)}
-	err = c.converge(ctx, top)
-	if errors.Is(err, ErrNoSpace) {
-		return Result{}, errors.Join(ErrNoSpace, removeAll(filepath.Join(m.Dir, Data)))
-	}
-	return c.Result, errors.Join(err, saveIndex(m.Dir, top))
+	return &Update{copier: copier{Mirror: m, ours: make([]byte, chunk), theirs: make([]byte, chunk)}, top: top}, nil
 }
 
-func (c *copier) converge(ctx context.Context, top *entry) error {
-	for range livePasses {
-		if err := c.pass(ctx, top); err != nil || c.changes == 0 {
-			return err
-		}
-	}
-	began := time.Now()
-	c.paused = true
-	err := c.Pause(ctx, func(ctx context.Context) error { return c.pass(ctx, top) })
-	c.Paused = time.Since(began)
+// CatchUp copies what has changed, while the writers run.
+func (u *Update) CatchUp(ctx context.Context) error {
+	err := u.run(ctx, false)
+	u.took = time.Since(u.At)
 	return err
+}
+
+// Still reports whether the last pass has found no change.
+func (u *Update) Still() bool { return u.changes == 0 }
+
+// Estimate returns how long Finish would take, judging by the last CatchUp.
+func (u *Update) Estimate() time.Duration { return u.took }
+
+// Finish copies the last changes. It returns ErrModified if the writers are not paused.
+func (u *Update) Finish(ctx context.Context) error { return u.run(ctx, true) }
+
+func (u *Update) run(ctx context.Context, paused bool) error {
+	u.paused = paused
+	err := u.pass(ctx, u.top)
+	if errors.Is(err, ErrNoSpace) {
+		u.full = true
+		return ErrNoSpace
+	}
+	return err
+}
+
+// Close saves the index, or removes a mirror for which there is no room.
+func (u *Update) Close() error {
+	if u.full {
+		return removeAll(filepath.Join(u.Dir, Data))
+	}
+	return saveIndex(u.Dir, u.top)
 }
 
 // Remove removes a Mirror's directory, the index first.

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"context"
 	"errors"
 	"math"
 	"os"
@@ -24,10 +23,7 @@ func sh(t *testing.T, dir, script string) string {
 }
 
 func newMirror(t *testing.T) Mirror {
-	return Mirror{
-		Source: t.TempDir(), Dir: t.TempDir(), Room: func() int64 { return math.MaxInt64 },
-		Pause: func(ctx context.Context, do func(context.Context) error) error { return do(ctx) },
-	}
+	return Mirror{Source: t.TempDir(), Dir: t.TempDir(), Room: func() int64 { return math.MaxInt64 }}
 }
 
 // matches updates the mirror until it reads nothing more, and compares it with the source each time.
@@ -35,11 +31,12 @@ func matches(t *testing.T, m Mirror) {
 	t.Helper()
 	const list = `(find . -type l -printf '%p %l\n' -o ! -type p -printf '%p %y %m %U %T@\n'; find . -type f -exec cksum {} +) | sort`
 	testwait.For(t, "a mirror that trusts its index", time.Minute, func() error {
-		r := must.Get(m.Update(t.Context()))(t)
+		r := must.Get(m.Open())(t)
+		must.Do(t, errors.Join(r.CatchUp(t.Context()), r.Finish(t.Context()), r.Close()))
 		if got, want := sh(t, filepath.Join(m.Dir, Data), list), sh(t, m.Source, list); got != want {
 			t.Fatalf("the mirror has\n%s\nwant\n%s", got, want)
 		}
-		if r.Read > 0 || r.Paused > 0 {
+		if r.Read > 0 || !r.Still() {
 			return errors.New("it still copies")
 		}
 		return nil

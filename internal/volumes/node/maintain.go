@@ -1,0 +1,71 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes/restic"
+)
+
+const testEvery, retestEvery = 24 * time.Hour, time.Hour
+
+// maintenanceDue reports whether it is time for maintain.
+func (j *job) maintenanceDue() bool {
+	since := time.Since(j.state.Tested).Abs()
+	if broken := j.state.TestError != "" && !strings.HasPrefix(j.state.TestError, errSparse.Error()); broken {
+		return since > retestEvery
+	}
+	return since > testEvery
+}
+
+// maintain tests the latest copy, and notes the result. Old ones only go if it passes, and the last attempt to copy has worked.
+func (j *job) maintain(ctx context.Context) error {
+	repo, s, err := j.latest(ctx)
+	if err != nil || s.ID == "" { // the copies report that, and the test stays due
+		return err
+	}
+	if err = repo.Test(ctx, s); err == nil && j.state.Error == "" {
+		err = j.thin(ctx)
+	}
+	if err == nil {
+		err = j.checkFits(ctx, repo, s)
+	}
+	j.state.Tested, j.state.TestError = time.Now().UTC(), text(err)
+	return err
+}
+
+func (j *job) thin(ctx context.Context) error {
+	err := j.repository(j.Passwords[0]).ApplyRetention(ctx, j.Daily)
+	for _, former := range j.Passwords[1:] {
+		err = errors.Join(err, j.repository(former).Expire(ctx, time.Now().AddDate(0, 0, -j.Daily)))
+	}
+	return err
+}
+
+// checkFits fails if the latest copy could not be restored to this disk. restic 0.14 writes holes as zeros.
+func (j *job) checkFits(ctx context.Context, repo restic.Repository, s restic.Snapshot) error {
+	size, err := repo.Size(ctx, s)
+	if err != nil || size <= j.room() || size <= max(0, j.room())+usage(j.Path)+usage(filepath.Dir(repo.Dir)) {
+		return err
+	}
+	return fmt.Errorf("%w, and need %d MiB, which this disk lacks: make room, or plan to restore it by hand, with restore --sparse of restic 0.15 or later", errSparse, size>>20)
+}
+
+// expire removes the copies of a volume that has long been gone. They stay if only Kubernetes has forgotten it.
+func (j *job) expire(ctx context.Context) error {
+	if ondisk.Exists(j.Path) {
+		return nil
+	}
+	err := j.prepare()
+	for _, password := range j.Passwords {
+		if err == nil {
+			err = j.repository(password).Expire(ctx, j.Gone)
+		}
+	}
+	return err
+}
