@@ -24,6 +24,7 @@ func Releases() []Release {
 		{"second", "b117cb83a296b4d04308cb0cea20a60f7b66e2ed", "v0.1.0"},
 		{"third", "df14ec45dd78f77315fe022c1d239dd1ac5b24c7", "v0.3.0"},
 		{"fourth", "06a3c22b1f9e1c5cc9fe9abddc5a11e23f22ace2", "v0.4.0"},
+		{"fifth", "5b66c9fe38a0ee93cfc9ef594fb292991c97ab54", "v0.5.0"},
 	}
 }
 

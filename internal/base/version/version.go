@@ -9,7 +9,7 @@ import (
 )
 
 // Release is the version of this source tree. The release's tag is "v" followed by it.
-const Release = "0.5.0"
+const Release = "0.6.0"
 
 // commit is set by the linker (-X) in builds that go does not stamp itself: those of the Makefile
 // and of the packages.
