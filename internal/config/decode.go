@@ -189,17 +189,15 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 			}
 			msg := "unknown field"
 			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "helm" || key.Value == "chart") {
-				msg = name + " is built in: give your own add-on another name"
+				msg = name + " is built in: give your own add-on another name; a chart's release keeps this one with release: " + name
 			} else if first, rest, dotted := strings.Cut(key.Value, "."); dotted && slices.Contains(names, first) {
 				msg += "; a dot stands for nesting: write " + first + ": {" + strings.ReplaceAll(rest, ".", ": {") + ": …" + strings.Repeat("}", strings.Count(key.Value, "."))
-			} else if v.Type() == reflect.TypeFor[OwnAddon]() && key.Value == "set" {
-				msg += "; put the values into a file, and write values: [FILE]"
+			} else if advice := foreignAddonField(key.Value); advice != "" && v.Type() == reflect.TypeFor[OwnAddon]() {
+				msg += "; " + advice
 			} else if near := nearest(key.Value, names); near != "" {
 				msg += "; did you mean " + near + "?"
 			} else if places := placesOf(sub); len(places) > 0 && len(places) <= 3 {
 				msg += "; did you mean " + strings.Join(places, " or ") + "?"
-			} else if v.Type() == reflect.TypeFor[OwnAddon]() && key.Value == "repo" {
-				msg += "; run helm repo add, and write helm: REPO/NAME"
 			} else {
 				msg += "; known here: " + strings.Join(names, ", ")
 			}

@@ -1,12 +1,14 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+	"k8s.io/apimachinery/pkg/util/validation"
 )
 
 // OwnAddon is a user's add-on. Only hactl apply reads it, on the administrator's machine, where relative paths
@@ -19,6 +21,39 @@ type OwnAddon struct {
 	Version   string   `yaml:"version"`   // of either
 	Values    []string `yaml:"values"`    // files for either; later ones win
 	Namespace string   `yaml:"namespace"` // for objects that name none, and created if it is missing; empty: default
+	Release   string   `yaml:"release"`   // of either; empty: Name
+	Wait      *bool    `yaml:"wait"`      // for a Helm release's objects to be ready; nil: true
+	CRDs      string   `yaml:"crds"`      // what happens to a Helm release's crds directory; empty: CreateCRDs
+}
+
+// The values of OwnAddon.CRDs.
+const (
+	CreateCRDs = "create" // those that the cluster lacks
+	UpdateCRDs = "update" // and replace those that differ
+	SkipCRDs   = "skip"
+)
+
+// ReleaseName returns the name that the chart is given.
+func (a OwnAddon) ReleaseName() string { return cmp.Or(a.Release, a.Name) }
+
+// Waits reports whether hactl apply waits for a Helm release's objects.
+func (a OwnAddon) Waits() bool { return a.Wait == nil || *a.Wait }
+
+// foreignAddonField returns what to write for a field of helmfile, Flux or helm's command line; empty: it is none.
+func foreignAddonField(name string) string {
+	switch strings.ToLower(name) {
+	case "set":
+		return "put the values into a file, and write values: [FILE]"
+	case "repo":
+		return "run helm repo add, and write helm: REPO/NAME"
+	case "name", "releasename":
+		return "write release: NAME"
+	case "disablewait", "nowait":
+		return "write wait: false"
+	case "skipcrds", "skip-crds":
+		return "write crds: skip"
+	}
+	return ""
 }
 
 // ownAddon decodes an entry of addons that is none of builtIn. It reports false for what is rather a misspelt
@@ -56,7 +91,7 @@ func isNoPath(text string) bool {
 }
 
 func (k *checker) ownAddons(all []OwnAddon) {
-	for _, a := range all {
+	for i, a := range all {
 		path := "addons." + a.Name
 		k.label(path, a.Name, "the add-on's name")
 		switch chart := a.Helm + a.Chart; {
@@ -66,8 +101,14 @@ func (k *checker) ownAddons(all []OwnAddon) {
 			k.bad(path+".chart", a.Chart, "an add-on has files or a chart, not both: make it two")
 		case a.Helm != "" && (len(a.Files) > 0 || a.Chart != ""):
 			k.bad(path+".helm", "", "an add-on has only one of helm, files and chart")
-		case a.Helm != "" && len(a.Name) > maxReleaseName:
-			k.bad(path, "", "the name of a Helm release has at most %d characters", maxReleaseName)
+		case a.Helm != "":
+			k.helmRelease(path, a, all[:i])
+		case a.Wait != nil:
+			k.bad(path+".wait", "", "only a release has this field: write helm: CHART, or leave it out")
+		case a.CRDs != "":
+			k.bad(path+".crds", "", "only a release has this field: write helm: CHART, or leave it out")
+		case chart == "" && a.Release != "":
+			k.bad(path+".release", a.Release, "only a chart has a release")
 		case chart == "" && len(a.Values) > 0:
 			k.bad(path+".values", "", "only a chart has values")
 		case chart == "" && a.Version != "":
@@ -79,8 +120,25 @@ func (k *checker) ownAddons(all []OwnAddon) {
 		if slices.Contains(a.Files, "") {
 			k.bad(path+".files", "", "has an empty path")
 		}
+		if a.Release != "" && len(validation.IsDNS1123Subdomain(a.Release)) > 0 {
+			k.bad(path+".release", a.Release, "must be a name of lower-case letters, digits, and inner dashes or dots; its namespace goes into namespace")
+		}
 		if a.Namespace != "" {
 			k.label(path+".namespace", a.Namespace, "")
+		}
+	}
+}
+
+func (k *checker) helmRelease(path string, a OwnAddon, earlier []OwnAddon) {
+	if len(a.ReleaseName()) > maxReleaseName {
+		k.bad(path, "", "the name of a Helm release has at most %d characters: write a shorter one as release: NAME", maxReleaseName)
+	}
+	if !slices.Contains([]string{"", CreateCRDs, UpdateCRDs, SkipCRDs}, a.CRDs) {
+		k.bad(path+".crds", a.CRDs, "must be create, update or skip")
+	}
+	for _, other := range earlier {
+		if other.Helm != "" && other.ReleaseName() == a.ReleaseName() && cmp.Or(other.Namespace, "default") == cmp.Or(a.Namespace, "default") {
+			k.bad(path, "", "addons.%s is the same release, %s: give one of them another release or namespace", other.Name, a.ReleaseName())
 		}
 	}
 }

@@ -2,6 +2,7 @@ package config
 
 import (
 	"bytes"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -54,6 +55,35 @@ func TestMistakesAmongAddons(t *testing.T) {
 		"dns: {helm: a}":                         "dns is built in",
 		strings.Repeat("a", 54) + ": {helm: a}":  "at most 53",
 		"db: {chart: a}\n  db: {files: [twice]}": "given twice",
+	} {
+		refused(t, newFormat+"addons:\n  "+entry+"\n", want)
+	}
+}
+
+func TestAnEntryNamesItsRelease(t *testing.T) {
+	own := parsed(t, newFormat+`addons:
+  redis: {helm: r, namespace: a}
+  other: {helm: r, namespace: b, release: redis, wait: false, crds: skip}
+  stack: {helm: s, release: monitoring, wait: true}
+`).Addons.Own
+	for i, want := range []string{"redis true ", "redis false skip", "monitoring true "} {
+		if got := fmt.Sprintf("%s %v %s", own[i].ReleaseName(), own[i].Waits(), own[i].CRDs); got != want {
+			t.Errorf("%s: %s; want %s", own[i].Name, got, want)
+		}
+	}
+	for entry, want := range map[string]string{
+		"monitoring: {helm: a}":            "with release: monitoring",
+		"db: {helm: a, releaseName: b}":    "write release: NAME",
+		"db: {helm: a, disableWait: true}": "write wait: false",
+		"db: {helm: a, skipCRDs: true}":    "write crds: skip",
+		"db: {helm: a, crds: false}":       "must be create, update or skip",
+		"db: {helm: a, wait: 5m}":          "true or false",
+		"db: {helm: a, release: shop/db}":  "its namespace goes into namespace",
+		"db: {chart: a, wait: false}":      "addons.db.wait: only a release",
+		"db: {chart: a, crds: skip}":       "addons.db.crds: only a release",
+		"db: {files: [a], release: b}":     "only a chart has a release",
+
+		"a: {helm: a}\n  b: {helm: a, release: a, namespace: default}": "addons.a is the same release",
 	} {
 		refused(t, newFormat+"addons:\n  "+entry+"\n", want)
 	}
