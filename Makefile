@@ -130,7 +130,7 @@ faults: build kube faults-volumes ## faults on real processes, each once; HACTL_
 
 .PHONY: faults-volumes
 faults-volumes: ## those of the volumes' copies, with restic and databases under load (root, Debian packages)
-	@deploy/vagrant/lxc/packages restic sqlite3 postgresql e2fsprogs xfsprogs
+	@deploy/vagrant/lxc/packages restic sqlite3 postgresql e2fsprogs xfsprogs btrfs-progs strace
 	$(GO) test -tags faults -count=1 -timeout 80m ./internal/volumes/...
 
 # In namespaces of its own: what is cut there is nobody else's network, and everything ends with the command.

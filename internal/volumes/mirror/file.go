@@ -1,10 +1,8 @@
 package mirror
 
 import (
-	"bytes"
 	"context"
 	"errors"
-	"io"
 	"io/fs"
 	"os"
 	"strings"
@@ -12,10 +10,6 @@ import (
 
 	"golang.org/x/sys/unix"
 )
-
-// A file is compared in chunks. While the writers run, each paceEvery bytes go to the disk before more are written, so that
-// their own syncs do not wait behind ours.
-const chunk, paceEvery = 256 << 10, 32 << 20
 
 // open opens the file that info describes, and fails if the name has become another one.
 func open(dir *os.Root, name string, info fs.FileInfo) (*os.File, error) {
@@ -35,61 +29,19 @@ func (c *copier) file(ctx context.Context, dir *os.Root, info fs.FileInfo, to st
 		return err
 	}
 	defer from.Close()
-	if !c.paused {
-		if err := writeBack(from); err != nil {
-			return err
-		}
+	// With O_CREAT, fs.protected_regular refuses even root another user's file in a sticky directory.
+	f, err := os.OpenFile(to, os.O_RDWR|syscall.O_NOFOLLOW, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		f, err = os.OpenFile(to, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600)
 	}
-	f, err := os.OpenFile(to, os.O_RDWR|os.O_CREATE|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, f.Close()) }()
-	if err = f.Truncate(info.Size()); err == nil && reflink(f, from) != nil {
-		err = c.blocks(ctx, f, from, info.Size())
-	}
-	if err != nil {
+	if err := c.content(ctx, f, from); err != nil {
 		return err
 	}
 	return copyAttributes(from, info, to)
-}
-
-// blocks writes the chunks that differ. So holes stay holes.
-func (c *copier) blocks(ctx context.Context, to, from *os.File, size int64) error {
-	for at := int64(0); at < size && ctx.Err() == nil; at += chunk {
-		n, err := from.ReadAt(c.theirs[:min(chunk, size-at)], at)
-		if errors.Is(err, io.EOF) {
-			return ErrModified
-		}
-		if err == nil {
-			_, err = to.ReadAt(c.ours[:n], at)
-		}
-		c.Read += int64(n)
-		if err == nil && !bytes.Equal(c.ours[:n], c.theirs[:n]) {
-			err = c.write(to, c.theirs[:n], at)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return ctx.Err()
-}
-
-func (c *copier) write(to *os.File, data []byte, at int64) error {
-	if c.credit <= 0 {
-		if c.Room() < paceEvery {
-			return ErrNoSpace
-		}
-		if !c.paused {
-			if err := SyncDisk(c.Dir); err != nil {
-				return err
-			}
-		}
-		c.credit = paceEvery
-	}
-	c.credit -= max(len(data), os.Getpagesize())
-	_, err := to.WriteAt(data, at)
-	return err
 }
 
 // HasReflinks reports whether a mirror in dir takes no room of its own.
@@ -104,7 +56,7 @@ func HasReflinks(dir string) bool {
 		defer f.Close()
 		files[i] = f
 	}
-	return reflink(files[0], files[1]) == nil
+	return reflink(files[0], files[1], 0, 0) == nil
 }
 
 func copyLink(dir *os.Root, info fs.FileInfo, to string) error {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -40,11 +41,18 @@ type Result struct {
 
 // Update brings a mirror up to date: CatchUp beside the writers, then Finish while they are paused, and Close.
 // Dir/Data is only the source at one instant after Finish, or while Still holds.
+//
+// A call to a busy disk cannot be interrupted. So when their context ends, CatchUp and Finish return at once, and leave their pass
+// behind. It stops after that call, and the next pass or Close waits for it.
 type Update struct {
-	copier
-	top  *entry
-	took time.Duration // the last CatchUp
-	full bool          // the disk has run out of room
+	Result   // of the last pass that has succeeded
+	still    bool
+	estimate time.Duration
+
+	passing sync.Mutex // guards the rest
+	copier  *copier
+	top     *entry
+	full    bool // the disk has run out of room
 }
 
 // Open begins an Update.
@@ -53,41 +61,71 @@ func (m Mirror) Open() (*Update, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Update{copier: copier{Mirror: m, ours: make([]byte, chunk), theirs: make([]byte, chunk)}, top: top}, nil
+	return &Update{copier: newCopier(m), top: top}, nil
 }
 
 // CatchUp copies what has changed, while the writers run.
-func (u *Update) CatchUp(ctx context.Context) error {
-	err := u.run(ctx, false)
-	u.took = time.Since(u.At)
-	return err
-}
+func (u *Update) CatchUp(ctx context.Context) error { return u.run(ctx, false) }
 
 // Still reports whether the last pass has found no change.
-func (u *Update) Still() bool { return u.changes == 0 }
+func (u *Update) Still() bool { return u.still }
 
-// Estimate returns how long Finish would take, judging by the last CatchUp.
-func (u *Update) Estimate() time.Duration { return u.took }
+// Estimate returns how long Finish would have taken at the end of the last CatchUp: a look at every file, and for each file that
+// had changed again, as long as its last copy. It is too high after a pass that had much to copy, and falls with the next CatchUp.
+func (u *Update) Estimate() time.Duration { return u.estimate }
 
 // Finish copies the last changes. It returns ErrModified if the writers are not paused.
 func (u *Update) Finish(ctx context.Context) error { return u.run(ctx, true) }
 
-func (u *Update) run(ctx context.Context, paused bool) error {
-	u.paused = paused
-	err := u.pass(ctx, u.top)
-	if errors.Is(err, ErrNoSpace) {
-		u.full = true
-		return ErrNoSpace
-	}
-	return err
+// outcome is that of a pass.
+type outcome struct {
+	Result
+	estimate time.Duration
+	err      error
 }
 
-// Close saves the index, or removes a mirror for which there is no room.
-func (u *Update) Close() error {
-	if u.full {
-		return removeAll(filepath.Join(u.Dir, Data))
+func (u *Update) run(ctx context.Context, paused bool) error {
+	u.still = false
+	done := make(chan outcome, 1)
+	go func() { done <- u.pass(ctx, paused) }()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case o := <-done:
+		if o.err == nil {
+			u.Result, u.estimate, u.still = o.Result, o.estimate, o.changes == 0
+		}
+		return o.err
 	}
-	return saveIndex(u.Dir, u.top)
+}
+
+func (u *Update) pass(ctx context.Context, paused bool) outcome {
+	u.passing.Lock()
+	defer u.passing.Unlock()
+	if ctx.Err() != nil { // Close may have come first
+		return outcome{err: ctx.Err()}
+	}
+	c := u.copier
+	c.paused = paused
+	switch err := c.pass(ctx, u.top); {
+	case errors.Is(err, ErrNoSpace):
+		u.full = true
+		return outcome{err: ErrNoSpace}
+	case err != nil || paused:
+		return outcome{Result: c.Result, err: err}
+	}
+	estimate, err := c.forecast(ctx, u.top)
+	return outcome{c.Result, estimate, err}
+}
+
+// Close saves the index, or removes a mirror for which there is no room. It syncs the disk, so the writers should run again.
+func (u *Update) Close() error {
+	u.passing.Lock()
+	defer u.passing.Unlock()
+	if u.full {
+		return removeAll(filepath.Join(u.copier.Dir, Data))
+	}
+	return saveIndex(u.copier.Dir, u.top)
 }
 
 // Remove removes a Mirror's directory, the index first.

@@ -43,14 +43,18 @@ func matches(t *testing.T, m Mirror) {
 	})
 }
 
-func TestAMirrorFollowsEveryChange(t *testing.T) {
-	m, outside := newMirror(t), t.TempDir()
+func TestAMirrorFollowsEveryChange(t *testing.T) { followsEveryChange(t, newMirror(t)) }
+
+func followsEveryChange(t *testing.T, m Mirror) {
+	outside := t.TempDir()
 	for _, change := range []string{
 		"mkdir a b; echo 1 >a/x; echo 2 >b/x; touch -d @5 a/x b/x; mkfifo pipe; truncate -s 1M holes; ln -s " + outside + " out",
 		"mv a c; mv b a; mv c b",
 		"echo 3 >a/x; touch -d @5 a/x",
 		"rm out; mkdir out; echo 4 >out/x; chmod 2750 . a",
 		"rm -r b; echo 5 >b; truncate -s 9 holes",
+		"for at in 0 5000000 9000001; do echo 6 | dd status=none of=holes bs=1 seek=$at; done; truncate -s 20M holes",
+		"truncate -s 0 holes; echo 7 | dd status=none of=holes bs=1 seek=13000000",
 		"rm a/x; rm " + m.Dir + "/data/b",
 		"rm b " + m.Dir + "/index",
 	} {
@@ -70,7 +74,8 @@ func TestAWriteThroughAMemoryMapIsSeen(t *testing.T) {
 	defer f.Close()
 	page := must.Get(unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_WRITE, unix.MAP_SHARED))(t)
 	defer func() { _ = unix.Munmap(page) }()
-	c, top := &copier{Mirror: m, credit: paceEvery, ours: make([]byte, chunk), theirs: make([]byte, chunk)}, &entry{}
+	c, top := newCopier(m), &entry{}
+	c.credit = paceEvery // or a sync of the disk writes the page back
 	for range 3 {
 		page[0]++
 		testwait.For(t, "a pass without changes", time.Minute, func() error {
@@ -90,9 +95,10 @@ func TestAWriterThatIsNotPausedIsNoticed(t *testing.T) {
 		sh(t, m.Source, "echo 2 >y; mv y x")
 		return math.MaxInt64
 	}
-	c := &copier{Mirror: m, paused: true, ours: make([]byte, chunk), theirs: make([]byte, chunk)}
-	c.Dir = must.Get(os.MkdirTemp("/dev/shm", ""))(t) // without reflinks
-	defer os.RemoveAll(c.Dir)
+	m.Dir = must.Get(os.MkdirTemp("/dev/shm", ""))(t) // without reflinks
+	defer os.RemoveAll(m.Dir)
+	c := newCopier(m)
+	c.paused = true
 	if err := c.pass(t.Context(), &entry{}); !errors.Is(err, ErrModified) {
 		t.Errorf("%v, want %v", err, ErrModified)
 	}

@@ -19,6 +19,8 @@ type entry struct {
 	Type     uint32 // as in st_mode; 0: the mirror has nothing that can be used
 	Stamp    stamp  // of the source; zero: it must be copied again
 	Children map[string]*entry
+
+	cost time.Duration // of its last copy in this Update, without the waits that a pause leaves out
 }
 
 type stamp struct {
@@ -41,13 +43,19 @@ func (s stamp) settled(now time.Time) bool {
 	return now.Sub(time.Unix(0, s.Changed)).Abs() > tick
 }
 
-// copier is an Update in progress.
+// copier is the state of an Update's passes.
 type copier struct {
 	Mirror
 	Result
 	paused       bool
-	credit       int // the bytes that may be written before the next check of the disk
+	reflinks     bool
+	credit       int           // the bytes that may be written before the next check of the disk
+	waited       time.Duration // the sum of the waits that a pause leaves out
 	ours, theirs []byte
+}
+
+func newCopier(m Mirror) *copier {
+	return &copier{Mirror: m, reflinks: HasReflinks(m.Dir), ours: make([]byte, chunk), theirs: make([]byte, chunk)}
 }
 
 func (c *copier) pass(ctx context.Context, top *entry) error {
@@ -88,12 +96,14 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 	case kind == syscall.S_IFLNK:
 		err = copyLink(dir, info, to)
 	default:
+		began, waited := time.Now(), c.waited
 		err = c.file(ctx, dir, info, to)
+		e.cost = time.Since(began) - (c.waited - waited)
 	}
 	if err == nil && c.paused && (changed || info.IsDir()) {
 		err = c.checkUnchanged(dir, info)
 	}
-	if err == nil && (!changed || settled && !c.paused) { // see writeBack, which a pause has no time for
+	if err == nil && (!changed || settled && !c.paused) { // see flush, which a pause has no time for
 		e.Stamp = found
 	}
 	return err

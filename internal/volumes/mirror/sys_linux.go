@@ -6,13 +6,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func reflink(to, from *os.File) error { return unix.IoctlFileClone(int(to.Fd()), int(from.Fd())) }
+// reflink shares a range of from with to. A length of 0 reaches to the end. The writers of from wait until it returns.
+func reflink(to, from *os.File, at, length int64) error {
+	part := unix.FileCloneRange{Src_fd: int64(from.Fd()), Src_offset: uint64(at), Src_length: uint64(length), Dest_offset: uint64(at)}
+	return unix.IoctlFileCloneRange(int(to.Fd()), &part)
+}
 
-// writeBack sees to it that each later change of f changes its stamp. A write through a memory map only does so if the
-// page was clean. A write that is under way has done so already; on ext4, the seek waits for it.
-func writeBack(f *os.File) error {
-	_, _ = f.Seek(0, unix.SEEK_DATA) // it fails for a file without data
-	return unix.SyncFileRange(int(f.Fd()), 0, 0, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
+// writeBack writes the dirty pages of a range to the disk, without locking the file.
+func writeBack(f *os.File, at, length int64) error {
+	return unix.SyncFileRange(int(f.Fd()), at, length, unix.SYNC_FILE_RANGE_WRITE_AND_WAIT)
 }
 
 // SyncDisk makes all files on dir's filesystem durable.

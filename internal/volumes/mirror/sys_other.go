@@ -7,9 +7,9 @@ import (
 	"os"
 )
 
-func reflink(_, _ *os.File) error { return errors.ErrUnsupported }
+func reflink(_, _ *os.File, _, _ int64) error { return errors.ErrUnsupported }
 
-func writeBack(*os.File) error { return errors.ErrUnsupported }
+func writeBack(_ *os.File, _, _ int64) error { return errors.ErrUnsupported }
 
 // SyncDisk only works on Linux.
 func SyncDisk(string) error { return errors.ErrUnsupported }
