@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"time"
 
 	"github.com/urfave/cli/v2"
@@ -55,6 +57,8 @@ func volumeCommand(e *env) *cli.Command {
 				&cli.BoolFlag{Name: "all", Usage: "after hactl restore: have each node look for its volumes, and restore those that it lacks"},
 				&cli.StringFlag{Name: "claim", Usage: "take the volume of `NAMESPACE/NAME` back to an earlier copy; its present directory is renamed"},
 				&cli.StringFlag{Name: "at", Usage: "with --claim: the copy that was the latest at this `TIME`: '2h ago', or '2026-12-29 14:02:11' in local time"},
+				&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, Usage: "only the volumes of this `NAMESPACE`"},
+				&cli.StringFlag{Name: "copies", Usage: "if the latest copies of a namespace are not of one instant, `WHICH` to take: set (the last ones that are) or latest"},
 				rootFlag(), jsonFlag("text"), volumeTimeout(24 * time.Hour), dryRunFlag(), yesFlag(),
 			},
 			Action: withAPI(func(ctx context.Context, c *cli.Context, api *apiclient.Client) error {
@@ -71,6 +75,7 @@ func volumeCommand(e *env) *cli.Command {
 						fmt.Fprintln(e.stdout, plain.Text(s.String()))
 					}
 				}
+				printSetNotes(e.stdout, plan)
 				return err
 			}),
 		}},
@@ -95,15 +100,22 @@ func volumeRestoreOptions(c *cli.Context, e *env) (o volume.Options, err error) 
 		}
 	}
 	return volume.Options{
-		Claim: c.String("claim"), At: at.Time,
+		Claim: c.String("claim"), At: at.Time, Namespace: c.String("namespace"), Copies: c.String("copies"), Every: cluster.Addons.Storage.Backup.WithDefaults().Every,
 		Lost: c.StringSlice("lost"), To: c.String("to"), All: c.Bool("all"), Dir: cluster.Addons.Storage.Dir(), Progress: e.stderr,
 		Confirm: func(plan []*volume.Step) (bool, error) {
 			for _, s := range plan {
 				fmt.Fprintln(e.stderr, plain.Text(s.String()))
 			}
+			printSetNotes(e.stderr, plan)
 			return confirmUnlessDry(c, e, "Restore these volumes?")
 		},
 	}, nil
+}
+
+func printSetNotes(w io.Writer, plan []*volume.Step) {
+	for _, note := range volume.Notes(plan) {
+		fmt.Fprintln(w, "warning:", plain.Text(note))
+	}
 }
 
 func volumeTimeout(d time.Duration) cli.Flag {
@@ -127,7 +139,7 @@ func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 	if asJSON(c) {
 		return writeJSON(forTerminal(e), map[string]any{"volumes": all})
 	}
-	rows := plain.Rows{{"CLAIM", "VOLUME", "NODE", "LAST COPY", "DELETED"}}
+	rows := plain.Rows{{"CLAIM", "VOLUME", "NODE", "LAST COPY", "SET", "DELETED"}}
 	for _, v := range all {
 		copied, deleted := "-", "-"
 		if !v.Copied.IsZero() {
@@ -136,7 +148,7 @@ func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 		if !v.Deleted.IsZero() {
 			deleted = plain.About(time.Since(v.Deleted)) + " ago, " + etcdBytes(v.Bytes)
 		}
-		rows.Add(v.Claim, v.Name, v.Node, copied, deleted)
+		rows.Add(v.Claim, v.Name, v.Node, copied, cmp.Or(v.Set, "-"), deleted)
 	}
 	return plain.Table(e.stdout, rows)
 }

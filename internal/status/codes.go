@@ -101,6 +101,7 @@ const (
 	CodeVolumeBackupFailing = "volume-backup-failing" // it cannot be copied
 	CodeVolumeBackupLate    = "volume-backup-late"    // its last copy is too old, for no known reason
 	CodeVolumeBackupBroken  = "volume-backup-broken"  // its copies have failed their test restore, or cannot be pruned
+	CodeVolumeCopiesApart   = "volume-copies-apart"   // the latest copies of a namespace's volumes are not of one instant
 	CodeVolumeGivenUp       = "volume-given-up"       // a deleted volume has had to make room
 	CodeVolumesUnprotected  = "volumes-unprotected"   // the agent cannot do what addons.storage asks for
 

@@ -316,10 +316,10 @@ var rules = []struct {
 	}, Healthy, []string{"volume-given-up volume/a/b"}},
 	{"volumes at risk", 3, func(r *Report) {
 		r.Volumes = &Volumes{}
-		for _, code := range []string{CodeVolumeBackupBroken, CodeVolumeBackupFailing, CodeVolumeBackupLate, CodeVolumeMissing} {
+		for _, code := range []string{CodeVolumeBackupBroken, CodeVolumeBackupFailing, CodeVolumeBackupLate, CodeVolumeCopiesApart, CodeVolumeMissing} {
 			r.Volumes.Problems = append(r.Volumes.Problems, VolumeProblem{Code: code, Claim: "a/b", Node: "w1"})
 		}
-	}, Healthy, []string{"volume-backup-broken volume/a/b", "volume-backup-failing volume/a/b", "volume-backup-late volume/a/b", "volume-missing volume/a/b"}},
+	}, Healthy, []string{"volume-backup-broken volume/a/b", "volume-backup-failing volume/a/b", "volume-backup-late volume/a/b", "volume-copies-apart volume/a/b", "volume-missing volume/a/b"}},
 	{"volumes cannot be held", 3, func(r *Report) { r.Volumes = &Volumes{Error: "denied"} }, Healthy, []string{"volumes-unprotected volumes"}},
 	{"backups of a trial cluster", 3, func(r *Report) {
 		r.Dev = true

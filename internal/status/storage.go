@@ -42,6 +42,9 @@ func (j *judge) storage() {
 			hint, text = "mount its disk; or if the data is gone: "+j.hint.anywhere("volume restore"), "the volume of %s has no directory on %s, or an empty one%s"
 		case CodeVolumeBackupBroken:
 			text = "the copies of the volume of %s on %s have failed their daily check%s"
+		case CodeVolumeCopiesApart:
+			hint = j.hint.anywhere("volume ls") + "; until all have a new copy together, a restore goes back to their last set, if they have one"
+			text = "the latest copies of %s on %s and of the other volumes in its namespace are not of one instant%s"
 		case CodeVolumeBackupLate:
 			hint, text = j.hint.anywhere("volume ls")+"; if "+p.Node+" is gone for good: "+j.hint.anywhere("volume restore --lost "+p.Node), "the volume of %s on %s has no recent copy%s"
 		}

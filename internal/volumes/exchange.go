@@ -27,18 +27,43 @@ type object struct {
 	body any
 }
 
+func may(name, resource string, verbs ...string) rbacv1.PolicyRule {
+	return rbacv1.PolicyRule{APIGroups: []string{""}, Resources: []string{resource}, ResourceNames: []string{name}, Verbs: verbs}
+}
+
+func subjects(nodes ...string) (all []rbacv1.Subject) {
+	for _, node := range nodes {
+		all = append(all, rbacv1.Subject{Kind: "User", Name: "system:node:" + node})
+	}
+	return all
+}
+
+func create(ctx context.Context, api *apiclient.Client, all []object) error {
+	for _, o := range all {
+		if err := api.Create(ctx, o.in.System(), o.body, nil); apiclient.Ignore(err, http.StatusConflict) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func remove(ctx context.Context, api *apiclient.Client, name string, all []object) error {
+	for _, o := range all {
+		if err := api.Delete(ctx, o.in.System(), name); apiclient.Ignore(err, http.StatusNotFound) != nil {
+			return fmt.Errorf("delete %s: %w", o.in.System().Named(name), err)
+		}
+	}
+	return nil
+}
+
 // objectsOf returns a node's objects. The Secret is created and deleted last, so that an interrupted change is repeated.
 func objectsOf(node string, data map[string][]byte) []object {
 	meta := metav1.ObjectMeta{Name: prefix + node, Labels: map[string]string{label: ""}}
-	may := func(resource string, verbs ...string) rbacv1.PolicyRule {
-		return rbacv1.PolicyRule{APIGroups: []string{""}, Resources: []string{resource}, ResourceNames: []string{meta.Name}, Verbs: verbs}
-	}
+	rules := []rbacv1.PolicyRule{may(meta.Name, "secrets", "get"), may(meta.Name, "configmaps", "get", "patch")}
 	return []object{
 		{apiclient.ConfigMaps, corev1.ConfigMap{ObjectMeta: meta}},
-		{apiclient.Roles, rbacv1.Role{ObjectMeta: meta, Rules: []rbacv1.PolicyRule{may("secrets", "get"), may("configmaps", "get", "patch")}}},
-		{apiclient.RoleBindings, rbacv1.RoleBinding{
-			ObjectMeta: meta, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: meta.Name}, Subjects: []rbacv1.Subject{{Kind: "User", Name: "system:node:" + node}},
-		}},
+		{apiclient.Roles, rbacv1.Role{ObjectMeta: meta, Rules: rules}},
+		{apiclient.RoleBindings, rbacv1.RoleBinding{ObjectMeta: meta, RoleRef: rbacv1.RoleRef{Kind: "Role", Name: meta.Name}, Subjects: subjects(node)}},
 		{apiclient.Secrets, corev1.Secret{ObjectMeta: meta, Data: data}},
 	}
 }
@@ -50,22 +75,15 @@ func Publish(ctx context.Context, api *apiclient.Client, node string, s Spec) er
 		return err
 	}
 	data := map[string][]byte{specKey: text}
-	for _, o := range objectsOf(node, data) {
-		if err := api.Create(ctx, o.in.System(), o.body, nil); apiclient.Ignore(err, http.StatusConflict) != nil {
-			return fmt.Errorf("tell node %s of its volumes: %w", node, err)
-		}
+	if err := create(ctx, api, objectsOf(node, data)); err != nil {
+		return fmt.Errorf("tell node %s of its volumes: %w", node, err)
 	}
 	return api.Patch(ctx, apiclient.Secrets.System(), prefix+node, map[string]any{"data": data})
 }
 
 // Withdraw deletes what Publish has created.
 func Withdraw(ctx context.Context, api *apiclient.Client, node string) error {
-	for _, o := range objectsOf(node, nil) {
-		if err := api.Delete(ctx, o.in.System(), prefix+node); apiclient.Ignore(err, http.StatusNotFound) != nil {
-			return fmt.Errorf("delete %s: %w", o.in.System().Named(prefix+node), err)
-		}
-	}
-	return nil
+	return remove(ctx, api, prefix+node, objectsOf(node, nil))
 }
 
 // Specs returns the published ones by node.

@@ -1,8 +1,10 @@
 package volumes
 
 import (
+	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
@@ -10,6 +12,8 @@ import (
 type Spec struct {
 	Volumes []Entry `json:"volumes"`
 	Backup  *Backup `json:"backup,omitempty"` // nil: no copies are made or read
+	// Rounds has the namespaces whose volumes are on several nodes. A node copies the others by its own clock.
+	Rounds map[string]barrier.Round `json:"rounds,omitempty"`
 }
 
 // Backup is config.VolumeBackup, with the contents of its files.
@@ -27,18 +31,30 @@ type Entry struct {
 	Path    string    `json:"path"`
 	Deleted time.Time `json:"deleted,omitzero"` // as Volume.Deleted
 
-	Copy      bool      `json:"copy,omitempty"`
-	Passwords []string  `json:"passwords,omitempty"` // one for each recovery key, the current one first
-	Restore   string    `json:"restore,omitempty"`   // the ID of a Request
-	RestoreAt time.Time `json:"restoreAt,omitzero"`  // its At
-	Gone      time.Time `json:"gone,omitzero"`       // since when Kubernetes has no such volume
-	Expired   bool      `json:"expired,omitempty"`   // that is so long ago that its copies are to be removed
+	Copy       bool      `json:"copy,omitempty"`
+	Passwords  []string  `json:"passwords,omitempty"`  // one for each recovery key, the current one first
+	Restore    string    `json:"restore,omitempty"`    // the ID of a Request
+	RestoreAt  time.Time `json:"restoreAt,omitzero"`   // its At
+	RestoreSet string    `json:"restoreSet,omitempty"` // its Set
+	List       bool      `json:"list,omitempty"`       // its List
+	Gone       time.Time `json:"gone,omitzero"`        // since when Kubernetes has no such volume
+	Expired    bool      `json:"expired,omitempty"`    // that is so long ago that its copies are to be removed
 }
+
+// Namespace returns that of its claim.
+func (e Entry) Namespace() string {
+	namespace, _, _ := strings.Cut(e.Claim, "/")
+	return namespace
+}
+
+// LateAfter returns the age at which a copy is late.
+func LateAfter(every time.Duration) time.Duration { return 2*every + 10*time.Minute }
 
 // Report is what a node tells the masters.
 type Report struct {
-	Volumes   map[string]State `json:"volumes,omitempty"`   // by name
-	Restoring bool             `json:"restoring,omitempty"` // it is working on a Request
+	Volumes   map[string]State   `json:"volumes,omitempty"`   // by name
+	Restoring bool               `json:"restoring,omitempty"` // it is working on a Request
+	Listings  map[string]Listing `json:"listings,omitempty"`  // by name, for some minutes
 	// GivenUp is the claim of the last deleted volume that has had to make room.
 	GivenUp   string    `json:"givenUp,omitempty"`
 	GivenUpAt time.Time `json:"givenUpAt,omitzero"`
@@ -52,7 +68,10 @@ type State struct {
 	Missing   bool      `json:"missing,omitempty"`       // its directory is, or all its files are
 	Copied    time.Time `json:"copied,omitzero"`         // the instant of its last copy
 	Paused    float64   `json:"pausedSeconds,omitempty"` // for that copy
-	Error     string    `json:"error,omitempty"`         // of the last attempt
+	Set       string    `json:"set,omitempty"`           // its name for that instant, which other volumes' copies may share
+	FormerSet string    `json:"formerSet,omitempty"`     // that of the copy before
+	Origin    Origin    `json:"origin,omitzero"`
+	Error     string    `json:"error,omitempty"` // of the last attempt
 	Tested    time.Time `json:"tested,omitzero"`
 	TestError string    `json:"testError,omitempty"`
 	Restored  Restored  `json:"restored,omitzero"`
@@ -65,4 +84,25 @@ type Restored struct {
 	From  time.Time `json:"from,omitzero"` // the instant of the copy; zero: none was restored
 	At    time.Time `json:"at,omitzero"`   // when the directory appeared
 	Error string    `json:"error,omitempty"`
+}
+
+// Origin is the restore that has made a volume's directory.
+type Origin struct {
+	Set        string    `json:"set,omitempty"`
+	RestoredAt time.Time `json:"restoredAt"`
+}
+
+// Listing is the answer to a Request with List.
+type Listing struct {
+	ID      string    `json:"id"`
+	At      time.Time `json:"at"`
+	Present bool      `json:"present,omitempty"` // the directory needs no restore
+	Copies  []Copy    `json:"copies,omitempty"`  // the recent ones, the newest first
+	Error   string    `json:"error,omitempty"`
+}
+
+// Copy is a volume at one instant.
+type Copy struct {
+	At  time.Time `json:"at"`
+	Set string    `json:"set,omitempty"`
 }

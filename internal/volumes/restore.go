@@ -28,7 +28,10 @@ type Request struct {
 	Node string `json:"node"`
 	Path string `json:"path"`
 	// At asks for the copy that was the latest then, also in place of a directory that has files. It is in UTC.
-	At time.Time `json:"at,omitzero"`
+	At  time.Time `json:"at,omitzero"`
+	Set string    `json:"set,omitempty"` // asks for the copy in this set, and not the latest
+	// List only asks which copies there are. An earlier release restores the latest one instead.
+	List bool `json:"list,omitempty"`
 }
 
 // Request returns the open one; zero: there is none.

@@ -169,6 +169,17 @@ func TestANodesVolumesMoveTogether(t *testing.T) {
 	}
 }
 
+func TestAListMovesNothing(t *testing.T) {
+	for id, answered := range map[string]bool{"0": false, "1": true} {
+		s := &server{ready: "Unknown"}
+		w := s.ask(t, `{"id": "1", "node": "w2", "path": "/new", "list": true}`, volumes.Restored{})
+		w.reports["w2"] = volumes.Report{Listings: map[string]volumes.Listing{"pvc-1": {ID: id}}}
+		if err := s.settle(t, w); err != nil || s.withdrawn != answered || s.journaled > 0 || s.podDeleted {
+			t.Errorf("answered %v: %v, %+v", answered, err, s)
+		}
+	}
+}
+
 func TestNoPodKeepsTheFormerDirectory(t *testing.T) {
 	for at, want := range map[time.Time]bool{{}: false, time.Unix(59, 0): false, time.Unix(61, 0): true} {
 		s := &server{ready: "True"}

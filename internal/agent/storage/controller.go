@@ -156,7 +156,8 @@ func (c *Controller) publish(ctx context.Context, api *apiclient.Client, w view)
 		return err
 	}
 	w.published = have
-	w.access, w.keys, err = c.access(ctx) // after an error, the nodes make no copies
+	w.access, w.keys, err = c.access(ctx)               // after an error, the nodes make no copies
+	err = cmp.Or(err, keepBoards(ctx, api, w.rounds())) // before the nodes hear of a round
 	want := w.specs()
 	for node, spec := range want {
 		if _, reports := w.reports[node]; !reports || !reflect.DeepEqual(spec, have[node]) {

@@ -37,6 +37,7 @@ func settle(ctx context.Context, api *apiclient.Client, w view) error {
 		var failed error
 		switch leaves := r.Node != v.Node(); {
 		case !v.InUse(), leaves && nodes[v.Node()].Alive(): // a node that is back has newer data
+		case r.List && w.reports[r.Node].Listings[v.Name].ID == r.ID:
 		case answer.ID != r.ID:
 			waits[v.Node()] = waits[v.Node()] || leaves
 			continue

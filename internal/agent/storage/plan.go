@@ -9,6 +9,7 @@ import (
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
@@ -73,7 +74,8 @@ func (w view) specs() map[string]volumes.Spec {
 	for _, v := range w.volumes {
 		node, e := v.Node(), volumes.Entry{Name: v.Name, Claim: v.Claim(), Path: v.Path(), Deleted: v.Deleted(), Copy: w.protects(v) && v.Spec.Local != nil}
 		if r := v.Request(); r.ID != "" {
-			node, e.Path, e.Restore, e.RestoreAt = r.Node, r.Path, r.ID, r.At
+			node, e.Path = r.Node, r.Path
+			e.Restore, e.RestoreAt, e.RestoreSet, e.List = r.ID, r.At, r.Set, r.List
 		}
 		exists[v.Name] = true
 		add(node, e)
@@ -83,6 +85,16 @@ func (w view) specs() map[string]volumes.Spec {
 			if w.Backup.On() && !exists[e.Name] && !w.reports[node].Volumes[e.Name].Expired {
 				gone := cmp.Or(e.Gone, w.now.UTC())
 				add(node, volumes.Entry{Name: e.Name, Claim: e.Claim, Path: e.Path, Gone: gone, Expired: w.now.After(gone.AddDate(0, 0, w.Backup.WithDefaults().Daily))})
+			}
+		}
+	}
+	for namespace, round := range w.rounds() {
+		for _, node := range round.Nodes {
+			if spec, told := specs[node]; told {
+				if spec.Rounds == nil {
+					spec.Rounds = map[string]barrier.Round{}
+				}
+				spec.Rounds[namespace], specs[node] = round, spec
 			}
 		}
 	}

@@ -4,16 +4,12 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/volumes"
 )
-
-// A copy is late after two periods and this slack.
-const slack = 10 * time.Minute
 
 // summary returns the volumes' part of the status.
 func (w view) summary() *status.Volumes {
@@ -37,6 +33,7 @@ func (w view) summary() *status.Volumes {
 			s.Problems = append(s.Problems, status.VolumeProblem{Code: code, Claim: v.Claim(), Node: v.Node(), Why: why})
 		}
 	}
+	s.Problems = append(s.Problems, w.apart()...)
 	for _, node := range slices.Sorted(maps.Keys(w.reports)) {
 		if r := w.reports[node]; w.now.Sub(r.GivenUpAt) < warnFor {
 			s.Problems = append(s.Problems, status.VolumeProblem{Code: status.CodeVolumeGivenUp, Claim: r.GivenUp, Node: node})
@@ -57,7 +54,7 @@ func (w view) problem(v *volumes.Volume) (code, why string) {
 		return status.CodeVolumeBackupFailing, s.Error
 	case s.TestError != "":
 		return status.CodeVolumeBackupBroken, s.TestError
-	case w.now.Sub(cmp.Or(s.Copied, v.CreationTimestamp.Time)) > 2*w.Backup.WithDefaults().Every+slack:
+	case w.now.Sub(cmp.Or(s.Copied, v.CreationTimestamp.Time)) > volumes.LateAfter(w.Backup.WithDefaults().Every):
 		return status.CodeVolumeBackupLate, ""
 	}
 	return "", ""
@@ -74,6 +71,8 @@ func (c *Controller) Register(r prometheus.Registerer) {
 	gauge("hactl_volumes_kept_bytes", "Size of the deleted volumes that are kept.", func(s *status.Volumes) int64 { return s.KeptBytes })
 	gauge("hactl_volumes_oldest_copy_timestamp_seconds", "Time of the oldest among the volumes' last copies.", func(s *status.Volumes) int64 { return max(0, s.Oldest.Unix()) })
 	gauge("hactl_volumes_at_risk", "Volumes that are missing, or whose copies fail, are late or are broken.", func(s *status.Volumes) int64 {
-		return int64(len(slices.DeleteFunc(slices.Clone(s.Problems), func(p status.VolumeProblem) bool { return p.Code == status.CodeVolumeGivenUp })))
+		return int64(len(slices.DeleteFunc(slices.Clone(s.Problems), func(p status.VolumeProblem) bool {
+			return p.Code == status.CodeVolumeGivenUp || p.Code == status.CodeVolumeCopiesApart
+		})))
 	})
 }

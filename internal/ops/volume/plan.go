@@ -21,11 +21,14 @@ type Step struct {
 	To     string    `json:"to"`
 	Copied time.Time `json:"copied,omitzero"` // the copy that was restored; before that, the last one that is known
 	State  string    `json:"state"`
-	Why    string    `json:"why,omitempty"` // it was skipped, or has failed
+	Why    string    `json:"why,omitempty"`  // it was skipped, or has failed
+	Note   string    `json:"note,omitempty"` // why the copies of its namespace may not fit together, or are not the latest
 
 	name    string
 	request volumes.Request
 	asked   bool
+	listing volumes.Listing
+	serves  *Step // if this one only lists the copies
 }
 
 // The states of a Step.
@@ -35,7 +38,10 @@ const (
 	present  = "present" // its directory was there
 	skipped  = "skipped"
 	failed   = "failed"
+	listed   = "listed" // only while a set is being chosen
 )
+
+const notInBackup = "it is not in the backup"
 
 // Planned reports whether the step has no result yet.
 func (s *Step) Planned() bool { return s.State == planned }
@@ -48,6 +54,8 @@ func (s *Step) String() string {
 		return fmt.Sprintf("volume %s has its data on %s", s.Claim, s.To)
 	case s.State == restored:
 		return fmt.Sprintf("volume %s is restored on %s, from its copy of %s", s.Claim, s.To, at)
+	case s.State == skipped && s.Why == notInBackup:
+		return fmt.Sprintf("volume %s is not in the backup, and stays as it is on %s", s.Claim, s.From)
 	case s.State != planned:
 		return fmt.Sprintf("volume %s of %s is NOT restored: %s", s.Claim, s.From, s.Why)
 	case !s.request.At.IsZero():
@@ -67,12 +75,21 @@ type cluster struct {
 	optedOut map[string]bool
 }
 
+func (o Options) chooses(v *volumes.Volume, s volumes.State) bool {
+	switch {
+	case o.Namespace != "" && o.Namespace != namespaceOf(v.Claim()):
+		return false
+	case o.All || v.Claim() == o.Claim || slices.Contains(o.Lost, v.Node()):
+		return true
+	}
+	return s.Missing && len(o.Lost) == 0 && o.Claim == ""
+}
+
 func (c cluster) plan(o Options) []*Step {
 	steps, targets := []*Step{}, c.targets(o)
 	for _, v := range c.volumes {
 		state, lost, open := c.reports[v.Node()].Volumes[v.Name], slices.Contains(o.Lost, v.Node()), v.Request()
-		chosen := lost || o.All || v.Claim() == o.Claim || state.Missing && len(o.Lost) == 0 && o.Claim == ""
-		if !chosen {
+		if !o.chooses(v, state) {
 			continue
 		}
 		if !v.InUse() {
@@ -85,13 +102,16 @@ func (c cluster) plan(o Options) []*Step {
 		if lost { // a new name, since the target may have a directory from when the volume was there before
 			r.Node, r.Path = targets[v.Node()], path.Join(o.Dir, fmt.Sprintf("%s-%x_%s_%s", v.Name, r.ID[:4], v.Spec.ClaimRef.Namespace, v.Spec.ClaimRef.Name))
 		}
-		if open.ID != "" && open.Node == r.Node && open.At.Equal(r.At) { // an interrupted run has made it
+		if open.ID != "" && !open.List && open.Node == r.Node && open.At.Equal(r.At) { // an interrupted run has made it
 			r = open
 		}
 		s := &Step{Claim: v.Claim(), From: v.Node(), To: r.Node, Copied: state.Copied, State: planned, name: v.Name, request: r, asked: r == open}
 		switch {
 		case c.optedOut[s.Claim] || v.Spec.Local == nil:
-			s.State, s.Why = skipped, "it is not in the backup; if its data is gone, delete its claim and its pod to start empty"
+			s.State, s.Why = skipped, notInBackup
+			if lost { // if the directory is missing on a node that is there, status says so
+				s.Why += "; delete its claim and its pod to start empty"
+			}
 		case lost && c.nodes[s.From].Alive():
 			s.State, s.Why = failed, "its node is alive, and has newer data"
 		case s.To == "":
@@ -144,7 +164,12 @@ func (c cluster) targets(o Options) map[string]string {
 
 // judge ends a step whose request is over.
 func (c cluster) judge(s *Step, v *volumes.Volume) {
-	switch answer := c.reports[s.To].Volumes[s.name].Restored; {
+	answer, listing := c.reports[s.To].Volumes[s.name].Restored, c.reports[s.To].Listings[s.name]
+	switch {
+	case listing.ID == s.request.ID && listing.Error != "":
+		s.State, s.Why = failed, listing.Error
+	case listing.ID == s.request.ID:
+		s.State, s.listing = listed, listing
 	case answer.ID == s.request.ID && answer.Error != "":
 		s.State, s.Why = failed, answer.Error
 	case v.Request() == s.request:

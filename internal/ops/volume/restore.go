@@ -27,14 +27,17 @@ const (
 
 // Options say which volumes to restore. Without Lost, All and Claim, those are the ones whose nodes report them missing.
 type Options struct {
-	Lost     []string // nodes that are gone for good
-	To       string   // the node for their volumes; empty: hactl chooses
-	All      bool     // ask each volume's node, since the reports may come from a backup
-	Claim    string   // NAMESPACE/NAME: only this volume, which goes back to At
-	At       time.Time
-	Dir      string // addons.storage.path
-	Progress io.Writer
-	// Confirm gets the plan before anything is written; false ends the run without an error.
+	Lost      []string // nodes that are gone for good
+	To        string   // the node for their volumes; empty: hactl chooses
+	All       bool     // ask each volume's node, since the reports may come from a backup
+	Claim     string   // NAMESPACE/NAME: only this volume, which goes back to At
+	At        time.Time
+	Namespace string        // only its volumes; empty: those of all
+	Copies    string        // LastSet or Latest, if those differ; empty: the set, unless it is much older
+	Every     time.Duration // addons.storage.backup.every
+	Dir       string        // addons.storage.path
+	Progress  io.Writer
+	// Confirm gets the plan before anything is written, and again if it must take older copies; false ends the run without an error.
 	Confirm func([]*Step) (bool, error)
 }
 
@@ -55,6 +58,9 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 	if (o.Claim == "") != o.At.IsZero() || o.Claim != "" && (o.All || len(o.Lost) > 0) {
 		return nil, exitcode.Errorf(exitcode.Usage, "--claim and --at need each other, and go with neither --all nor --lost").
 			WithHint("hactl volume restore --claim NAMESPACE/NAME --at '2h ago'")
+	}
+	if !slices.Contains([]string{"", LastSet, Latest}, o.Copies) {
+		return nil, exitcode.Errorf(exitcode.Usage, "--copies %s is neither %s nor %s", plain.Word(o.Copies), LastSet, Latest).WithHint("hactl volume restore --help")
 	}
 	var c cluster
 	steps.Wait{Every: askEvery, Patience: noticeTime}.For(ctx, func(context.Context) bool { // the nodes' states may come from a backup, too
@@ -77,6 +83,15 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 	if count(plan, planned) > 0 {
 		if yes, err := o.Confirm(plan); err != nil || !yes {
 			return plan, err
+		}
+		lists := c.listSteps(plan)
+		if err := carryOut(ctx, api, lists, o.Progress); err != nil {
+			return plan, exitcode.Errorf(exitcode.Failed, "list the copies: %w", err).WithHint("hactl status, and then the same command again")
+		}
+		if c.chooseCopies(lists, o) {
+			if yes, err := o.Confirm(plan); err != nil || !yes {
+				return plan, err
+			}
 		}
 		if err := carryOut(ctx, api, plan, o.Progress); err != nil {
 			return plan, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl status; the nodes go on, and the same command waits for them again")
@@ -112,7 +127,7 @@ func carryOut(ctx context.Context, api *apiclient.Client, plan []*Step, progress
 			switch v := byName[s.name]; {
 			case s.State != planned:
 			case time.Since(cmp.Or(busy[s.To], began)) > beginTime:
-				s.State, s.Why = failed, fmt.Sprintf("%s has not done it yet, and is still asked to; see hactl status, or if that node is gone for good: hactl volume restore --lost %[1]s", s.To)
+				s.State, s.Why = failed, s.unanswered()
 			case v == nil: // it is being moved
 			case s.asked:
 				c.judge(s, v)
@@ -124,7 +139,7 @@ func carryOut(ctx context.Context, api *apiclient.Client, plan []*Step, progress
 		}
 		left := count(plan, planned)
 		if left != said && left > 0 {
-			steps.Say(progress, "waiting for %d of %d volumes", left, len(plan))
+			steps.Say(progress, "waiting for %s%d of %d volumes", map[bool]string{true: "the lists of copies of "}[plan[0].request.List], left, len(plan))
 		}
 		said = left
 		return left == 0
@@ -133,6 +148,14 @@ func carryOut(ctx context.Context, api *apiclient.Client, plan []*Step, progress
 		return err
 	}
 	return cmp.Or(err, context.Cause(ctx))
+}
+
+func (s *Step) unanswered() string {
+	what := "has not done it yet, and is still asked to"
+	if s.request.List {
+		what = "has not listed its copies"
+	}
+	return fmt.Sprintf("%s %s; see hactl status, or if that node is gone for good: hactl volume restore --lost %[1]s", s.To, what)
 }
 
 // awaitMounts gives the kubelets time to try again, which they do every two minutes. Until then, status takes a restored

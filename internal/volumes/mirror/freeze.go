@@ -15,8 +15,8 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
-// ThawScript thaws the groups in the record $0, if there is one. A group may be gone.
-const ThawScript = `test -e "$0" || exit 0; while read -r value file; do echo $value >"$file"; done <"$0"; rm -f "$0"`
+// ThawScript thaws the groups in the records that are its arguments. A record or a group may be gone.
+const ThawScript = `for r; do test -e "$r" || continue; while read -r value file; do echo $value >"$file"; done <"$r"; rm -f "$r"; done`
 
 // freezer is the interface of one version of cgroups.
 type freezer struct{ control, freeze, thaw, state, frozen string }
@@ -63,7 +63,7 @@ type Pause struct {
 // at which they are thawed even if do hangs.
 func (p Pause) During(ctx context.Context, do func(context.Context) error) (err error) {
 	if len(p.Groups) == 0 {
-		return errors.New("it keeps changing, and no pod that mounts it has a cgroup that can be frozen")
+		return errors.New("there is no pod to pause")
 	}
 	deadline := time.Now().Add(p.Limit) // before the guard's
 	ctx, cancel := context.WithDeadline(ctx, deadline)
@@ -76,7 +76,7 @@ func (p Pause) During(ctx context.Context, do func(context.Context) error) (err 
 	if err := os.WriteFile(p.Record, record, 0o600); err != nil {
 		return err
 	}
-	guard := exec.CommandContext(context.WithoutCancel(ctx), "sh", "-c", fmt.Sprintf("timeout %f cat; %s", p.Limit.Seconds(), ThawScript), p.Record)
+	guard := exec.CommandContext(context.WithoutCancel(ctx), "sh", "-c", fmt.Sprintf("timeout %f cat; %s", p.Limit.Seconds(), ThawScript), "sh", p.Record)
 	alive, err := guard.StdinPipe()
 	if err == nil {
 		err = guard.Start()
@@ -85,6 +85,7 @@ func (p Pause) During(ctx context.Context, do func(context.Context) error) (err 
 		return err
 	}
 	defer func() { err = errors.Join(err, p.thaw(), alive.Close(), guard.Wait()) }()
+	defer context.AfterFunc(ctx, func() { _ = p.thaw() })() // sooner than the guard
 	if err = p.freeze(ctx); err == nil {
 		err = do(ctx)
 	}
@@ -100,7 +101,9 @@ func (p Pause) freeze(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			if err := os.WriteFile(filepath.Join(group, f.control), []byte(f.freeze), 0); err != nil {
+			if err := os.WriteFile(filepath.Join(group, f.control), []byte(f.freeze), 0); !ondisk.Exists(group) {
+				break // the pod has ended
+			} else if err != nil {
 				return fmt.Errorf("pause a pod: %w", err)
 			}
 			if state, _ := os.ReadFile(filepath.Join(group, f.state)); strings.Contains(string(state), f.frozen) {

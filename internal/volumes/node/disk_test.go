@@ -1,12 +1,14 @@
 package node
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/test/must"
 )
@@ -44,27 +46,58 @@ func TestADeletedVolumeIsMeasured(t *testing.T) {
 	}
 }
 
+// shortDisk returns an agent whose task has a mirror, on a disk that has a kept volume and can spare so much.
+func shortDisk(t *testing.T, spare *int64) (a *agent, hasMirror func() bool, stopped *bool) {
+	dir, stopped := t.TempDir(), new(bool)
+	live := volumes.Entry{Name: "live", Claim: "shop/live", Path: dir + "/live", Copy: true}
+	must.Do(t, os.MkdirAll(workDir(live)+"/data", 0o700))
+	a = newAgent(layout.Layout{Root: t.TempDir()}, "w1", slog.New(slog.DiscardHandler))
+	a.spec.Volumes = []volumes.Entry{live, {Name: "kept", Path: dir + "/kept", Deleted: time.Unix(1, 0)}}
+	a.running["shop"] = &task{jobs: []*job{{Entry: live}}, cancel: func() { *stopped = true }}
+	a.diskOf = func(string) disk { return disk{spare: *spare} }
+	return a, func() bool { return ondisk.Exists(workDir(live)) }, stopped
+}
+
+// The room of a mirror comes back bit by bit, as on XFS and btrfs.
 func TestMirrorsGoBeforeKeptVolumes(t *testing.T) {
-	for _, without := range []int64{1, -1} { // what the disk can spare without the mirror
-		dir, stopped := t.TempDir(), false
-		live := volumes.Entry{Name: "live", Path: dir + "/live", Copy: true}
-		must.Do(t, os.MkdirAll(workDir(live), 0o700))
-		a := &agent{
-			spec:    volumes.Spec{Volumes: []volumes.Entry{live, {Name: "kept", Path: dir + "/kept", Deleted: time.Unix(1, 0)}}},
-			running: &job{Entry: live}, cancel: func() { stopped = true }, failed: map[string]time.Time{}, parents: map[string]bool{},
-			diskOf: func(string) disk {
-				return disk{spare: map[bool]int64{true: -9, false: without}[ondisk.Exists(workDir(live))]}
-			},
+	for _, atLast := range []int64{1, -1} {
+		spare, now := int64(-100), time.Now()
+		a, hasMirror, _ := shortDisk(t, &spare)
+		a.look(now)
+		clear(a.running)
+		for _, spare = range []int64{-100, -100, -60, -60, -30, -30, atLast} {
+			now = now.Add(25 * time.Second)
+			if a.look(now); hasMirror() || a.report.Volumes["kept"].GiveUp {
+				t.Fatalf("with %d to spare: mirror %v, %+v", spare, hasMirror(), a.report)
+			}
 		}
-		a.look(time.Now())
-		a.running = nil
-		a.look(time.Now())
-		if !stopped || a.report.Volumes["kept"].GiveUp != (without < 0) {
-			t.Errorf("with %d to spare: stopped %v, %+v", without, stopped, a.report)
+		if a.look(now.Add(settleTime)); a.report.Volumes["kept"].GiveUp != (atLast < 0) {
+			t.Errorf("with %d to spare in the end: %+v", atLast, a.report)
 		}
 	}
 	d := diskOf(t.TempDir())
 	if j := (job{diskOf: func(string) disk { return d }}); j.room() >= d.spare {
 		t.Error("a mirror may fill the disk until it is short")
+	}
+}
+
+func TestTheRoomOfAKeptVolumeIsAwaited(t *testing.T) {
+	spare, now := int64(-100), time.Now()
+	a, _, _ := shortDisk(t, &spare)
+	clear(a.running)
+	must.Do(t, os.RemoveAll(workDir(a.spec.Volumes[0])))
+	a.report.Volumes = map[string]volumes.State{"older": {Bytes: 1000, GiveUp: true}}
+	if a.look(now); a.report.Volumes["kept"].GiveUp {
+		t.Error("the next one is given up at once")
+	}
+}
+
+func TestAShortDiskEndsATask(t *testing.T) {
+	for spare, want := range map[int64]bool{0: false, -1: true} {
+		a, hasMirror, stopped := shortDisk(t, &spare)
+		a.spec.Volumes, a.report.Volumes = a.spec.Volumes[:1], map[string]volumes.State{"live": {}}
+		if a.look(time.Now()); *stopped != want || (a.report.Volumes["live"].Error != "") != want || !hasMirror() {
+			t.Errorf("with %d to spare: stopped %v, mirror %v, %+v", spare, *stopped, hasMirror(), a.report)
+		}
 	}
 }

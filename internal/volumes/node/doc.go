@@ -2,7 +2,8 @@
 //
 //	volume ── mirror ──▶ .hactl/VOLUME/data ── restic ──▶ store ── restic ──▶ .hactl/VOLUME/restore ── rename ──▶ volume
 //
-// node.go runs one job of job.go at a time. disk.go measures deleted volumes, and names those that must make room.
+// node.go runs one task for each namespace, when schedule.go says so. save.go copies a task's volumes, and capture.go
+// decides whose pods are paused for that. room.go and disk.go free a short disk: first of mirrors, then of deleted volumes.
 //
 // Invariants:
 //

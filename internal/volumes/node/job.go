@@ -1,7 +1,6 @@
 package node
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -15,40 +14,24 @@ var (
 	errEmpty  = errors.New("it has no files, but its last copy has, and so stays the latest; if that is right, create any file in it")
 	errNoCopy = errors.New("it has no copy that this recovery key opens")
 	errStale  = errors.New("its directory may be outdated")
+	errShort  = errors.New("its disk is short of space, and so has no mirrors")
 	errSparse = errors.New("a restore would fill the holes of its sparse files")
 )
 
 func workDir(v volumes.Entry) string { return filepath.Join(filepath.Dir(v.Path), workName, v.Name) }
 
-// job is the next piece of work for a volume.
+// job is a task's work for one volume.
 type job struct {
 	volumes.Entry
 	volumes.Backup
-	state  volumes.State
 	diskOf func(string) disk
 	groups func() []string // the cgroups of its writers
-	record string          // see mirror.Pause
-}
 
-// run does the job, and notes the result in its state.
-func (j *job) run(ctx context.Context) (err error) {
-	s := &j.state
-	switch {
-	case j.Restore != "":
-		s.Restored = volumes.Restored{ID: j.Restore}
-		err = j.restore(ctx)
-		s.Restored.Error, s.Missing = text(err), s.Missing && err != nil
-	case j.Expired:
-		err = j.expire(ctx)
-		s.Expired = err == nil
-	default:
-		err = j.save(ctx)
-		s.Error, s.Missing = text(err), errors.Is(err, errEmpty)
-		if j.maintenanceDue() {
-			err = errors.Join(err, j.maintain(ctx))
-		}
-	}
-	return err
+	// Its results, which begin as the last ones.
+	state   volumes.State
+	backoff backoff
+	listing volumes.Listing
+	err     error
 }
 
 func text(err error) string {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 	"github.com/hactl/hactl/internal/volumes/restic"
 	"github.com/hactl/hactl/test/must"
@@ -29,14 +30,15 @@ const recoveryKey = "AGE-SECRET-KEY-1TEST"
 type site struct {
 	t *testing.T
 	job
+	record string
 }
 
 func newSite(t *testing.T, parent string) *site {
-	s := &site{t: t}
+	s := &site{t: t, record: t.TempDir() + "/paused"}
 	s.job = job{
 		Entry:  volumes.Entry{Name: "pvc-1", Claim: "shop/db", Path: parent + "/pvc-1_shop_db", Passwords: []string{restic.Password(recoveryKey, "pvc-1")}},
-		Backup: volumes.Backup{Store: restic.Store{URL: t.TempDir()}, MaxPause: time.Minute, Daily: 7},
-		state:  volumes.State{Tested: time.Now()}, record: t.TempDir() + "/paused", groups: func() []string { return nil },
+		Backup: volumes.Backup{Store: restic.Store{URL: t.TempDir()}, Every: time.Hour, MaxPause: time.Minute, Daily: 7},
+		state:  volumes.State{Tested: time.Now()}, groups: func() []string { return nil },
 		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == s.URL], 1 << 40, 0} },
 	}
 	must.Do(s.t, os.Mkdir(s.Path, 0o755))
@@ -55,6 +57,24 @@ func (s *site) sh(dir, script string) string {
 	return strings.TrimSpace(string(must.Get(s.command(dir, script).Output())(s.t)))
 }
 
+// task returns the task of a node that has this volume and the others.
+func (s *site) task(others ...*job) *task {
+	return &task{jobs: append([]*job{&s.job}, others...), whole: true, join: alone(true), record: s.record, lanes: newLanes(), tell: func(job) {}}
+}
+
+func (s *site) run(ctx context.Context) error { return s.task().run(ctx) }
+
+// capture only brings the mirror to one instant.
+func (s *site) capture(ctx context.Context) (*copying, error) {
+	c := &copying{job: &s.job}
+	c.failure = c.openMirror(ctx)
+	s.task().capture(ctx, barrier.Alone(true), []*copying{c})
+	if c.update == nil {
+		return c, c.failure
+	}
+	return c, errors.Join(c.failure, c.update.Close())
+}
+
 // saveAfter changes the volume, and copies it.
 func (s *site) saveAfter(script string) error {
 	s.sh(s.Path, script)
@@ -63,7 +83,7 @@ func (s *site) saveAfter(script string) error {
 
 // elsewhere restores the volume as another node would.
 func (s *site) elsewhere() (string, error) {
-	j := s.job
+	j := *s
 	j.Path, j.Restore = openDir(s.t)+"/volume", "1"
 	return j.Path, j.run(s.t.Context())
 }

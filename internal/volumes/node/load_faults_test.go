@@ -121,7 +121,7 @@ func TestWritersAreAlwaysThawed(t *testing.T) {
 		frozen("1")
 		if wholeUnit {
 			must.Do(s.t, syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
-			must.Do(s.t, exec.CommandContext(t.Context(), "sh", "-c", mirror.ThawScript, s.record).Run())
+			must.Do(s.t, exec.CommandContext(t.Context(), "sh", "-c", mirror.ThawScript, "sh", s.record+".none", s.record).Run())
 		} else {
 			must.Do(s.t, cmd.Process.Kill())
 		}
@@ -149,7 +149,7 @@ func TestCostFollowsTheChanges(t *testing.T) {
 		must.Do(s.t, cmd.Run())
 		alone := time.Since(began)
 		began = time.Now()
-		taken := must.Get(s.capture(t.Context()))(t)
+		taken := must.Get(s.capture(t.Context()))(t).update
 		mirrored := time.Since(began)
 		must.Do(s.t, repo.Save(t.Context(), restic.Source{Name: "data", Claim: s.Claim, At: taken.At}, must.Get(repo.Latest(t.Context()))(t)))
 		var own runtime.MemStats
@@ -167,5 +167,5 @@ func TestCostFollowsTheChanges(t *testing.T) {
 	}
 	s.pod("while sleep 0.01; do echo >>busy; done")
 	testwait.For(t, "a writer", time.Minute, func() error { _, err := os.Stat(s.Path + "/busy"); return err })
-	t.Logf("measure: the pause for one busy file among them: %v", must.Get(s.capture(t.Context()))(t).Paused)
+	t.Logf("measure: the pause for one busy file among them: %v", must.Get(s.capture(t.Context()))(t).paused)
 }

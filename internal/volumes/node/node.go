@@ -4,9 +4,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
+	"maps"
 	"os/exec"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"time"
@@ -15,64 +14,87 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 )
 
 const (
 	askEvery    = 10 * time.Second
 	requestTime = 20 * time.Second
-	// unconfirmedFor is how long a job goes on without the masters, who may be giving the volume to another node.
-	unconfirmedFor = 30 * time.Second
-	jobTime        = 24 * time.Hour
+	taskTime    = 24 * time.Hour
+	listedFor   = 10 * time.Minute // long enough for hactl volume restore to read it
 )
 
-// agent is Run's state. A job has its own copy of what it needs.
+// agent is Run's state. A task has its own copy of what it needs.
 type agent struct {
 	layout layout.Layout
 	node   string
 	log    *slog.Logger
 	diskOf func(string) disk
 
-	spec      volumes.Spec
-	confirmed time.Time
-	report    volumes.Report
-	failed    map[string]time.Time // when each volume's last job did
-	parents   map[string]bool      // the directories that have had volumes
+	spec        volumes.Spec
+	confirmed   time.Time
+	report      volumes.Report
+	lacksRestic bool
+	tried       map[string]time.Time // by volume: the last attempt that state.Copied does not tell of
+	backoffs    map[string]backoff   // by volume
+	joined      map[string]string    // by namespace: the last round
+	parents     map[string]bool      // the directories that have had volumes
+	freeing     map[uint64]freeing   // by device
 
-	running *job
-	cancel  context.CancelFunc
-	done    chan error
+	running map[string]*task // by namespace
+	lanes   lanes
+	results chan job
+	ended   chan string // a task's namespace
+}
+
+func newAgent(l layout.Layout, node string, log *slog.Logger) *agent {
+	return &agent{
+		layout: l, node: node, log: log, diskOf: diskOf,
+		tried: map[string]time.Time{}, backoffs: map[string]backoff{}, joined: map[string]string{}, freeing: map[uint64]freeing{},
+		parents: map[string]bool{l.Under(config.LocalStorage{}.Dir()): true},
+		running: map[string]*task{}, lanes: newLanes(), results: make(chan job), ended: make(chan string),
+	}
 }
 
 // Run works until ctx ends.
 func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) error {
-	a := &agent{
-		layout: l, node: node, log: log, diskOf: diskOf, cancel: func() {}, done: make(chan error),
-		failed: map[string]time.Time{}, parents: map[string]bool{l.Under(config.LocalStorage{}.Dir()): true},
-	}
+	a := newAgent(l, node, log)
 	for said := ""; ctx.Err() == nil; {
 		switch err := a.exchange(ctx); {
 		case err == nil:
 			said = ""
-			a.start(ctx)
+			for namespace, all := range a.due(time.Now()) {
+				a.start(ctx, namespace, all)
+			}
 		case err.Error() != said:
 			said = err.Error()
 			log.Warn("cannot reach the masters", "err", err)
 		}
-		if a.running != nil && !a.wanted(a.running) {
-			a.cancel()
+		for _, t := range a.running {
+			if !a.wanted(t) {
+				t.cancel()
+			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(askEvery):
-		case err := <-a.done:
-			a.finish(err)
-		}
+		a.collect(ctx.Done(), time.After(askEvery))
 	}
-	if a.running != nil {
-		a.finish(<-a.done)
+	for len(a.running) > 0 {
+		a.collect(nil, nil)
 	}
 	return nil
+}
+
+// collect waits for news from a task, or for one of two channels.
+func (a *agent) collect(done <-chan struct{}, tick <-chan time.Time) {
+	select {
+	case <-done:
+	case <-tick:
+	case j := <-a.results:
+		a.note(j)
+	case namespace := <-a.ended:
+		a.running[namespace].cancel()
+		delete(a.running, namespace)
+	}
 }
 
 // exchange gets the spec, and sends the report.
@@ -92,10 +114,17 @@ func (a *agent) exchange(ctx context.Context) error {
 		a.report = sent
 	}
 	if !reflect.DeepEqual(spec.Backup, a.spec.Backup) {
-		clear(a.failed)
+		clear(a.tried)
+		clear(a.backoffs)
 	}
 	a.spec, a.confirmed = spec, time.Now()
 	a.look(time.Now())
+	maps.DeleteFunc(a.report.Listings, func(_ string, l volumes.Listing) bool { return time.Since(l.At).Abs() > listedFor })
+	if len(a.report.Listings) == 0 {
+		a.report.Listings = nil // as in the report that was sent
+	}
+	_, err = exec.LookPath("restic")
+	a.lacksRestic = err != nil
 	a.report.Restoring = spec.Backup != nil && slices.ContainsFunc(spec.Volumes, a.awaitsRestore)
 	if len(spec.Volumes) == 0 || reflect.DeepEqual(a.report, sent) {
 		return nil
@@ -105,101 +134,70 @@ func (a *agent) exchange(ctx context.Context) error {
 	return volumes.Send(sending, api, a.node, a.report)
 }
 
-// look updates the report. Before a deleted volume is given up, the job ends and the mirrors go, since those can be made again.
-func (a *agent) look(now time.Time) {
-	if a.running == nil {
-		a.sweep()
+func (a *agent) start(ctx context.Context, namespace string, all []volumes.Entry) {
+	t := &task{record: a.layout.Under(pauseRecords + "-" + namespace), lanes: a.lanes, tell: func(j job) { a.results <- j }}
+	for _, v := range all {
+		t.jobs = append(t.jobs, &job{
+			Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], backoff: a.backoffs[v.Name],
+			diskOf: a.diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
+		})
 	}
-	next := survey(a.spec, a.report, a.diskOf, now)
-	if a.running != nil && !next.GivenUpAt.Equal(a.report.GivenUpAt) {
-		a.cancel()
-		a.failed[a.running.Name] = now
-		return
+	t.whole = !slices.ContainsFunc(a.spec.Volumes, func(v volumes.Entry) bool {
+		return v.Copy && v.Namespace() == namespace && !slices.ContainsFunc(all, func(in volumes.Entry) bool { return in.Name == v.Name })
+	})
+	round, shared := a.spec.Rounds[namespace]
+	t.join = alone(!shared)
+	if a.hasNewRound(namespace) && !t.restores() && all[0].Copy {
+		a.joined[namespace], t.join = round.ID, a.joining(namespace, round)
 	}
-	a.report = next
-}
-
-// wanted reports whether a job may go on. A restore only reads its repository, and no other job keeps it waiting.
-func (a *agent) wanted(j *job) bool {
-	ours := slices.ContainsFunc(a.spec.Volumes, func(v volumes.Entry) bool { return reflect.DeepEqual(v, j.Entry) })
-	return ours && (j.Restore != "" || time.Since(a.confirmed) < unconfirmedFor &&
-		reflect.DeepEqual(a.spec.Backup, &j.Backup) && !slices.ContainsFunc(a.spec.Volumes, a.awaitsRestore))
-}
-
-func (a *agent) awaitsRestore(v volumes.Entry) bool {
-	return v.Restore != "" && v.Restore != a.report.Volumes[v.Name].Restored.ID
-}
-
-// due returns the volume that has waited longest for a job.
-func (a *agent) due(now time.Time) (next volumes.Entry, found bool) {
-	if a.spec.Backup == nil {
-		return next, false
-	}
-	longest := a.spec.Backup.Every
-	for _, v := range a.spec.Volumes {
-		s := a.report.Volumes[v.Name]
-		waited := min(now.Sub(s.Copied).Abs(), now.Sub(a.failed[v.Name]))
-		switch {
-		case a.awaitsRestore(v):
-			return v, true
-		case v.Restore == "" && waited > longest && (v.Copy && !s.Missing || v.Expired && !s.Expired):
-			next, found, longest = v, true, waited
-		}
-	}
-	return next, found
-}
-
-func (a *agent) start(ctx context.Context) {
-	if a.running != nil {
-		return
-	}
-	v, found := a.due(time.Now())
-	if !found {
-		return
-	}
-	j := &job{
-		Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], record: a.layout.Under(pauseRecord),
-		diskOf: a.diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
-	}
-	ctx, a.cancel = context.WithTimeout(ctx, jobTime)
-	a.running = j
+	ctx, t.cancel = context.WithTimeout(ctx, taskTime)
+	a.running[namespace] = t
 	go func() {
-		err := j.run(ctx)
-		a.done <- errors.Join(err, ctx.Err())
+		_ = t.run(ctx) // it has told its errors
+		a.ended <- namespace
 	}()
 }
 
-func (a *agent) finish(err error) {
-	j := a.running
-	a.cancel()
-	a.running = nil
-	if errors.Is(err, context.Canceled) {
-		return
-	}
-	if err != nil && j.state != a.report.Volumes[j.Name] {
-		a.log.Warn("a job for a volume has failed", "claim", j.Claim, "err", err)
-	}
-	a.report.Volumes[j.Name] = j.state
-	if errors.Is(err, exec.ErrNotFound) { // hactl apply is about to install it
-		a.failed[j.Name] = time.Now().Add(askEvery - j.Every)
-	} else if err != nil {
-		a.failed[j.Name] = time.Now()
+func alone(only bool) joinFunc {
+	return func(context.Context) (*barrier.Barrier, func(), error) { return barrier.Alone(only), func() {}, nil }
+}
+
+// joining enters a round. If the board cannot be used, the volumes still get their copies.
+func (a *agent) joining(namespace string, round barrier.Round) joinFunc {
+	return func(ctx context.Context) (*barrier.Barrier, func(), error) {
+		api, err := kube.API(a.layout.Kubeconfig("kubelet"))
+		if err == nil {
+			var b *barrier.Barrier
+			if b, err = barrier.Join(ctx, volumes.Board{API: api, Namespace: namespace}, round, a.node); err == nil {
+				return b, func() { b.Leave(ctx); api.Close() }, nil
+			}
+			api.Close()
+		}
+		if errors.Is(err, barrier.ErrOver) {
+			return nil, nil, err
+		}
+		a.log.Warn("cannot meet the other nodes of a namespace", "namespace", namespace, "err", err)
+		return alone(false)(ctx)
 	}
 }
 
-// sweep removes the mirrors that are not needed, and those on a short disk.
-func (a *agent) sweep() {
-	needed := map[string]bool{}
-	for _, v := range a.spec.Volumes {
-		a.parents[filepath.Dir(v.Path)], needed[workDir(v)] = true, v.Copy
+// note takes a job's result into the report.
+func (a *agent) note(j job) {
+	if j.err != nil && j.state != a.report.Volumes[j.Name] {
+		a.log.Warn("a job for a volume has failed", "claim", j.Claim, "err", j.err)
 	}
-	for parent := range a.parents {
-		short := a.diskOf(parent).spare < 0
-		entries, _ := os.ReadDir(filepath.Join(parent, workName)) // it may not exist
-		for _, e := range entries {
-			if dir := filepath.Join(parent, workName, e.Name()); short || !needed[dir] {
-				_ = mirror.Remove(dir) // the next sweep tries again
-			}
+	a.report.Volumes[j.Name], a.backoffs[j.Name] = j.state, j.backoff
+	if j.List {
+		if a.report.Listings == nil {
+			a.report.Listings = map[string]volumes.Listing{}
 		}
+		a.report.Listings[j.Name] = j.listing
+		return
+	}
+	switch _, shared := a.spec.Rounds[j.Namespace()]; {
+	case errors.Is(j.err, exec.ErrNotFound): // hactl apply is about to install it
+		a.tried[j.Name] = time.Now().Add(askEvery - a.period(j.Namespace(), j.Every))
+	case j.err != nil || shared: // however long the upload has taken, the next copy is to be in a round
+		a.tried[j.Name] = time.Now()
 	}
 }

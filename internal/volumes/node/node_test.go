@@ -1,14 +1,28 @@
 package node
 
 import (
+	"errors"
+	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/volumes/barrier"
 )
 
+// agentOf returns an agent that is to copy the volumes a and b of the namespace shop each hour.
+func agentOf(t *testing.T) *agent {
+	a := newAgent(layout.Layout{Root: t.TempDir()}, "w1", slog.New(slog.DiscardHandler))
+	a.spec = volumes.Spec{
+		Volumes: []volumes.Entry{{Name: "a", Claim: "shop/a", Copy: true}, {Name: "b", Claim: "shop/b", Copy: true}},
+		Backup:  &volumes.Backup{Every: time.Hour},
+	}
+	a.confirmed, a.report.Volumes = time.Now().Add(time.Hour), map[string]volumes.State{}
+	return a
+}
+
 func TestANodeOnlyCopiesWhatIsItsOwn(t *testing.T) {
-	j := &job{Entry: volumes.Entry{Name: "a", Copy: true}, Backup: volumes.Backup{Every: time.Hour}}
 	for name, c := range map[string]struct {
 		change      func(*agent)
 		due, wanted bool
@@ -17,13 +31,53 @@ func TestANodeOnlyCopiesWhatIsItsOwn(t *testing.T) {
 		"moved away":     {func(a *agent) { a.spec.Volumes = nil }, false, false},
 		"cut off":        {func(a *agent) { a.confirmed = time.Time{} }, true, false},
 		"missing":        {func(a *agent) { a.report = survey(a.spec, a.report, diskOf, time.Now()) }, false, true},
-		"just failed":    {func(a *agent) { a.failed = map[string]time.Time{"a": time.Now()} }, false, true},
+		"just failed":    {func(a *agent) { a.tried = map[string]time.Time{"a": time.Now(), "b": time.Now()} }, false, true},
 		"without access": {func(a *agent) { a.spec.Backup = nil }, false, false},
 	} {
-		a := &agent{spec: volumes.Spec{Volumes: []volumes.Entry{j.Entry}, Backup: &j.Backup}, confirmed: time.Now().Add(time.Hour)}
+		a := agentOf(t)
+		running := &task{jobs: []*job{{Entry: a.spec.Volumes[0], Backup: *a.spec.Backup}}}
 		c.change(a)
-		if _, due := a.due(time.Now()); due != c.due || a.wanted(j) != c.wanted {
-			t.Errorf("%s: due %v, wanted %v", name, due, a.wanted(j))
+		if due := len(a.due(time.Now())) > 0; due != c.due || a.wanted(running) != c.wanted {
+			t.Errorf("%s: due %v, wanted %v", name, due, a.wanted(running))
+		}
+	}
+}
+
+func TestWhenANamespaceIsCopied(t *testing.T) {
+	var a *agent
+	copied := func(ago time.Duration) { a.report.Volumes["a"] = volumes.State{Copied: time.Now().Add(-ago)} }
+	round := func(joined string) {
+		a.spec.Rounds, a.joined["shop"] = map[string]barrier.Round{"shop": {ID: "2"}}, joined
+	}
+	for name, c := range map[string]struct {
+		change func()
+		want   int
+	}{
+		"too early":                   {func() {}, 0},
+		"one volume is due":           {func() { copied(61 * time.Minute) }, 2},
+		"another namespace is busy":   {func() { copied(61 * time.Minute); a.running["other"] = &task{} }, 2},
+		"a new round":                 {func() { round("1") }, 2},
+		"a new round, but still busy": {func() { round("1"); a.running["shop"] = &task{} }, 0},
+		"a new round without restic":  {func() { round("1"); a.lacksRestic = true }, 0},
+		"a missed round":              {func() { round("2"); copied(90 * time.Minute) }, 0},
+		"no rounds come":              {func() { round("2"); copied(121 * time.Minute) }, 2},
+		"a restore":                   {func() { round("1"); a.spec.Volumes[0].Restore = "1" }, 1},
+		"a restore beside a task":     {func() { a.spec.Volumes[0].Restore, a.running["other"] = "1", &task{} }, 0},
+	} {
+		a = agentOf(t)
+		a.report.Volumes["b"] = volumes.State{Copied: time.Now()}
+		copied(0)
+		if c.change(); len(a.due(time.Now())["shop"]) != c.want {
+			t.Errorf("%s: %v, want %d volumes", name, a.due(time.Now()), c.want)
+		}
+	}
+}
+
+func TestFailedPausesGetRarer(t *testing.T) {
+	b, now := backoff{}, time.Now()
+	for _, want := range []time.Duration{0, 1, 3, 7, 15, 24, 24} {
+		if b = b.after(errors.ErrUnsupported, time.Hour, now); b.until.Sub(now) != want*time.Hour {
+			t.Errorf("after %d failures: %v, want %d hours", b.failures, b.until.Sub(now), want)
 		}
 	}
 }

@@ -6,37 +6,107 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
 	"github.com/hactl/hactl/internal/base/mounts"
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
-// restore creates the volume's directory from its latest copy, unless it has its data. The kubelet mounts no local volume
-// whose directory is missing.
+// restore creates the volume's directory from its latest copy, or the one in RestoreSet, unless it has its data. The kubelet
+// mounts no local volume whose directory is missing.
 func (j *job) restore(ctx context.Context) error {
 	if err := j.prepare(); err != nil {
 		return err
 	}
-	repo, s, err := j.latest(ctx)
-	switch exists := ondisk.Exists(j.Path); {
+	repo, latest, err := j.latest(ctx)
+	switch {
 	case err != nil:
-	case !j.RestoreAt.IsZero():
-		return j.rollBack(ctx, s)
-	case exists && (!s.HasFiles() || hasFiles(j.Path)):
-		return j.checkCurrent(s)
-	case exists: // a pod may yet write to it
-		err = os.Rename(j.Path, fmt.Sprintf("%s.empty-%d", j.Path, time.Now().Unix()))
-	case s.ID == "":
-		err = errNoCopy
-	}
-	if err != nil {
 		return err
+	case !j.RestoreAt.IsZero():
+		return j.rollBack(ctx, latest)
+	case j.hasData(latest):
+		j.noteLatest(latest)
+		return j.checkCurrent(latest)
+	case latest.ID == "":
+		return errNoCopy
 	}
-	return j.install(ctx, repo, s, s)
+	s := latest
+	if j.RestoreSet != "" {
+		if repo, s, err = j.copyInSet(ctx); err != nil {
+			return err
+		}
+	}
+	if ondisk.Exists(j.Path) { // a pod may yet write to it
+		if err := os.Rename(j.Path, fmt.Sprintf("%s.empty-%d", j.Path, time.Now().Unix())); err != nil {
+			return err
+		}
+	}
+	return j.install(ctx, repo, s, latest)
+}
+
+// hasData reports whether the directory needs no restore.
+func (j *job) hasData(latest restic.Snapshot) bool {
+	if !latest.HasFiles() {
+		return ondisk.Exists(j.Path)
+	}
+	return ondisk.Exists(j.Path) && hasFiles(j.Path)
+}
+
+// eachRecent calls visit for the recent copies under each recovery key.
+func (j *job) eachRecent(ctx context.Context, visit func(restic.Repository, restic.Snapshot)) error {
+	for _, password := range j.Passwords {
+		recent, err := j.repository(password).Recent(ctx)
+		if err != nil && !errors.Is(err, restic.ErrNoRepository) {
+			return err
+		}
+		for _, s := range recent {
+			visit(j.repository(password), s)
+		}
+	}
+	return nil
+}
+
+func (j *job) copyInSet(ctx context.Context) (in restic.Repository, found restic.Snapshot, _ error) {
+	err := j.eachRecent(ctx, func(r restic.Repository, s restic.Snapshot) {
+		if s.Set() == j.RestoreSet {
+			in, found = r, s
+		}
+	})
+	if err == nil && found.ID == "" {
+		err = fmt.Errorf("%w in the set %s", errNoCopy, j.RestoreSet)
+	}
+	return in, found, err
+}
+
+// list says what a restore could take. It changes nothing.
+func (j *job) list(ctx context.Context) (volumes.Listing, error) {
+	l := volumes.Listing{ID: j.Restore}
+	var latest restic.Snapshot
+	err := j.prepare()
+	if err == nil {
+		err = j.eachRecent(ctx, func(_ restic.Repository, s restic.Snapshot) {
+			l.Copies = append(l.Copies, volumes.Copy{At: s.Time.UTC(), Set: s.Set()})
+			if s.Time.After(latest.Time) {
+				latest = s
+			}
+		})
+	}
+	slices.SortFunc(l.Copies, func(a, b volumes.Copy) int { return b.At.Compare(a.At) })
+	l.At, l.Present = time.Now().UTC(), j.hasData(latest)
+	j.noteLatest(latest)
+	return l, err
+}
+
+// noteLatest corrects a state that has come out of a backup of the control plane.
+func (j *job) noteLatest(s restic.Snapshot) {
+	if s.Time.After(j.state.Copied) {
+		j.state.Copied, j.state.Paused, j.state.Set, j.state.FormerSet = s.Time.UTC(), 0, s.Set(), ""
+	}
 }
 
 // rollBack restores the copy that was the latest at RestoreAt, whatever the directory has.
@@ -83,8 +153,10 @@ func (j *job) install(ctx context.Context, repo restic.Repository, s, latest res
 }
 
 func (j *job) noteRestored(s restic.Snapshot) error {
-	j.state.Restored.From, j.state.Copied, j.state.Error = s.Time.UTC(), s.Time.UTC(), ""
-	j.state.Restored.At = time.Now().UTC()
+	j.state.Copied, j.state.Error = time.Time{}, ""
+	j.noteLatest(s)
+	j.state.Restored.From, j.state.Restored.At = s.Time.UTC(), time.Now().UTC()
+	j.state.Origin = volumes.Origin{Set: s.Set(), RestoredAt: j.state.Restored.At}
 	return atomicfile.SyncDir(filepath.Dir(j.Path))
 }
 

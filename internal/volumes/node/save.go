@@ -3,62 +3,91 @@ package node
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
-func (j *job) save(ctx context.Context) error {
-	parent, last, err := j.openRepository(ctx) // no pod is paused while the store is down
-	if err != nil {
-		return err
-	}
-	repo := j.repository(j.Passwords[0])
-	taken, err := j.capture(ctx)
-	if err != nil {
-		return fmt.Errorf("it cannot be copied at one instant: %w", err)
-	}
-	if taken.Files == 0 && last.HasFiles() {
-		return errEmpty
-	}
-	if err := repo.Save(ctx, restic.Source{Name: mirror.Data, Claim: j.Claim, Origin: filepath.Base(j.Path), At: taken.At, Empty: taken.Files == 0}, parent); err != nil {
-		return err
-	}
-	_ = os.Remove(j.successorMark(last)) // if there is one, it means nothing any more
-	j.state.Copied, j.state.Paused = taken.At.UTC(), taken.Paused.Seconds()
-	return nil
+// copying is one volume on its way into a set. After a failure, the other volumes go on without it.
+type copying struct {
+	*job
+	parent, last restic.Snapshot
+	update       *mirror.Update
+	set          barrier.Set
+	paused       time.Duration
+	failure      error
 }
 
-// capture brings the mirror to one instant.
-func (j *job) capture(ctx context.Context) (_ captured, err error) {
-	dir := workDir(j.Entry)
-	if !ondisk.Exists(filepath.Join(dir, mirror.Data)) && !mirror.HasReflinks(dir) && usage(j.Path) > j.room() {
-		return captured{}, mirror.ErrNoSpace
-	}
-	u, err := mirror.Mirror{Source: j.Path, Dir: dir, Room: j.room}.Open()
+// save copies the task's volumes at one instant, which the namespace's other nodes share if they can.
+func (t *task) save(ctx context.Context) (all error) {
+	b, leave, err := t.join(ctx)
 	if err != nil {
-		return captured{}, err
+		return err
 	}
-	defer func() { err = errors.Join(err, u.Close()) }()
-	for range 2 {
-		if err := u.CatchUp(ctx); err != nil || u.Still() {
-			return captured{Result: u.Result}, err
+	var copies []*copying
+	for _, j := range t.jobs {
+		c := &copying{job: j}
+		c.failure = t.lanes.mirror.run(ctx, c.begin)
+		copies = append(copies, c)
+	}
+	t.capture(ctx, b, copies)
+	leave()
+	for _, c := range copies {
+		if c.update != nil {
+			c.failure = errors.Join(c.failure, c.update.Close())
 		}
 	}
-	began := time.Now()
-	err = mirror.Pause{Groups: j.groups(), Limit: j.MaxPause, Record: j.record}.During(ctx, u.Finish)
-	if errors.Is(err, context.DeadlineExceeded) {
-		err = fmt.Errorf("its pods would be paused for more than %v: raise addons.storage.backup.maxPause, or put the volumes on XFS or btrfs", j.MaxPause)
+	for _, c := range copies {
+		if c.failure == nil {
+			c.failure = t.lanes.upload.run(ctx, c.upload)
+		}
+		c.state.Error, c.state.Missing = text(c.failure), errors.Is(c.failure, errEmpty)
+		t.report(ctx, c.job, c.failure)
+		all = errors.Join(all, c.failure)
 	}
-	return captured{u.Result, time.Since(began)}, err
+	return all
 }
 
-type captured struct {
-	mirror.Result
-	Paused time.Duration
+// begin does all that needs no other node.
+func (c *copying) begin(ctx context.Context) (err error) {
+	if c.parent, c.last, err = c.openRepository(ctx); err != nil { // no pod is paused while the store is down
+		return err
+	}
+	return c.openMirror(ctx)
+}
+
+func (c *copying) openMirror(ctx context.Context) (err error) {
+	dir := workDir(c.Entry)
+	if c.diskOf(dir).spare < 0 {
+		return errShort
+	}
+	if !ondisk.Exists(filepath.Join(dir, mirror.Data)) && !mirror.HasReflinks(dir) && usage(c.Path) > c.room() {
+		return mirror.ErrNoSpace
+	}
+	if c.update, err = (mirror.Mirror{Source: c.Path, Dir: dir, Room: c.room}).Open(); err != nil {
+		return err
+	}
+	return c.update.CatchUp(ctx)
+}
+
+func (c *copying) upload(ctx context.Context) error {
+	taken := c.update.Result
+	if taken.Files == 0 && c.last.HasFiles() {
+		return errEmpty
+	}
+	source := restic.Source{
+		Name: mirror.Data, Claim: c.Claim, Origin: filepath.Base(c.Path), At: taken.At, Empty: taken.Files == 0, Set: c.set.ID, Whole: c.set.Whole,
+	}
+	if err := c.repository(c.Passwords[0]).Save(ctx, source, c.parent); err != nil {
+		return err
+	}
+	_ = os.Remove(c.successorMark(c.last)) // if there is one, it means nothing any more
+	s := &c.state
+	s.Copied, s.Paused, s.Set, s.FormerSet = taken.At.UTC(), c.paused.Seconds(), c.set.ID, s.Set
+	return nil
 }

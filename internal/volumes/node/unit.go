@@ -7,7 +7,8 @@ import (
 	"github.com/hactl/hactl/internal/volumes/mirror"
 )
 
-const pauseRecord = "/run/hactl-volumes/paused"
+// pauseRecords begins the names of the records of pauses, one for each namespace.
+const pauseRecords = "/run/hactl-volumes/paused"
 
 // Unit is the name of the unit's file.
 const Unit = "hactl-volumes.service"
@@ -24,7 +25,7 @@ StartLimitIntervalSec=0
 [Service]
 Type=exec
 ExecStart=%q volume-agent --node %s
-ExecStopPost=/bin/sh -c '%s' %s
+ExecStopPost=/bin/sh -c '%s'
 Restart=always
 RestartSec=5s
 TimeoutStopSec=10s
@@ -43,5 +44,5 @@ WantedBy=multi-user.target
 
 [X-Hactl]
 Fingerprint=%q
-`, hactl, node, strings.ReplaceAll(mirror.ThawScript, "$", "$$"), pauseRecord, version)
+`, hactl, node, strings.ReplaceAll("set -- "+pauseRecords+"*; "+mirror.ThawScript, "$", "$$"), version)
 }

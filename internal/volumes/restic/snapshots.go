@@ -63,12 +63,14 @@ type Source struct {
 	Origin      string // the name of the volume's directory, which each move changes
 	At          time.Time
 	Empty       bool
+	Set         string // see Snapshot.Set
+	Whole       bool   // the set was meant to have each volume of the namespace
 }
 
 // Save makes a snapshot that follows the latest one.
 func (r Repository) Save(ctx context.Context, s Source, latest Snapshot) error {
 	at := slices.MaxFunc([]time.Time{s.At, latest.Time.Add(time.Second)}, time.Time.Compare) // also if a clock was wrong
-	attempt, tags := rand.Text(), tagComplete+","+tagOrigin+s.Origin
+	attempt, tags := rand.Text(), tagComplete+","+tagOrigin+s.Origin+s.setTags()
 	args := []string{"backup", s.Name, "--host", s.Claim, "--tag", attempt, "--time", at.UTC().Format(time.DateTime)}
 	if latest.ID != "" {
 		args = append(args, "--parent", latest.ID)
@@ -114,7 +116,11 @@ func (r Repository) Test(ctx context.Context, s Snapshot) error {
 // ApplyRetention removes incomplete snapshots, and those that retention does not keep. That counts only hours and days that have a
 // snapshot, so none expires while no new ones come.
 func (r Repository) ApplyRetention(ctx context.Context, daily int) error {
-	err := r.run(ctx, nil, "forget", "--tag", tagComplete, "--group-by", "", "--keep-last", "8", "--keep-hourly", "24", "--keep-daily", strconv.Itoa(daily))
+	policy := []string{"forget", "--tag", tagComplete, "--group-by", "", "--keep-last", "8", "--keep-hourly", "24", "--keep-daily", strconv.Itoa(daily)}
+	sets, err := r.keepSets(ctx)
+	if err == nil {
+		err = r.run(ctx, nil, append(policy, sets...)...)
+	}
 	if err != nil {
 		return err
 	}
