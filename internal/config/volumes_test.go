@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestVolumeBackup(t *testing.T) {
@@ -25,6 +26,16 @@ func TestVolumeBackup(t *testing.T) {
 		}
 		if err == nil && c.ForPractice().Addons.Storage.Backup != (VolumeBackup{}) {
 			t.Error("a practice copy has production's destination")
+		}
+	}
+}
+
+func TestALongPauseIsValidButEndangersProbes(t *testing.T) {
+	for pause, want := range map[time.Duration]int{10 * time.Second: 0, 11 * time.Second: 1} {
+		c := parsed(t, example)
+		c.Addons.Storage.Enabled, c.Addons.Storage.Backup = true, VolumeBackup{To: "dir:///share", MaxPause: pause}
+		if err, warnings := c.Validate(), c.Warnings(); err != nil || len(warnings) != want {
+			t.Errorf("%v: %v, with the warnings %v", pause, err, warnings)
 		}
 	}
 }

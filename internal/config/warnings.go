@@ -16,6 +16,10 @@ func (c *Cluster) Warnings() []*FieldError {
 	}
 	k.faults = append(k.faults, FieldErrors(c.CheckMasterCount())...)
 	k.idleProtection(c.Addons.Storage, c.Etcd.Backup)
+	if pause := c.Addons.Storage.Backup.MaxPause; pause > 10*time.Second {
+		k.bad("addons.storage.backup.maxPause", formatDuration(pause),
+			"a paused pod fails its probes, and by default the kubelet restarts it after 20 to 30s; better 10s at most")
+	}
 	for i, s := range c.Singletons {
 		if s.TTL > time.Minute {
 			k.bad(fmt.Sprintf("singletons[%d].ttl", i), formatDuration(s.TTL), "after its master is lost, it does not run for that long")
