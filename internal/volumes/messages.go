@@ -76,6 +76,7 @@ type State struct {
 	TestError string    `json:"testError,omitempty"`
 	Restored  Restored  `json:"restored,omitzero"`
 	Expired   bool      `json:"expired,omitempty"` // the answer to Entry.Expired
+	Upkeep    Upkeep    `json:"upkeep,omitzero"`
 }
 
 // Restored is the answer to a Request.

@@ -46,6 +46,10 @@ var mutants = mutant.Set{
 	"one call clones a file":         mutant.New("volumes/mirror/content.go", "if at+length > size {", "if true {", "volumes/mirror", "TestAWriterGetsItsTurnWhileAFileIsCloned"),
 	"a busy file is not foreseen":    mutant.New("volumes/mirror/forecast.go", "known.cost, ", "", "volumes/mirror", "TestTheEstimateCountsWhatIsStillBeingWritten"),
 	"a cancelled pass goes on":       mutant.New("volumes/mirror/content.go", "ctx.Err() == nil; at = nextData(at, ", "true; at = nextData(at, ", "volumes/mirror", "TestAHangingDiskHoldsUpNoCaller"),
+	"a check reads no data":          mutant.New("volumes/restic/snapshots.go", `, fmt.Sprintf("--read-data-subset=%d/%d", turn%Parts+1, Parts)`, "", "volumes/node", "TestADamagedCopyIsFoundAndNeverMounted"),
+	"a damaged part is passed":       mutant.New("volumes/node/maintain.go", "err == nil {\n\t\tj.state.Upkeep", "true {\n\t\tj.state.Upkeep", "volumes/node", "TestTheCheckReadsEachPartInTurnAndRepeatsOnlyWhatFailed"),
+	"a partition is a share":         mutant.New("volumes/node/share.go", "isPartition(mountOf(j.URL))", "false", "volumes/node", "TestAShareThatIsNotMountedIsRefusedOnAnyPartition"),
+	"copies vanish silently":         mutant.New("volumes/node/maintain.go", "j.checkEmptied(), ", "", "volumes/node", "TestVanishedCopiesAreReportedWhileNewOnesGoOn"),
 }
 
 // TestMutantsAreCaught, with the tag faults, builds and runs them.

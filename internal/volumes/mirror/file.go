@@ -78,7 +78,8 @@ func copyAttributes(from *os.File, info fs.FileInfo, to string) error {
 	for _, name := range attributeNames(func(b []byte) (int, error) { return unix.Flistxattr(fd, b) }) {
 		err = errors.Join(err, unix.Lsetxattr(to, name, sized(func(b []byte) (int, error) { return unix.Fgetxattr(fd, name, b) }), 0))
 	}
-	return errors.Join(err, os.Chmod(to, info.Mode()), os.Chtimes(to, info.ModTime(), info.ModTime()))
+	modified, tooLate := unix.TimeToTimespec(info.ModTime()) // os.Chtimes ends with the year 2262
+	return errors.Join(err, tooLate, os.Chmod(to, info.Mode()), unix.UtimesNano(to, []unix.Timespec{modified, modified}))
 }
 
 // attributeNames leaves out those that belong to the machine, such as SELinux's labels.

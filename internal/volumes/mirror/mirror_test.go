@@ -49,7 +49,7 @@ func followsEveryChange(t *testing.T, m Mirror) {
 	outside := t.TempDir()
 	for _, change := range []string{
 		"mkdir a b; echo 1 >a/x; echo 2 >b/x; touch -d @5 a/x b/x; mkfifo pipe; truncate -s 1M holes; ln -s " + outside + " out",
-		"mv a c; mv b a; mv c b",
+		"mv a c; mv b a; mv c b; touch -d 2400-01-01 future",
 		"echo 3 >a/x; touch -d @5 a/x",
 		"rm out; mkdir out; echo 4 >out/x; chmod 2750 . a",
 		"rm -r b; echo 5 >b; truncate -s 9 holes",

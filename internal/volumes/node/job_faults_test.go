@@ -114,8 +114,9 @@ func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
 	if dir, err := s.elsewhere(); err == nil || ondisk.Exists(dir) {
 		t.Errorf("a pod could mount what was restored: %v", err)
 	}
+	_, _ = fmt.Sscanf(s.sh(s.URL, "find . -type f -size +90k -printf %f"), "%2x", &s.state.Upkeep.Checks) // the day that reads this pack
 	if err := s.maintain(t.Context()); err == nil {
-		t.Error("it has passed the test restore")
+		t.Error("it has passed the check")
 	}
 }
 

@@ -12,30 +12,60 @@ import (
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
 
-const testEvery, retestEvery = 24 * time.Hour, time.Hour
+const (
+	testEvery, retestEvery = 24 * time.Hour, time.Hour
+	emptiedFor             = 3 * 24 * time.Hour // how long status reports it: beyond a weekend
+)
 
-// maintenanceDue reports whether it is time for maintain.
+// maintenanceDue reports whether it is time for maintain. A failed step is repeated after an hour, and then ever more rarely.
 func (j *job) maintenanceDue() bool {
-	since := time.Since(j.state.Tested).Abs()
-	if broken := j.state.TestError != "" && !strings.HasPrefix(j.state.TestError, errSparse.Error()); broken {
-		return since > retestEvery
+	wait := testEvery
+	if failures := j.state.Upkeep.Failures; failures > 0 {
+		wait = min(wait, retestEvery<<min(failures-1, 5))
 	}
-	return since > testEvery
+	return time.Since(j.state.Tested).Abs() > wait
 }
 
-// maintain tests the latest copy, and notes the result. Old ones only go if it passes, and the last attempt to copy has worked.
+// maintain checks the repository, and notes the result. Old copies only go if it passes, and the last attempt to copy has worked.
 func (j *job) maintain(ctx context.Context) error {
 	repo, s, err := j.latest(ctx)
 	if err != nil || s.ID == "" { // the copies report that, and the test stays due
 		return err
 	}
-	if err = repo.Test(ctx, s); err == nil && j.state.Error == "" {
-		err = j.thin(ctx)
+	u := &j.state.Upkeep
+	err = daily(&u.Checked, func() error { return j.check(ctx, repo) })
+	if err == nil && j.state.Error == "" {
+		err = daily(&u.Pruned, func() error { return j.thin(ctx) })
 	}
 	if err == nil {
 		err = j.checkFits(ctx, repo, s)
 	}
-	j.state.Tested, j.state.TestError = time.Now().UTC(), text(err)
+	if u.Failures++; err == nil || errors.Is(err, errSparse) {
+		u.Failures = 0
+	}
+	err = errors.Join(j.checkEmptied(), restic.CheckVersion(ctx), err)
+	j.state.Tested, j.state.TestError = time.Now().UTC(), strings.ReplaceAll(text(err), "\n", "; ")
+	return err
+}
+
+// daily does a step, unless it has succeeded within a day.
+func daily(succeeded *time.Time, step func() error) error {
+	if time.Since(*succeeded).Abs() < testEvery {
+		return nil
+	}
+	err := step()
+	if err == nil {
+		*succeeded = time.Now().UTC()
+	}
+	return err
+}
+
+// check reads the next part of the data. A damaged part remains the next one.
+func (j *job) check(ctx context.Context, repo restic.Repository) error {
+	err := repo.Check(ctx, j.state.Upkeep.Checks)
+	if err == nil {
+		j.state.Upkeep.Checks++
+	}
 	return err
 }
 

@@ -10,8 +10,11 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/internal/volumes/restic"
 )
+
+var errEmptied = errors.New("its copies have vanished from the destination")
 
 func (j *job) repository(password string) restic.Repository {
 	return restic.Repository{Store: j.Store, Volume: j.Name, Password: password, Dir: workDir(j.Entry)}
@@ -22,10 +25,7 @@ func (j *job) prepare() error {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(j.Path), 0o755), os.MkdirAll(workDir(j.Entry), 0o700)); err != nil || !filepath.IsAbs(j.URL) {
 		return err
 	}
-	if share := j.diskOf(j.URL).device; share == 0 || share == j.diskOf("/").device || share == j.diskOf(workDir(j.Entry)).device {
-		return fmt.Errorf("%s is missing, or on this node's own disk: mount the share there", j.URL)
-	}
-	return nil
+	return j.checkShare()
 }
 
 // latest returns the newest copy under any recovery key.
@@ -69,10 +69,38 @@ func (j *job) openRepository(ctx context.Context) (parent, last restic.Snapshot,
 	if errors.Is(err, restic.ErrNoRepository) {
 		err = repo.Init(ctx)
 	}
+	if err == nil {
+		j.noteRepository(repo, parent)
+	}
 	last = parent
 	if err == nil && len(j.Passwords) > 1 {
 		_, last, err = j.latest(ctx)
 		parent.Time = last.Time // the new copy must follow that one, too
 	}
 	return parent, last, cmp.Or(err, j.checkCurrent(last))
+}
+
+// noteRepository notices if the copies have vanished from the repository. Another destination or recovery key rightly begins without any.
+func (j *job) noteRepository(repo restic.Repository, latest restic.Snapshot) {
+	s, now := &j.state, time.Now().UTC()
+	switch u := &s.Upkeep; {
+	case u.Repository != repo.Digest():
+		*u = volumes.Upkeep{Repository: repo.Digest(), Since: now}
+		if s.TestError != "" { // it may be about the former repository
+			s.Tested = time.Time{}
+		}
+	case latest.ID == "" && s.Copied.After(u.Since):
+		*u = volumes.Upkeep{Repository: u.Repository, Since: u.Since, Emptied: now}
+		s.Tested, s.TestError = time.Time{}, text(j.checkEmptied())
+	}
+}
+
+// checkEmptied fails for some days after the copies have vanished.
+func (j *job) checkEmptied() error {
+	at := j.state.Upkeep.Emptied
+	if time.Since(at).Abs() > emptiedFor {
+		return nil
+	}
+	return fmt.Errorf("%w, so none is older than %s; unless you have renamed its folder there, find out what has deleted them. This warning ends by itself",
+		errEmptied, at.Format(time.RFC3339))
 }

@@ -16,7 +16,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strings"
 )
 
 // ErrNoRepository is returned when the storage answers that the repository does not exist.
@@ -45,15 +44,21 @@ type Repository struct {
 // String returns its location.
 func (r Repository) String() string { return r.URL + "/" + r.Volume + "/" + digest(r.Password)[:8] }
 
+// Digest identifies its location, without revealing it.
+func (r Repository) Digest() string { return digest(r.String())[:16] }
+
 var absent = regexp.MustCompile(`unable to open config file: .*(no such file or directory|key does not exist)|repository does not exist`)
 
 // skipped matches the warning about a snapshot that restic cannot read, after which it goes on and exits with 0.
 var skipped = regexp.MustCompile(`(could not load snapshot |Ignoring ")[0-9a-f]{8}.*`)
 
+// locked also matches a lock that a power cut has torn.
+var locked = regexp.MustCompile(`unable to create lock|invalid lock file`)
+
 // run runs a command, once more if a lock was in its way.
 func (r Repository) run(ctx context.Context, stdout io.Writer, args ...string) error {
 	err := r.once(ctx, stdout, args...)
-	if err == nil || !strings.Contains(err.Error(), "unable to create lock") {
+	if err == nil || !locked.MatchString(err.Error()) {
 		return err
 	}
 	if err := r.once(ctx, nil, "unlock", "--remove-all"); err != nil {
@@ -91,7 +96,11 @@ func (r Repository) once(ctx context.Context, stdout io.Writer, args ...string) 
 	case absent.Match(said):
 		return ErrNoRepository
 	default:
-		return fmt.Errorf("restic %s: %w: %s", args[0], err, bytes.Join(bytes.Fields(said), []byte(" ")))
+		err = fmt.Errorf("restic %s: %w: %s", args[0], err, bytes.Join(bytes.Fields(said), []byte(" ")))
+		if outdated := CheckVersion(ctx); outdated != nil {
+			return fmt.Errorf("%w: %w", outdated, err)
+		}
+		return err
 	}
 }
 

@@ -6,9 +6,10 @@ import (
 	"crypto/rand"
 	"encoding/json"
 	"errors"
-	"io"
+	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -102,15 +103,23 @@ func (r Repository) Size(ctx context.Context, s Snapshot) (int64, error) {
 
 // Restore writes a snapshot's Source into a directory. It does not write to the repository.
 func (r Repository) Restore(ctx context.Context, s Snapshot, into string) error {
-	return r.run(ctx, nil, "restore", s.ID, "--target", into, "--verify", "--no-lock")
+	args := []string{"restore", s.ID, "--target", into, "--verify", "--no-lock"}
+	if installed(ctx) >= filtersAttributes { // those that a mirror takes over; the kernel adds others to it, such as SELinux's labels
+		return r.run(ctx, nil, append(args, "--include-xattr", "user.*", "--include-xattr", "system.posix_acl_*", "--include-xattr", "security.capability")...)
+	}
+	err := r.run(ctx, nil, args...)
+	if err != nil && strings.Contains(err.Error(), "security.selinux") {
+		return fmt.Errorf("the restore needs restic %v or later, which can leave SELinux's labels alone; %s: %w", filtersAttributes, howToInstall, err)
+	}
+	return err
 }
 
-// Test checks the structure of all snapshots, and restores one from the storage into nothing.
-func (r Repository) Test(ctx context.Context, s Snapshot) error {
-	if err := r.run(ctx, nil, "check"); err != nil {
-		return err
-	}
-	return r.run(ctx, io.Discard, "dump", s.ID, "/", "--no-cache", "--no-lock")
+// Parts is how many checks read all data. restic divides the packs by a byte of their names, so this divides 256.
+const Parts = 32
+
+// Check checks the structure of all snapshots, and reads one part of the data, in whole packs. Each turn has the next part.
+func (r Repository) Check(ctx context.Context, turn int) error {
+	return r.run(ctx, nil, "check", fmt.Sprintf("--read-data-subset=%d/%d", turn%Parts+1, Parts))
 }
 
 // ApplyRetention removes incomplete snapshots, and those that retention does not keep. That counts only hours and days that have a
