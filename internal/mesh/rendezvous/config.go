@@ -23,7 +23,7 @@ type Config struct {
 
 	// Settled is for an agent that waits for new machines, perhaps for years: it exchanges cards
 	// and checks whether the others are alive less often. New machines do both themselves. Only an
-	// agent logs the gossip library's warnings and errors as such.
+	// agent logs the gossip library's warnings and errors as such, and what Conflicts and Unmet return.
 	Settled bool
 
 	// Card returns what this machine says about itself. It is called for every message, from

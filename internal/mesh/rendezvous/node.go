@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -203,12 +204,22 @@ func (n *Node) review() (changed bool) {
 	fresh, changed := n.peerTable.review(time.Now())
 	for _, c := range fresh {
 		if c.Transient {
-			n.cfg.Logger.Warn("two machines have the same address, unless one has just replaced the other", "master", n.cfg.Name, "err", c)
+			n.cfg.Logger.Log(context.Background(), n.level(slog.LevelWarn), "two machines have the same address, unless one has just replaced the other",
+				"master", n.cfg.Name, "err", c)
 			continue
 		}
-		n.cfg.Logger.Error("two machines have the same name or address", "master", n.cfg.Name, "err", c)
+		n.cfg.Logger.Log(context.Background(), n.level(slog.LevelError), "two machines have the same name or address", "master", n.cfg.Name, "err", c)
 	}
 	return changed
+}
+
+// level is that of a log line about what Conflicts or Unmet also return. A command says that in its own words, and only
+// if it matters: the agents that still run during a restore have another key.
+func (n *Node) level(forAgent slog.Level) slog.Level {
+	if n.cfg.Settled {
+		return forAgent
+	}
+	return slog.LevelInfo
 }
 
 // publish makes the peer table available to Cards. The caller holds the lock.
@@ -330,7 +341,7 @@ func (n *Node) note(seed string, err error) {
 	}
 	u.mismatches++
 	if u.mismatches == mismatchTries {
-		n.cfg.Logger.Warn("a machine responds with another token or cluster name", "master", n.cfg.Name, "address", seed)
+		n.cfg.Logger.Log(context.Background(), n.level(slog.LevelWarn), "a machine responds with another token or cluster name", "master", n.cfg.Name, "address", seed)
 	}
 }
 

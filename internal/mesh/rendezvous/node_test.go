@@ -367,6 +367,9 @@ func TestAnotherTokenSeesNobody(t *testing.T) {
 		if cards, _ := m.node.Cards(); len(cards) > 0 {
 			t.Errorf("%s sees %+v", m.cfg.Name, cards)
 		}
+		if log := m.log.String(); strings.Contains(log, "level=WARN") {
+			t.Errorf("a command says that in its own words, but %s logs:\n%s", m.cfg.Name, log)
+		}
 	}
 	if cards, _ := ms[0].node.Cards(); len(cards) != 1 {
 		t.Errorf("m1 sees %+v", cards)
