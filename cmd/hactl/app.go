@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"io"
 	"log/slog"
 	"runtime"
@@ -22,6 +23,8 @@ type env struct {
 	getenv         func(string) string
 	machine        layout.Layout // where a real master or worker has its files
 	errorsAsJSON   bool          // as exitcode.FormatEnv asks
+	// outlive is outliveTerminal; nil in tests, whose process it must not change.
+	outlive func(ctx context.Context, command string) context.Context
 
 	foundDev bool     // --root was set to a master of the dev cluster
 	declined bool     // a confirmation was not given

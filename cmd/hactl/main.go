@@ -17,7 +17,7 @@ func main() {
 	proxy.Ignore()
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: plain.Messages(os.Stderr), getenv: os.Getenv}
+	e := &env{stdin: os.Stdin, stdout: os.Stdout, stderr: plain.Messages(os.Stderr), getenv: os.Getenv, outlive: outliveTerminal}
 	e.errorsAsJSON = os.Getenv(exitcode.FormatEnv) == "json"
 	_ = os.Unsetenv(exitcode.FormatEnv) // the errors of child processes become part of messages
 	app := newApp(e)

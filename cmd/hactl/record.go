@@ -17,7 +17,7 @@ import (
 )
 
 // changing are the commands with which people change a cluster. Each takes --reason, --dry-run and
-// --yes, and is recorded as an event on the master where it was typed.
+// --yes, outlives its terminal, and is recorded as an event on the master where it was typed.
 var changing = []string{
 	"apply", "addon apply", "addon disable", "addon enable", "addon rm",
 	"backup prune", "backup save", "bootstrap", "cert renew", "cert renew-ca", "cert revoke-node", "cert rotate-all", "cert rotate-ca", "cert rotate-sa",
@@ -31,8 +31,8 @@ var changing = []string{
 
 const maxReason = 500
 
-// recorded gives a command that changes a cluster --reason, and makes it write an event
-// when it ends.
+// recorded gives a command that changes a cluster --reason, lets it outlive its terminal, and makes it
+// write an event when it ends.
 func recorded(e *env, path string, c *cli.Command) {
 	if !slices.Contains(changing, path) {
 		return
@@ -42,6 +42,9 @@ func recorded(e *env, path string, c *cli.Command) {
 	c.Action = func(ctx *cli.Context) error {
 		if n := len(ctx.String("reason")); n > maxReason {
 			return exitcode.Errorf(exitcode.Usage, "--reason has %d bytes: want at most %d", n, maxReason)
+		}
+		if e.outlive != nil && !ctx.Bool("dry-run") {
+			ctx.Context = e.outlive(ctx.Context, path)
 		}
 		began := time.Now()
 		err := action(ctx)

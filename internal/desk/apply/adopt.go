@@ -26,7 +26,7 @@ func (r *run) adopt(ctx context.Context, m machine, t plan.Task) error {
 			return err
 		}
 	}
-	return m.do(ctx, slices.Concat([]string{"adopt"}, args, []string{"--yes"}, r.Flags.Adopt)...)
+	return m.finish(ctx, slices.Concat([]string{"adopt"}, args, []string{"--yes"}, r.Flags.Adopt)...)
 }
 
 // planAdoption puts the file that describes kubeadm's cluster into the result.

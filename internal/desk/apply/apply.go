@@ -327,7 +327,7 @@ func (r *run) runStage(ctx context.Context, s plan.Stage) error {
 		finish(err)
 		if errors.Is(err, errOthersFailed) {
 			return nil
-		} else if err != nil && s.Together {
+		} else if err != nil && s.Together && !errors.Is(err, remote.ErrUnreachable) { // else it goes on, and needs the others
 			cancel(errOthersFailed)
 		}
 		return fault(t.Machine, err)

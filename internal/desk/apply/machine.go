@@ -60,6 +60,13 @@ func (m machine) do(ctx context.Context, args ...string) error {
 	return err
 }
 
+// finish is do for a command that stops something on a locked master. It goes on if this machine or the connection is
+// lost, until the next run takes the lock.
+func (m machine) finish(ctx context.Context, args ...string) error {
+	_, err := remote.Hactl(ctx, m.host, remote.Command{Args: args, Outlives: scratch, Stderr: m.progress})
+	return err
+}
+
 // quiet returns m without its progress.
 func (m machine) quiet() machine { return machine{m.host, io.Discard} }
 

@@ -96,9 +96,9 @@ func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
 		if err := m.put(ctx, key, "600", r.Identity); err != nil {
 			return err
 		}
-		return m.do(ctx, slices.Concat([]string{"restore", "--yes", "--identity", key}, args, r.Flags.Restore, []string{uploaded(r.Backup.File)})...)
+		return m.finish(ctx, slices.Concat([]string{"restore", "--yes", "--identity", key}, args, r.Flags.Restore, []string{uploaded(r.Backup.File)})...)
 	default:
-		return m.do(ctx, append([]string{"bootstrap"}, args...)...)
+		return m.finish(ctx, append([]string{"bootstrap"}, args...)...)
 	}
 }
 

@@ -12,5 +12,5 @@
 //   - An argument reaches the command as it is, whatever it contains.
 //   - sudo's password travels on standard input only, never reaches the command, and is tried once on a machine.
 //   - Nothing is forwarded to a machine, whatever the user's configuration of ssh says, except by Forward.
-//   - A connection ends with this process, however that ends. So does a command without Stdin.
+//   - A connection ends with this process, however that ends. So does a command without Stdin, unless it Outlives that.
 package remote

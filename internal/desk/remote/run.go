@@ -25,7 +25,14 @@ type Command struct {
 	// Lease, for a command without Stdin, ends it when the machine has not heard from this process for so long: sshd
 	// may take hours to notice a connection that was lost silently. 0: it waits for sshd.
 	Lease time.Duration
+	// Outlives, for a command without Stdin and Lease, names a directory on the machine. The command then goes on when
+	// the connection is lost, or when ctx ends with the exit code Unreachable, and gets SIGTERM if the directory is
+	// removed. It holds a shared flock on the directory.
+	Outlives string
 }
+
+// interruptWait is how long ssh may take to deliver the interruption of a command that would outlive it.
+const interruptWait = 5 * time.Second
 
 // Run runs c. It returns an *ExitError if c fails, and otherwise an error that wraps ErrUnreachable
 // or ErrLogin. After ErrUnreachable, c may or may not have run.
@@ -40,6 +47,9 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	if err != nil {
 		return err
 	}
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
 	if strings.Contains(c.Secret, "\n") {
 		return errors.New("a secret must be one line")
 	}
@@ -47,7 +57,13 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 	if c.Stdin == nil {
 		script, input = tethered(c.Lease), strings.NewReader(conn.input+mark+"\n"+c.Secret+"\n")
 	}
-	cmd := h.ssh(ctx, false, shared, commandLine(slices.Concat(conn.sudo, []string{"sh", "-c", script, "sh"}, c.Args)...))
+	life, end := ctx, func() {}
+	if c.Outlives != "" {
+		script = outliving(c.Outlives)
+		life, end = context.WithCancel(context.WithoutCancel(ctx))
+	}
+	defer end()
+	cmd := h.ssh(life, false, shared, commandLine(slices.Concat(conn.sudo, []string{"sh", "-c", script, "sh"}, c.Args)...))
 	var stderr tail
 	stdout := &afterMark{w: cmp.Or(c.Stdout, io.Discard)}
 	cmd.Stdout, cmd.Stderr = stdout, io.MultiWriter(&stderr, cmp.Or(c.Stderr, io.Discard))
@@ -69,6 +85,12 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 		for c.Lease > 0 && sleep.For(running, c.Lease/8) {
 			_, _ = io.WriteString(stdin, ".\n")
 		}
+		<-running.Done()
+		if c.Outlives != "" && exitcode.Of(context.Cause(running)) != exitcode.Unreachable {
+			_, _ = io.WriteString(stdin, "interrupt\n")
+			sleep.For(life, interruptWait)
+		}
+		end()
 	}()
 	err = cmd.Wait()
 	var exit *exec.ExitError

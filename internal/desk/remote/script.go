@@ -24,6 +24,11 @@ const (
 		`export LOGIN_UMASK="$(umask)"; umask 022; export PATH="$PATH:/usr/local/sbin:/usr/local/bin:/usr/sbin:/sbin"; `
 	// direct gives the command the rest of the input.
 	direct = prologue + `exec "$@"`
+
+	// background starts the command as $p, with one line of the input. Descriptor 3 has the rest.
+	background = `IFS= read -r l; exec 3<&0; { [ -z "$l" ] || printf '%s\n' "$l"; } | "$@" 3<&- & p=$!; `
+	// awaitCommand exits as $p does, and ends the processes $w that watch it.
+	awaitCommand = `wait $p; c=$?; kill $w 2>/dev/null; exit $c`
 )
 
 // tethered gives the command one line, and ends it when the input ends or, with a lease, has been silent for so long.
@@ -32,8 +37,15 @@ func tethered(lease time.Duration) string {
 	if lease > 0 {
 		wait = fmt.Sprintf(`while [ -n "$(timeout %g head -n 1 <&3)" ]; do :; done`, lease.Seconds())
 	}
-	return prologue + `IFS= read -r l; exec 3<&0; { [ -z "$l" ] || printf '%s\n' "$l"; } | "$@" 3<&- & p=$!; ` +
-		`{ ` + wait + `; kill $p; } >/dev/null 2>&1 & w=$!; wait $p; c=$?; kill $w 2>/dev/null; exit $c`
+	return prologue + background + `{ ` + wait + `; kill $p; } >/dev/null 2>&1 & w=$!; ` + awaitCommand
+}
+
+// outliving gives the command one line, and ends it at another one, or once the directory is gone. Its lock on that
+// lasts as long as the command.
+func outliving(dir string) string {
+	return prologue + `d=` + commandLine(dir) + `; exec 4<"$d"; flock -s 4; ` + background +
+		`{ read -r l <&3 && kill $p; } >/dev/null 2>&1 4<&- & w=$!; ` +
+		`{ while [ -d "$d" ]; do sleep 1; done; kill $p; } >/dev/null 2>&1 4<&- & w="$w $!"; ` + awaitCommand
 }
 
 // quoter keeps backslashes outside the quotes, where fish reads them as sh does.

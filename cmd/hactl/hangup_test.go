@@ -1,0 +1,67 @@
+package main
+
+import (
+	"context"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/urfave/cli/v2"
+
+	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/test/must"
+)
+
+// stopping are the commands that stop a unit, a member or pods, or have that done.
+var stopping = []string{
+	"adopt apply", "adopt commit", "adopt undo", "apply", "bootstrap", "cert renew-ca", "cert rotate-all", "dev down", "dev drill run", "dev recover",
+	"dev up", "drill run", "etcd alarm repair", "etcd defrag", "etcd member replace", "join", "leave", "maintenance begin", "maintenance end", "reboot",
+	"recover", "reset", "restore", "singleton move", "upgrade apply", "upgrade finalize", "upgrade rollback", "volume restore",
+}
+
+func TestEveryCommandThatStopsSomethingOutlivesItsTerminal(t *testing.T) {
+	for _, path := range stopping {
+		var outlives []string
+		e := testEnv(io.Discard)
+		e.outlive = func(ctx context.Context, command string) context.Context {
+			outlives = append(outlives, command)
+			return ctx
+		}
+		command := &cli.Command{Name: "it", Flags: []cli.Flag{dryRunFlag()}, Action: func(*cli.Context) error { return exitcode.Errorf(exitcode.Refused, "no") }}
+		recorded(e, path, command)
+		app := &cli.App{Commands: []*cli.Command{command}, ExitErrHandler: func(*cli.Context, error) {}}
+		_, _ = app.Run([]string{"hactl", "it"}), app.Run([]string{"hactl", "it", "--dry-run"})
+		if !slices.Equal(outlives, []string{path}) {
+			t.Errorf("%s: %q", path, outlives)
+		}
+	}
+}
+
+// The program's ssh sends the signals, to the program and to itself. Nobody reads the program's output.
+func TestSignalsToTheProgram(t *testing.T) {
+	for name, c := range map[string]struct {
+		ssh  string
+		code int
+	}{
+		"a hangup and a closed pipe end neither": {`kill -HUP $PPID $$; touch "$0.lives"; echo 'ssh: connect to host m1 port 22: Connection refused' >&2; exit 255`, exitcode.Unreachable},
+		"SIGTERM interrupts":                     {`touch "$0.lives"; kill $PPID; exec sleep 3600`, exitcode.Failed},
+	} {
+		dir, l := t.TempDir(), rootWith(t, clusterOf("127.0.0.1"))
+		must.Do(t, os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\n[ \"$1\" != -G ] || exit 0\n"+c.ssh), 0o700))
+		reader, output, err := os.Pipe()
+		must.Do(t, err)
+		must.Do(t, reader.Close())
+		cmd := exec.CommandContext(t.Context(), "hactl", "reboot", "--all", "--yes", "-f", l.ConfigFile())
+		cmd.Env = []string{"PATH=" + strings.Join([]string{dir, os.Getenv("PATH")}, ":"), "HOME=" + dir}
+		cmd.Stdout, cmd.Stderr = output, output
+		if err := cmd.Run(); cmd.ProcessState.ExitCode() != c.code || !ondisk.Exists(filepath.Join(dir, "ssh.lives")) {
+			t.Errorf("%s: %v, want the exit code %d, and an ssh that has lived", name, err, c.code)
+		}
+		must.Do(t, output.Close())
+	}
+}
