@@ -48,8 +48,8 @@ func TestSignalsToTheProgram(t *testing.T) {
 		ssh  string
 		code int
 	}{
-		"a hangup and a closed pipe end neither": {`kill -HUP $PPID $$; touch "$0.lives"; echo 'ssh: connect to host m1 port 22: Connection refused' >&2; exit 255`, exitcode.Unreachable},
-		"SIGTERM interrupts":                     {`touch "$0.lives"; kill $PPID; exec sleep 3600`, exitcode.Failed},
+		"a hangup ends neither": {`kill -HUP $PPID $$; touch "$0.lives"; echo 'Connection refused' >&2; exit 255`, exitcode.Unreachable},
+		"SIGTERM interrupts":    {`touch "$0.lives"; kill $PPID; exec sleep 3600`, exitcode.Failed},
 	} {
 		dir, l := t.TempDir(), rootWith(t, clusterOf("127.0.0.1"))
 		must.Do(t, os.WriteFile(filepath.Join(dir, "ssh"), []byte("#!/bin/sh\n[ \"$1\" != -G ] || exit 0\n"+c.ssh), 0o700))

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/part"
-	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -25,7 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/lb"
 	"github.com/hactl/hactl/internal/lb/pool"
-	"github.com/hactl/hactl/internal/pki"
+	"github.com/hactl/hactl/internal/ops/connect"
 )
 
 const (
@@ -42,15 +40,7 @@ type Follower struct {
 
 // Run works until ctx ends.
 func (f Follower) Run(ctx context.Context) error {
-	file := func(name string) string { return filepath.Join(f.Layout.PKI(), name) }
-	// Only the API servers' certificate may write their keys.
-	tlsConfig, err := pki.ClientTLS(pki.Files{Cert: file("apiserver-etcd-client.crt"), Key: file("apiserver-etcd-client.key"), CA: file("etcd/ca.crt")})
-	if err != nil {
-		return err
-	}
-	member, err := etcdclient.New(etcdclient.Config{
-		Endpoints: []string{f.Self.EtcdClientURL()}, TLS: tlsConfig, DialOptions: etcddata.Pin(f.Layout.State()).DialOptions(),
-	})
+	member, err := connect.EtcdAsAPIServer(f.Layout, f.Self.EtcdClientURL(), etcddata.Pin(f.Layout.State()).DialOptions()...)
 	if err != nil {
 		return err
 	}

@@ -9,6 +9,7 @@
 //	ServiceCheck finds webhooks and aggregated APIs that this master cannot reach
 //	CacheCheck   compares the API server's cache with etcd
 //	CacheReset   restarts the API server after etcd's data was replaced
+//	HeldPods     lets pods start after that, once no other pod runs in their place
 //
 // Troubles collects what the cluster's own contents keep them from doing, for hactl status.
 package kubetasks

@@ -22,6 +22,7 @@ const (
 
 	KeyAdoption    = KeyRoot + "v1/adoption"     // how far each master is in hactl adopt
 	KeyMaintenance = KeyRoot + "v1/maintenance/" // a record of each machine in maintenance
+	KeyHeldPods    = KeyRoot + "v1/held-pods/"   // a marker for each pod that must not start yet
 
 	KeyAddons         = KeyRoot + "v1/addons/" // the add-ons: objects, inventories, health
 	KeyAddonsWanted   = KeyAddons + "wanted/"  // a record of each

@@ -40,6 +40,9 @@ func (k KubernetesKeys) Dir() string {
 	return "/registry"
 }
 
+// Pods returns what precedes NAMESPACE/NAME in a pod's key.
+func (k KubernetesKeys) Pods() string { return k.Dir() + "/pods/" }
+
 // MayWrite reports whether the client with this name may write the API servers' keys.
 func (k KubernetesKeys) MayWrite(client string) bool {
 	return client == "" || client == APIServerClient || k.AnyClient && client != HactlClient

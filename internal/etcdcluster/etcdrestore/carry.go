@@ -1,9 +1,11 @@
 package etcdrestore
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	bolt "go.etcd.io/bbolt"
@@ -13,10 +15,12 @@ import (
 	"go.etcd.io/etcd/server/v3/storage/schema"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube/podhold"
 )
 
-// This file lets a restore carry a few values over from the data that it replaces.
+// This file lets a restore carry a few values over from the data that it replaces, and hold pods.
 
 // KeyValues are keys of a database, each in its latest version.
 type KeyValues map[string]*mvccpb.KeyValue
@@ -68,17 +72,37 @@ func readKeys(file string, wanted func(key string) bool) (KeyValues, error) {
 	return found, nil
 }
 
-// Update gives keys that Read has returned new values, in the new generation's first revision. Call it at most once.
+// HoldPods keeps the pods of the prepared data from starting beside their successors (package podhold).
+func (p *Prepared) HoldPods() error {
+	prefix := p.cfg.Kubernetes.Pods()
+	keys, err := p.Read(func(key string) bool {
+		return strings.HasPrefix(key, prefix) || strings.HasPrefix(key, layout.KeyHeldPods)
+	})
+	if err != nil {
+		return err
+	}
+	values := map[string][]byte{}
+	for key, kv := range keys {
+		maps.Copy(values, podhold.Writes(prefix, strings.TrimPrefix(key, prefix), kv.Value))
+	}
+	return p.Update(keys, values)
+}
+
+// Update writes values in the new generation's first revision. keys is from Read, and has those of them that exist.
 func (p *Prepared) Update(keys KeyValues, values map[string][]byte) error {
+	if len(values) == 0 {
+		return nil
+	}
 	db, err := bolt.Open(datadir.ToBackendFileName(p.staging), 0o600, &bolt.Options{NoFreelistSync: true, FreelistType: bolt.FreelistMapType})
 	if err != nil {
 		return err
 	}
 	err = db.Update(func(tx *bolt.Tx) error {
-		for i, key := range slices.Sorted(maps.Keys(values)) {
-			kv := proto.CloneOf(keys[key])
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			kv := proto.CloneOf(cmp.Or(keys[key], &mvccpb.KeyValue{Key: []byte(key), CreateRevision: p.Raised}))
 			kv.Value, kv.Version, kv.ModRevision = values[key], kv.Version+1, p.Raised
-			row := rowOf(mvcc.Revision{Main: p.Raised, Sub: int64(1 + i)}) // the generation's record comes first
+			p.updates++ // the generation's record comes first
+			row := rowOf(mvcc.Revision{Main: p.Raised, Sub: p.updates})
 			value, err := proto.Marshal(kv)
 			if err := errors.Join(err, tx.Bucket(schema.Key.Name()).Put(row, value)); err != nil {
 				return err

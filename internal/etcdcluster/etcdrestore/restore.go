@@ -73,6 +73,7 @@ type Prepared struct {
 	intent     etcddata.Intent
 	generation etcddata.Generation
 	staging    string
+	updates    int64 // how many values Update has written
 }
 
 // Prepare prepares the data with which Begin replaces this machine's. It does not touch the old

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/encoding/protowire"
@@ -56,6 +57,12 @@ func CustomController(o metav1.Object) *metav1.OwnerReference {
 		return c
 	}
 	return nil
+}
+
+// Leader reports whether o is a leader record in the annotations of Endpoints or a ConfigMap, as Patroni keeps
+// one, and returns the pod that leads; empty: none.
+func Leader(o *metav1.PartialObjectMetadata) (pod string, is bool) {
+	return o.Annotations["leader"], o.Annotations["renewTime"] != "" && slices.Contains([]string{"Endpoints", "ConfigMap"}, o.Kind)
 }
 
 // Decode returns the object in a value. complete is false if it had fields, outside its status, that this

@@ -18,7 +18,7 @@ import (
 type Repeats struct {
 	CronJobs []string // NAMESPACE/NAME of those that are due
 	Jobs     []string // of those that have not finished
-	// Operated names the custom resources that control claims. Their operators may continue from an old status.
+	// Operated names the custom resources that control claims, and the leader records. A database may continue from an old one.
 	Operated []string
 }
 
@@ -32,6 +32,12 @@ func (r *Repeats) add(key string, object []byte, now time.Time) {
 	case "jobs":
 		if j, ok := decode[batchv1.Job](object); !ok || isUnfinished(j) {
 			r.Jobs = append(r.Jobs, name)
+		}
+	case "services", "configmaps": // Endpoints are among the former
+		if o, err := stored.Metadata(object); err == nil {
+			if _, is := stored.Leader(o); is {
+				r.Operated = append(r.Operated, o.Kind+" "+o.Namespace+"/"+o.Name)
+			}
 		}
 	case "persistentvolumeclaims":
 		claim, _ := decode[corev1.PersistentVolumeClaim](object)

@@ -42,7 +42,11 @@ func TestWhoseOperatorsContinueFromAnOldStatus(t *testing.T) {
 			"ownerReferences": [{"apiVersion": %q, "kind": "Cluster", "name": "%.2[1]s", "controller": true}]}}`, version), time.Time{})
 	}
 	r.add("persistentvolumeclaims/shop/x", []byte("unreadable"), time.Time{})
-	if got := fmt.Sprint(r.Operated); got != "[Cluster shop/db]" {
+	const annotated = `{"apiVersion": "v1", "kind": %q, "metadata": {"namespace": "shop", "name": "pg", "annotations": {%q: "now"}}}`
+	r.add("services/endpoints/shop/pg", fmt.Appendf(nil, annotated, "Endpoints", "renewTime"), time.Time{})
+	r.add("services/specs/shop/pg", fmt.Appendf(nil, annotated, "Service", "renewTime"), time.Time{})
+	r.add("configmaps/shop/pg", fmt.Appendf(nil, annotated, "ConfigMap", "other"), time.Time{})
+	if got := fmt.Sprint(r.Operated); got != "[Cluster shop/db Endpoints shop/pg]" {
 		t.Error(got)
 	}
 }

@@ -341,7 +341,8 @@ func (n *Node) note(seed string, err error) {
 	}
 	u.mismatches++
 	if u.mismatches == mismatchTries {
-		n.cfg.Logger.Log(context.Background(), n.level(slog.LevelWarn), "a machine responds with another token or cluster name", "master", n.cfg.Name, "address", seed)
+		n.cfg.Logger.Log(context.Background(), n.level(slog.LevelWarn), "a machine responds with another token or cluster name",
+			"master", n.cfg.Name, "address", seed)
 	}
 }
 

@@ -118,9 +118,5 @@ func (c *Client) PrintKey(ctx context.Context, w io.Writer) (err error) {
 		c.say("etcd does not respond: this is this master's own copy of the key. hactl status will keep asking you to save it.")
 		return nil
 	}
-	return c.ledger.Update(ctx, func(s *ledger.State) {
-		if s.KeyTaken.IsZero() {
-			s.KeyTaken = time.Now().UTC().Truncate(time.Second)
-		}
-	})
+	return c.ledger.Update(ctx, noteKeySaved)
 }

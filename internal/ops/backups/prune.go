@@ -75,12 +75,27 @@ func (c *Client) Prune(ctx context.Context, o PruneOptions) error {
 // is about to restore: the others need it too. Without a quorum nobody prunes, so an error does no
 // harm.
 func Protect(ctx context.Context, l layout.Layout, name string) error {
+	return updateState(ctx, l, 3*time.Second, func(s *ledger.State) { s.Restoring = name })
+}
+
+// NoteKeySaved records that somebody has a copy of the recovery key.
+func NoteKeySaved(ctx context.Context, l layout.Layout) error {
+	return updateState(ctx, l, 10*time.Second, noteKeySaved)
+}
+
+func noteKeySaved(s *ledger.State) {
+	if s.KeyTaken.IsZero() {
+		s.KeyTaken = time.Now().UTC().Truncate(time.Second)
+	}
+}
+
+func updateState(ctx context.Context, l layout.Layout, limit time.Duration, change func(*ledger.State)) error {
 	c, err := Open(Config{Layout: l})
 	if err != nil {
 		return err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	return c.ledger.Update(ctx, func(s *ledger.State) { s.Restoring = name })
+	return c.ledger.Update(ctx, change)
 }

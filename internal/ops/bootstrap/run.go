@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/mesh/rendezvous"
 	"github.com/hactl/hactl/internal/ops/converge"
@@ -60,10 +61,20 @@ func (r *run) steps(preflight, meet, intent steps.Func) []steps.Step {
 		[]steps.Step{
 			{Name: journal.StepIntent, Do: intent},
 			{Name: journal.StepEtcd, Do: r.StartMember},
-			{Name: journal.StepVote, Do: r.AwaitVoter},
+			{Name: journal.StepVote, Do: r.awaitVoter},
 		},
 		r.StartSteps(),
 	)
+}
+
+// awaitVoter also holds the pods after an undo, before this master's API server starts. The undo itself cannot,
+// because each member has its own copy of the data.
+func (r *run) awaitVoter(ctx context.Context) (string, error) {
+	note, err := r.AwaitVoter(ctx)
+	if err == nil && etcddata.Rewound(r.Layout.State()) {
+		converge.HoldPods(ctx, r.Cluster, r.Layout, r.Self, r.Say)
+	}
+	return note, err
 }
 
 func (r *run) begin() error {

@@ -4,8 +4,10 @@ package connect
 
 import (
 	"crypto/tls"
+	"path/filepath"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 
 	"github.com/hactl/hactl/internal/base/etcdclient"
 	"github.com/hactl/hactl/internal/config"
@@ -34,6 +36,16 @@ func Etcd(l layout.Layout, urls ...string) (*clientv3.Client, error) {
 		return nil, err
 	}
 	return etcdclient.New(etcdclient.Config{Endpoints: urls, TLS: conf})
+}
+
+// EtcdAsAPIServer returns a client for one member that may write Kubernetes' keys.
+func EtcdAsAPIServer(l layout.Layout, url string, options ...grpc.DialOption) (*clientv3.Client, error) {
+	file := filepath.Join(l.PKI(), "apiserver-etcd-client")
+	conf, err := pki.ClientTLS(pki.Files{Cert: file + ".crt", Key: file + ".key", CA: etcdconf.ClientFiles(l).CA})
+	if err != nil {
+		return nil, err
+	}
+	return etcdclient.New(etcdclient.Config{Endpoints: []string{url}, TLS: conf, DialOptions: options})
 }
 
 // EtcdTLS is master.EtcdTLS without its exit code and hint, for commands that know that they run on a master.

@@ -135,6 +135,7 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 	must.Get(Run(t.Context(), Config{Cluster: c, Layout: hosts[0].l, Self: "m1", Manager: hosts[0], Say: t.Logf, chosen: true, seen: time.Now().Add(time.Hour).UnixMicro()}))(t)
 	seen := put(t, client(t, c, hosts[0]), "discarded")
 	put(t, client(t, c, hosts[1]), "kept")
+	putPod(t, c, hosts[1])
 	cfg := withAgents(t, c, hosts)[1]
 	cfg.Locals = localsOf(hosts)
 	o := Options{Config: cfg, DryRun: true}
@@ -152,6 +153,7 @@ func TestKeepBumpsTheRevision(t *testing.T) {
 	warnsOfCronJobs(t, cfg, func(o Options) error { _, err := Merge(t.Context(), o, "m2"); return err })
 	must.Do(t, Keep(patient(t), cfg, ms, must.Get(Choose(ms, "m2"))(t)))
 	haveKept(t, c, hosts, seen)
+	wantHeld(t, client(t, c, hosts[0]), 1)
 }
 
 // m1 and m2 have gone on without m3, as after their return with older disk images, and the user prefers m3's data.

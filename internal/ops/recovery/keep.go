@@ -87,6 +87,8 @@ func Keep(ctx context.Context, cfg Config, ms []Master, c Choice) error {
 		if _, err := Run(ctx, chosen); err != nil {
 			return err
 		}
+	} else if kept, ok := cfg.Cluster.MasterByName(c.Keep[0]); ok {
+		converge.HoldPods(ctx, cfg.Cluster, cfg.Layout, kept, cfg.Say)
 	}
 	discarded := slices.DeleteFunc(slices.Clone(ms), func(m Master) bool { return !slices.Contains(c.Discard, m.Name) })
 	joined, err := rejoin(ctx, cfg, discarded, c.Keep)

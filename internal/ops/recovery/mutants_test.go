@@ -13,6 +13,7 @@ var mutants = mutant.Set{
 	"a member obeys two masters":         mutant.New("agent/member/control.go", "c.holder != by &&", "false &&", "agent/member", "TestAMemberObeysOneMasterAtATime"),
 	"two commands run at once":           mutant.New("agent/member/control.go", "if command.Locked(", "if false && command.Locked(", "ops/recovery", "TestBumpAfterFailures"),
 	"a recovery forgets its new data":    mutant.New("ops/recovery/recover.go", "len(h.Voters) == 1", "false", "ops/recovery", "TestKilledAnywhere"),
+	"a recovery holds no pod":            mutant.New("ops/recovery/recover.go", "!r.Cluster.IsPractice()", "false", "ops/recovery", "TestRecover"),
 	"--keep yields to the majority":      mutant.New("ops/recovery/keep.go", "chosen.chosen = true", "chosen.chosen = false", "ops/recovery", "TestKeepRecoversFromOneMaster"),
 	"one answer of the API is enough":    mutant.New("ops/recovery/command.go", "found(ctx))", "func() error { _ = found; return nil }())", "ops/recovery", "TestRecoverAwaitsTheBalancer"),
 }

@@ -368,6 +368,9 @@ func (r *run) prepare(context.Context) (string, error) {
 		Ancestors:  append([]string{r.old.ClusterID}, r.old.Ancestors...),
 		Unlabelled: pki.HasExternalKey(r.Layout.PKI(), "ca.key"),
 	})
+	if err == nil && r.continues == "" && !r.Cluster.IsPractice() { // a bump loses no write
+		err = r.prepared.HoldPods()
+	}
 	if err == nil {
 		err = mounts.Remove(scratchDir(r.Layout)) // the new member needs the space
 	}

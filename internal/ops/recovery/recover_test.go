@@ -33,12 +33,14 @@ import (
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube/podhold"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/connect"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/parallel"
+	"github.com/hactl/hactl/test/storedtest"
 	"github.com/hactl/hactl/test/testwait"
 )
 
@@ -267,6 +269,22 @@ func logged(t testing.TB, h *host) map[string]bool {
 	return keys
 }
 
+// putPod writes a StatefulSet's pod.
+func putPod(t *testing.T, c *config.Cluster, h *host) {
+	t.Helper()
+	m, _ := c.MasterByName(h.name)
+	cl := must.Get(connect.EtcdAsAPIServer(h.l, m.EtcdClientURL()))(t)
+	defer cl.Close()
+	must.Get(cl.Put(t.Context(), storedtest.DatabaseKey, string(storedtest.Value(t, storedtest.DatabasePod("old")))))(t)
+}
+
+func wantHeld(t *testing.T, cl *clientv3.Client, pods int) {
+	t.Helper()
+	if held, err := (podhold.Store{KV: cl, Pods: "/registry/pods/"}).Held(t.Context()); err != nil || len(held) != pods {
+		t.Errorf("%d pods are held, want %d: %v", len(held), pods, err)
+	}
+}
+
 func TestRecover(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{3, 5} {
@@ -283,6 +301,7 @@ func recoverFrom(t *testing.T, n int) {
 	left := hosts[n-n/2:]
 	all := client(t, c, hosts...)
 	put(t, all, "written/first")
+	putPod(t, c, hosts[0])
 	writing, stop := context.WithCancel(t.Context())
 	began, done := make(chan struct{}), make(chan []string, 1)
 	go func() { done <- write(writing, all, began) }()
@@ -319,6 +338,7 @@ func recoverFrom(t *testing.T, n int) {
 		t.Errorf("no backup, or nothing kept aside: %+v", r)
 	}
 	cl := client(t, c, newest)
+	wantHeld(t, cl, 1)
 	got := must.Get(cl.Get(t.Context(), "written/", clientv3.WithPrefix(), clientv3.WithKeysOnly()))(t)
 	now := map[string]bool{}
 	for _, kv := range got.Kvs {

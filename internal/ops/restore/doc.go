@@ -24,5 +24,7 @@
 //     practice copy, which cannot reach the original, may run beside it.
 //   - After an interruption at any point the same command continues, or Undo goes back.
 //   - An upgrade that was in progress in the backup is paused.
-//   - An operator keeps its status of volumes that are still there, if the replaced data has it (operated.go).
+//   - An operator keeps its status of volumes that are still there, if the replaced data has it (operated.go). So do
+//     leader records, and StatefulSets' pods that were only recreated (present.go).
+//   - No pod of the backup starts while a node still runs another in its place (package podhold).
 package restore

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hactl/hactl/internal/backup"
 	"github.com/hactl/hactl/internal/backup/checkpoint"
@@ -157,4 +158,11 @@ func keepLaterKeys(l layout.Layout, later []byte) error {
 		return job.WriteRecoveryKey(l, all)
 	}
 	return nil
+}
+
+// openedWithCopy reports whether the user has brought the backup's recovery key, from elsewhere than the machine l keeps it.
+func (s *Source) openedWithCopy(l layout.Layout) bool {
+	given, _ := filepath.Abs(s.from.Identity) // a wrong path has opened nothing
+	own := backup.Keys(s.Files[recoveryKey])
+	return s.from.Identity != "" && given != job.RecoveryKeyFile(l) && len(own) > 0 && slices.Contains(backup.Keys(s.identity), own[0])
 }

@@ -149,11 +149,16 @@ func TestAnOperatorKeepsItsStatus(t *testing.T) {
 }
 
 var sourceMutants = mutant.Set{
-	"the status is the backup's":    mutant.New("etcdcluster/etcdrestore/carry.go", "= values[key],", "= kv.Value,", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"a practice copy is believed":   mutant.New("ops/restore/replace.go", "if r.wasMaster() {", "if true {", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"older data is believed":        mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
-	"an older object is believed":   mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
-	"any claims will do":            mutant.New("ops/restore/operated.go", "slices.Equal(had[old.UID], has[old.UID])", "has != nil", "ops/restore", "TestWhichStateIsKept"),
+	"the status is the backup's":  mutant.New("etcdcluster/etcdrestore/carry.go", "= values[key],", "= kv.Value,", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"a practice copy is believed": mutant.New("ops/restore/replace.go", "if r.wasMaster() {", "if true {", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"older data is believed":      mutant.New("etcdcluster/etcdrestore/carry.go", "revision < p.Revision", "revision < 0", "ops/restore", "TestAnOperatorKeepsItsStatus"),
+	"an older object is believed": mutant.New("ops/restore/operated.go", "o.revision >= old.revision", "true", "ops/restore", "TestWhichStateIsKept"),
+	"any claims will do":          mutant.New("ops/restore/operated.go", "slices.Equal(had[old.UID], has[old.UID])", "has != nil", "ops/restore", "TestWhichStateIsKept"),
+	"a restore holds no pod":      mutant.New("ops/restore/replace.go", "!r.cluster.IsPractice()", "false", "ops/restore", "TestARestoreAndItsUndoHoldPods"),
+	"an undo holds no pod":        mutant.New("ops/bootstrap/run.go", "Do: r.awaitVoter", "Do: r.AwaitVoter", "ops/restore", "TestARestoreAndItsUndoHoldPods"),
+	"a bad rollout's pod stays": mutant.New("ops/restore/present.go", "&& sameTemplate &&", "&& (sameTemplate || ok) &&",
+		"ops/restore", "TestWhichPodsAndLeadersAreKept"),
+	"any leader will do":            mutant.New("ops/restore/present.go", " || !c.hasLeaderOf(now)", "", "ops/restore", "TestWhichPodsAndLeadersAreKept"),
 	"a resumed restore starts over": mutant.New("ops/restore/steps.go", "o.untilRestored(o.createOrJoin, o.resume)", "o.createOrJoin", "ops/restore", "TestThreeMachinesRestoreWhereverTwoAreInterrupted"),
 }
 

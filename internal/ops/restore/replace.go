@@ -2,6 +2,7 @@ package restore
 
 import (
 	"errors"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -25,6 +26,11 @@ func (r *run) replaceData(p *etcdrestore.Prepared) (err error) {
 		}
 		r.warnOf(staleStatus, slices.DeleteFunc(slices.Clone(r.src.repeats.Operated), func(name string) bool { return slices.Contains(kept, name) }))
 	}
+	if !r.cluster.IsPractice() {
+		if err := p.HoldPods(); err != nil {
+			return err
+		}
+	}
 	r.result.Etcd, err = p.Begin()
 	return err
 }
@@ -37,23 +43,24 @@ func (r *run) wasMaster() bool {
 	return listed || own.ClusterID != "" && own.ClusterID == r.src.Manifest.EtcdID
 }
 
-// keepOperatorState carries the operators' state over from this machine's data into p, and names their resources.
+// keepOperatorState carries what belongs to the present volumes over from this machine's data into p, and names the
+// resources and the leader records.
 // Damaged data only warns, since it may be the reason for the restore.
 func (r *run) keepOperatorState(p *etcdrestore.Prepared) (kept []string, err error) {
 	prefix := etcdconf.KubernetesKeysOf(r.cluster).Dir() + "/"
 	all, err := p.Read(func(key string) bool { return strings.HasPrefix(key, prefix+claims+"/") })
 	namespaces := map[string]bool{}
 	for _, claim := range decodeObjects(all, prefix) {
-		if stored.CustomController(claim) != nil {
-			namespaces[claim.key.Namespace] = true
-		}
+		namespaces[claim.key.Namespace] = true
 	}
 	if err != nil || len(namespaces) == 0 {
 		return nil, err
 	}
 	wanted := func(key string) bool {
 		k, ok := stored.ParseKey(strings.TrimPrefix(key, prefix))
-		return ok && namespaces[k.Namespace] && (k.Group != "" || slices.Contains([]string{claims, pods, leases}, k.Resource))
+		mayStay := k.Group != "" || slices.Contains([]string{claims, pods, leases, "endpoints", "configmaps"}, k.Resource)
+		nearClaims := ok && namespaces[k.Namespace] && mayStay
+		return nearClaims || k.Type() == "nodes"
 	}
 	restored, err := p.Read(wanted)
 	if err != nil {
@@ -63,12 +70,19 @@ func (r *run) keepOperatorState(p *etcdrestore.Prepared) (kept []string, err err
 	if errors.Is(err, etcddata.ErrInUse) {
 		return nil, err
 	} else if err != nil {
-		r.src.warn("this machine's old data cannot tell the operators' present status: " + err.Error())
+		r.src.warn("this machine's old data cannot tell the present state of databases: " + err.Error())
 	}
-	values, kept, err := carryOver(decodeObjects(restored, prefix), decodeObjects(present, prefix))
-	if err != nil || len(kept) == 0 {
+	c := change{decodeObjects(restored, prefix), decodeObjects(present, prefix), prefix}
+	values, kept, err := carryOver(c.restored, c.present)
+	if err != nil {
 		return nil, err
 	}
-	r.say("Not taken back: the status of %s stays as %s had it at %s\n", plain.Text(r.listed(kept)), r.self.Name, written.UTC().Format(time.RFC3339))
+	records, names := c.leaderRecords()
+	maps.Copy(values, records)
+	maps.Copy(values, c.recreatedPods())
+	kept = append(kept, names...)
+	if len(kept) > 0 {
+		r.say("Not taken back: the status of %s stays as %s had it at %s\n", plain.Text(r.listed(kept)), r.self.Name, written.UTC().Format(time.RFC3339))
+	}
 	return kept, p.Update(restored, values)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/backup/checkpoint"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdrestore"
+	"github.com/hactl/hactl/internal/ops/backups"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/local"
@@ -40,7 +41,7 @@ func (o *online) steps() []steps.Step {
 		[]steps.Step{
 			{Name: journal.StepIntent, Do: o.untilRestored(o.createOrJoin, o.resume)}, // replaces the data once all have met
 			{Name: journal.StepEtcd, Do: m.StartMember},
-			{Name: journal.StepVote, Do: m.AwaitVoter},
+			{Name: journal.StepVote, Do: o.awaitVoter},
 			{Name: stepUpgrade, Do: o.tryPauseUpgrade},
 		},
 		m.StartSteps(),
@@ -158,6 +159,16 @@ func (o *online) resume(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return o.master.Resume(ctx, own)
+}
+
+// awaitVoter also records that the user has the recovery key, if the backup was opened with a copy of it. The backup
+// may be older than that copy.
+func (o *online) awaitVoter(ctx context.Context) (string, error) {
+	note, err := o.master.AwaitVoter(ctx)
+	if err == nil && !o.progress.repeated && o.src.openedWithCopy(o.layout) {
+		_ = backups.NoteKeySaved(ctx, o.layout) // at worst, hactl status asks for the key once more
+	}
+	return note, err
 }
 
 // tryPauseUpgrade only warns if it fails, since an upgrade must not hold up a restore.

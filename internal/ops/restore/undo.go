@@ -182,6 +182,7 @@ func (s session) announceUndo(u *undoPlan) {
 	} else {
 		s.say("etcd's data comes back from %s (%s): what was written since the restore is moved aside", u.data.Dir, u.data)
 		s.say("CronJobs that have fired since then fire once more, and Jobs that had not finished may run again")
+		s.say("If a database has failed over since then, its former primary is promoted again, which can lose commits")
 	}
 	if u.files == nil {
 		if more := filesAside(s.layout); len(more) > 0 {
