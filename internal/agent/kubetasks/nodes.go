@@ -32,8 +32,10 @@ type Nodes struct {
 
 // Publish publishes the configuration and the CA if this master's member leads. Only one master
 // does, because their configurations differ while a changed one is being copied.
-func (n Nodes) Publish(ctx context.Context) error {
-	if !n.Etcd.IsLeader(ctx) {
+func (n Nodes) Publish(ctx context.Context) error { return n.publishIf(ctx, n.Etcd.IsLeader(ctx)) }
+
+func (n Nodes) publishIf(ctx context.Context, leads bool) error {
+	if !leads {
 		return n.Troubles.admission(taskPublish, nil)
 	}
 	ca, err := joining.ReadCA(n.Layout.PKI())
@@ -77,15 +79,16 @@ func (n Nodes) reconcile(ctx context.Context, api *apiclient.Client) error {
 func (n Nodes) Run(ctx context.Context) error {
 	var both errgroup.Group // a join does not wait while publishing fails
 	both.Go(func() error { return n.admit(ctx) })
-	both.Go(func() error { return n.run(ctx, n.Publish, asAdmin(n.Layout, n.reconcile)) })
+	both.Go(func() error { return n.run(ctx, n.Etcd.IsLeader, n.publishIf, asAdmin(n.Layout, n.reconcile)) })
 	return both.Wait()
 }
 
-func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) error) error {
+func (n Nodes) run(ctx context.Context, leads func(context.Context) bool, publish func(context.Context, bool) error, remove func(context.Context) error) error {
 	again := backoff.Backoff{Base: time.Second, Max: time.Minute}
 	last := ""
 	for ctx.Err() == nil {
-		err := publish(ctx)
+		led := leads(ctx)
+		err := publish(ctx, led)
 		pause := time.Second // an API server that is stopping ends every watch immediately
 		if o := apiclient.ObstacleOf(err); o != nil && !o.Broken {
 			// A policy for ConfigMaps does not keep nodes, so they are reconciled until the next attempt.
@@ -98,7 +101,11 @@ func (n Nodes) run(ctx context.Context, publish, remove func(context.Context) er
 			}
 			cancel()
 		} else if err == nil {
-			err = remove(ctx)
+			round, cancel := untilElected(ctx, leads, led)
+			if failed := remove(round); round.Err() == nil {
+				err = failed
+			}
+			cancel()
 		}
 		text := ""
 		switch {

@@ -19,7 +19,7 @@ func TestNodesAreServed(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 2*nodesEvery+nodesEvery/2)
 		defer cancel()
 		published, removed := 0, 0
-		publish := func(context.Context) error {
+		publish := func(context.Context, bool) error {
 			if published++; published < 4 {
 				return errors.New("connection refused")
 			}
@@ -30,7 +30,7 @@ func TestNodesAreServed(t *testing.T) {
 			sleep.For(ctx, nodesEvery)
 			return ctx.Err()
 		}
-		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, publish, remove); err != nil {
+		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, always, publish, remove); err != nil {
 			t.Error(err)
 		}
 		if published != 6 || removed != 3 {
@@ -45,15 +45,17 @@ func TestPublishingIsRepeatedAfterAnObstacle(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), nodesEvery/2)
 		defer cancel()
 		published, removed := 0, 0
-		publish := func(context.Context) error {
+		publish := func(context.Context, bool) error {
 			if published++; published < 3 {
 				return &apiclient.Obstacle{Object: "half-deleted Namespace kube-system"}
 			}
 			return nil
 		}
 		remove := func(ctx context.Context) error { removed++; <-ctx.Done(); return ctx.Err() }
-		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, publish, remove); err != nil || published != 3 || removed != 3 {
+		if err := (Nodes{Env: part.Env{Logger: logging.Discard()}}).run(ctx, always, publish, remove); err != nil || published != 3 || removed != 3 {
 			t.Errorf("published %d times, removed %d times, want 3 each: %v", published, removed, err)
 		}
 	})
 }
+
+func always(context.Context) bool { return true }

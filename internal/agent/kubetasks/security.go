@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/hactl/hactl/internal/agent/etcdconn"
 	"github.com/hactl/hactl/internal/agent/part"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/protect"
@@ -33,16 +33,23 @@ func (s Security) Run(ctx context.Context) error {
 	setPolicy := asAdmin(s.Layout, func(ctx context.Context, api *apiclient.Client) error {
 		return protect.Set(ctx, api, effective.ConfigMaps == config.Strict)
 	})
-	repeat(ctx, protectEvery, maxBackoff, func(ctx context.Context) error {
-		if !etcdconn.HasLeader(ctx, s.Etcd.Own()) {
-			return errors.New("etcd has no leader")
-		}
-		if !s.Etcd.IsLeader(ctx) { // the masters' configurations differ while a changed one is being copied
-			return nil
-		}
-		return setPolicy(ctx)
-	}, func(err error) { s.Logger.Warn("the policy for ConfigMaps could not be checked", "err", err) })
+	s.keep(ctx, s.Etcd.IsLeader, setPolicy)
 	return nil
+}
+
+func (s Security) keep(ctx context.Context, leads func(context.Context) bool, setPolicy func(context.Context) error) {
+	repeat(ctx, 0, maxBackoff, func(ctx context.Context) error {
+		led := leads(ctx)
+		if led { // the masters' configurations differ while a changed one is being copied
+			if err := setPolicy(ctx); err != nil {
+				return err
+			}
+		}
+		round, cancel := untilElected(ctx, leads, led)
+		defer cancel()
+		sleep.For(round, protectEvery)
+		return nil
+	}, func(err error) { s.Logger.Warn("the policy for ConfigMaps could not be checked", "err", err) })
 }
 
 // undecided reports a setting that is legacy by default, in a sentence that earlier releases can print, too.
