@@ -43,7 +43,7 @@ type Balancer struct {
 	returned            time.Time        // when a backend last returned; rebalancing follows
 	noEarlyVerdictUntil time.Time        // until then no backend is judged early; see hang.go
 	overload            pool.Overload    // see overload.go
-	shutDown            time.Time        // when a draining backend last closed its port
+	shutDown            time.Time        // when a backend that was shutting down last closed its port
 	samplingSince       time.Time        // when lost packets last began to start the samplers; see network.go
 	distressAt          time.Time        // when it last made a distress call
 	serving             bool             // at least one backend is usable

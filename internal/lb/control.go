@@ -92,6 +92,11 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 		m.failures++
 		m.gone = m.gone || r.Answer == pool.Gone
 	}
+	if r.Verified || r.Answer == pool.Gone {
+		m.stopping = r.Stopping
+	}
+	held := b.starts(m, now)
+	m.startup.Observe(r.Answer, r.Phase, now)
 	m.noteHang(r, now)
 	moved := r.Verified && (!m.sighted || m.generation != r.Generation)
 	if moved {
@@ -108,7 +113,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 			b.becameReady(m, change.From, restarted, now)
 		}
 	}
-	if changed || hangs || moved || b.awaitsOthers(now) {
+	if changed || hangs || moved || held != b.starts(m, now) || b.awaitsOthers(now) {
 		m.hangs = m.hangs || hangs
 		b.refresh(now) // resets the connections of backends that hang
 	}
@@ -179,13 +184,19 @@ func (b *Balancer) refresh(now time.Time) {
 	entries := make([]pool.Entry[*dataplane.Target], 0, len(b.members))
 	for _, key := range slices.Sorted(maps.Keys(b.members)) { // round-robin needs the same order each time
 		m := b.members[key]
+		starts := b.starts(m, now)
+		if starts {
+			m.target.Hold()
+		} else if b.engine != nil { // New reads the list first
+			b.engine.Release(m.target)
+		}
 		entries = append(entries, pool.Entry[*dataplane.Target]{
 			Handle: m.target,
 			Weight: float64(m.backend.Weight) * m.ramp(now, b.cfg.SlowStart),
-			Ready:  m.usable(now),
+			Ready:  m.usable(now) && !starts,
 			Local:  b.isLocal(m),
 			Off:    m.drained || m.foreign || !m.removed.IsZero(),
-			New:    m.gone,
+			New:    m.gone || starts,
 		})
 	}
 	b.pool.Set(entries)

@@ -129,6 +129,14 @@ func (f *freezer) wait() {
 	}
 }
 
+func (f *freezer) closeAll() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for c := range f.conns {
+		_ = c.Close()
+	}
+}
+
 func (f *freezer) freeze() { f.mu.Lock(); f.thaw = make(chan struct{}); f.mu.Unlock() }
 
 func (f *freezer) unfreeze() { f.mu.Lock(); close(f.thaw); f.thaw = nil; f.mu.Unlock() }
@@ -144,6 +152,7 @@ type apiServer struct {
 	sick  atomic.Bool  // red because its etcd hangs
 	asks  atomic.Int64 // requests for /readyz
 	pings atomic.Int64 // and for /livez/ping
+	boots atomic.Bool  // it has not read its RBAC rules, and forbids everything
 	hung  atomic.Bool  // health checks get no answer, other requests do
 
 	mu  sync.Mutex
@@ -196,7 +205,14 @@ func (s *apiServer) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.ln = &freezer{Listener: ln, closed: make(chan struct{}), conns: map[net.Conn]bool{}}
-	s.srv = &http.Server{Handler: mux, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
+	authorized := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.boots.Load() {
+			http.Error(w, "Forbidden", http.StatusForbidden)
+			return
+		}
+		mux.ServeHTTP(w, r)
+	})
+	s.srv = &http.Server{Handler: authorized, ErrorLog: slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)}
 	srv, fz := s.srv, s.ln
 	s.wg.Go(func() {
 		_ = srv.Serve(tls.NewListener(fz, &tls.Config{Certificates: []tls.Certificate{s.cert}, NextProtos: []string{"http/1.1"}}))
@@ -212,11 +228,7 @@ func (s *apiServer) kill() {
 	}
 	close(s.ln.closed)
 	_ = s.srv.Close()
-	s.ln.mu.Lock()
-	for c := range s.ln.conns {
-		_ = c.Close()
-	}
-	s.ln.mu.Unlock()
+	s.ln.closeAll()
 	s.wg.Wait()
 	s.srv = nil
 }

@@ -25,6 +25,7 @@ type member struct {
 	stop    context.CancelFunc // ends both
 
 	health      pool.Health
+	startup     pool.Startup
 	drained     bool      // by an operator
 	drainedAt   time.Time // when drained last changed
 	removed     time.Time // when it left the list; zero: it is in the list
@@ -34,6 +35,7 @@ type member struct {
 	failures    int       // bad answers in a row
 	good        time.Time // when a probe last succeeded
 	gone        bool      // nobody listened there, and no probe has succeeded since
+	stopping    bool      // its process has said that it shuts down
 	silentSince time.Time // when the first of the latest unanswered probes was sent; zero: the last one was answered
 	stuckSince  time.Time // the same for probes that found that its etcd does not answer
 	hangs       bool      // its connections are to be reset; see hang.go
@@ -90,6 +92,7 @@ func (b *Balancer) probing(m *member) probe.Config {
 	https := b.checking(m)
 	switch k.Kind {
 	case CheckHTTPS:
+		https.Ended = func() { m.prober.Kick() } // the next process may listen before the next probe
 		cfg.Check, cfg.Close = probe.HTTPS(https)
 		cfg.Alive = probe.Alive(https)
 		cfg.Hangs = func(silent time.Duration) bool { return b.unanswered(m, silent) }
@@ -104,6 +107,11 @@ func (b *Balancer) probing(m *member) probe.Config {
 // usable reports whether m should get new connections.
 func (m *member) usable(now time.Time) bool {
 	return m.health.State == pool.Ready && !m.drained && !m.foreign && m.removed.IsZero() && !now.Before(m.distrustedUntil) && m.shunned == ""
+}
+
+// starts reports whether m may be an API server that is still starting. Other checks cannot tell.
+func (b *Balancer) starts(m *member, now time.Time) bool {
+	return b.cfg.Check.Kind == CheckHTTPS && m.startup.Holds(now)
 }
 
 // fails reports whether connections to m fail one after the other. Those that get no answer

@@ -38,7 +38,7 @@ func (b *Balancer) noteOutage(now time.Time) {
 // noteOverload looks for signs of overload in a result that has not been counted yet: a good answer
 // that was slow, or that follows bad ones of the same process. It also notes the end of a graceful shutdown.
 func (b *Balancer) noteOverload(m *member, r probe.Result, now time.Time) {
-	if r.Answer == pool.Gone && m.health.State == pool.Draining {
+	if r.Answer == pool.Gone && m.stopping {
 		b.shutDown = now
 	}
 	if r.Answer != pool.OK {

@@ -89,9 +89,9 @@ func TestTroubleBringsAProbe(t *testing.T) {
 	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Algorithm: "round-robin", Check: seldom(ca)})
 	r.untilReady("a", "b")
 	s[0].kill()
-	eventually(t, "a to be ejected", func() bool {
+	eventually(t, "a to fail a probe", func() bool {
 		r.names(1)
-		return r.backend("a").State == pool.Ejected
+		return r.backend("a").Probe.Answer == pool.Gone.String()
 	})
 	// Silence also causes one, although that connection goes to another backend.
 	quickly := Config{Source: sourceOf(s[1], s[2]), Algorithm: "round-robin", Check: seldom(ca)}

@@ -22,10 +22,11 @@ var answers = map[rune]probe.Result{
 	'.': {Answer: pool.OK, Verified: true, Took: time.Millisecond},
 	's': {Answer: pool.OK, Verified: true, Took: 600 * time.Millisecond},
 	'l': {Answer: pool.OK, Verified: true, Took: 300 * time.Millisecond, Lost: true},
-	'e': {Answer: pool.NotReady, Verified: true, Stuck: true},
+	'e': {Answer: pool.NotReady, Verified: true, Phase: pool.Started, Stuck: true},
 	't': {Answer: pool.NotReady, Took: time.Second}, // alive, but /readyz timed out
 	'_': {Answer: pool.Silent, Took: time.Second},
-	'd': {Answer: pool.NotReady, Verified: true}, // it shuts down
+	'd': {Answer: pool.NotReady, Verified: true, Phase: pool.Started, Stopping: true},
+	'r': {Answer: pool.NotReady, Verified: true, Phase: pool.Started}, // for another reason
 	'x': {Answer: pool.Gone},
 }
 
@@ -161,6 +162,21 @@ func TestOverloadedBackendsAreNotCutInTurn(t *testing.T) {
 			"....._________",
 			"..............",
 		}, "b....", "c"},
+		"one is unready and dies, and the next freezes": {story{
+			"rrrrxxxxxxxxxx",
+			"....._________",
+			"..............",
+		}, "b...", "c"},
+		"one shuts down with a probe that times out": {story{
+			"dddtxxxxxx",
+			".....___..",
+			"..........",
+		}, "", "bc"},
+		"one has shut down long ago, and its successor dies while it starts": {story{
+			"dxxxxxxxxxxxxxtxxx",
+			"................__",
+			"..................",
+		}, "b........", "c"},
 		"one shuts down, and the next freezes much later": {story{
 			"ddxxxxxxxxxxxxxx",
 			"..............__",
@@ -306,6 +322,7 @@ func TestMutantsLeaveABackendThatIsNeeded(t *testing.T) {
 		"who is gone is an alternative to loss":             {story{"..lllll", "xxxxxxx", "xxxxxxx"}, 1, "x", "."},
 		"our own loss is a backend's":                       {story{"lllll", "l.l..", ".l.l."}, 1, "l", "."},
 		"slow answers are no overload":                      {story{"s.s.s.s.__.", ".s.s.s.s.s.", "s.s.s.s.s.s"}, 0, "s", "."},
+		"a server that shuts down has crashed":              {story{"....__.", "ddxxxxx", "......."}, 1, "d", "r"},
 		"who is silent is unreachable":                      {story{"s.s.s.s.__.", ".s.s.s.s.s.", "s.s.s.s.s.s"}, 0, "_", "u"},
 	} {
 		t.Run(mutant, func(t *testing.T) {

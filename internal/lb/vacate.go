@@ -34,13 +34,16 @@ const (
 	maxVacateTime = maxGoawayWait + dataplane.MaxVacateTime + time.Second
 	// vacateHold limits how long new clients are held back, in case the caller hangs.
 	vacateHold = maxVacateTime + 5*time.Second
+	// abandonHold is how long new clients are ignored after a reset. The addresses are gone much sooner.
+	abandonHold = 500 * time.Millisecond
 )
 
 // goawayState is what is known of the own API server. Its times count from the start of vacating.
 type goawayState struct {
-	answer pool.Answer   // of its last probe
-	probed time.Duration // when that was sent
-	gone   time.Duration // when it was first found not to listen
+	answer   pool.Answer   // of its last probe
+	probed   time.Duration // when that was sent
+	stopping bool          // it has said that it shuts down
+	gone     time.Duration // when it was first found not to listen
 }
 
 // awaited reports whether the API server may be about to end its connections.
@@ -50,8 +53,10 @@ func (g goawayState) awaited(now time.Duration) bool {
 		return false
 	case g.answer == pool.Gone: // it closes its listener, and sends GOAWAY
 		return now < g.gone+lastStreams
+	case g.answer == pool.NotReady && g.stopping:
+		return true
 	}
-	return g.answer == pool.NotReady || g.probed < stopLag
+	return g.probed < stopLag
 }
 
 // ownMember returns the backend on this machine, or nil. The caller holds mu.
@@ -90,7 +95,7 @@ func (b *Balancer) awaitedHome() func() *dataplane.Target {
 		if g.answer != pool.Gone {
 			g.gone = now
 		}
-		g.answer, g.probed = m.last.Answer, m.lastAt.Sub(began)-m.last.Took
+		g.answer, g.stopping, g.probed = m.last.Answer, m.stopping, m.lastAt.Sub(began)-m.last.Took
 		if g.awaited(now) {
 			return m.target
 		}
@@ -132,17 +137,21 @@ func (b *Balancer) cutOff(now time.Time) (cut bool) {
 	return cut
 }
 
-func (b *Balancer) serveAbandon(w http.ResponseWriter, _ *http.Request) {
-	if b.cutOff(time.Now()) {
-		b.log.Warn("the virtual IP's connections are reset: this master is cut off", "connections", b.engine.ResetVirtual())
+func (b *Balancer) serveAbandon(w http.ResponseWriter, r *http.Request) {
+	if lost := r.URL.Query().Get("lost") == "true"; lost || b.cutOff(time.Now()) {
+		n, err := b.engine.ResetVirtual(abandonHold)
+		b.log.Warn("the virtual IP's connections are reset: this master is cut off, or has lost the lease", "connections", n, "lost", lost)
+		if err != nil {
+			b.log.Warn("clients of the virtual IP may return to this master", "err", err)
+		}
 	}
 	reply(w, struct{}{}, nil)
 }
 
-// Abandon resets the connections at the virtual IPs if the master is cut off from the others. If it is not,
-// etcd has probably stalled, the addresses will return, and the connections can go on.
-func (c *Client) Abandon(ctx context.Context) error {
-	return c.call(ctx, http.MethodPost, "/v1/abandon", &struct{}{})
+// Abandon resets the connections at the virtual IPs if their lease is lost, or the master is cut off from the
+// others. Otherwise etcd has probably stalled, the addresses will return, and the connections can go on.
+func (c *Client) Abandon(ctx context.Context, lost bool) error {
+	return c.call(ctx, http.MethodPost, fmt.Sprint("/v1/abandon?lost=", lost), &struct{}{})
 }
 
 // Vacate returns when the balancer has no connections at the virtual IPs. It ignores new clients there

@@ -32,7 +32,7 @@ func newH2Server(t *testing.T, ca *testCA) *h2Server {
 		switch r.URL.Path {
 		case "/readyz":
 			if s.probes.Add(1); s.stopping.Load() {
-				w.WriteHeader(http.StatusInternalServerError)
+				http.Error(w, "[-]shutdown failed: reason withheld", http.StatusInternalServerError)
 			}
 		case "/slow":
 			s.slow.Add(1)
@@ -118,6 +118,25 @@ func TestVacateLeavesConnectionsToAStoppingAPIServer(t *testing.T) {
 	eventually(t, "the clients to reconnect", func() bool { return other.writes.Load() > 0 })
 }
 
+func TestAbandonResetsOnlyIfTheAddressesGo(t *testing.T) {
+	ca, s := three(t)
+	socket := listener(t, "127.0.0.1:0")
+	cfg := Config{Name: "a", Listeners: []*os.File{socket}, AdminSocket: filepath.Join(t.TempDir(), "s"), Source: sourceOf(s[:]...), Check: patient(ca)}
+	cfg.Data.Virtual = []netip.AddrPort{netip.MustParseAddrPort(addressOf(t, socket))}
+	r := newRig(t, ca, cfg)
+	r.untilReady("a", "b", "c")
+	r.sendTo(r.client(), "a")
+	for _, c := range []struct {
+		lost bool
+		left int64
+	}{{false, 1}, {true, 0}} {
+		if err := NewClient(cfg.AdminSocket).Abandon(t.Context(), c.lost); err != nil || r.engine.Open() != c.left {
+			t.Errorf("lost %v: %d connections are left: %v", c.lost, r.engine.Open(), err)
+		}
+	}
+	r.answeredBy("a", 1) // the addresses may return
+}
+
 func TestGoodbyeMutants(t *testing.T) {
 	const s = time.Second
 	broken := func(awaited func(goawayState, time.Duration) bool) string {
@@ -128,9 +147,10 @@ func TestGoodbyeMutants(t *testing.T) {
 		}{
 			"a probe from before the move says nothing": {goawayState{answer: pool.OK, probed: -s}, s, true},
 			"a server that stays is not awaited":        {goawayState{answer: pool.OK, probed: s}, s, false},
-			"nor one that hangs":                        {goawayState{answer: pool.Silent, probed: s}, 2 * s, false},
-			"one that stops is awaited":                 {goawayState{answer: pool.NotReady, probed: s}, 4 * s, true},
-			"but not forever":                           {goawayState{answer: pool.NotReady, probed: 20 * s}, 20 * s, false},
+			"nor one that hangs":                        {goawayState{answer: pool.Silent, stopping: true, probed: s}, 2 * s, false},
+			"one that stops is awaited":                 {goawayState{answer: pool.NotReady, stopping: true, probed: s}, 4 * s, true},
+			"one that is only unready is not":           {goawayState{answer: pool.NotReady, probed: s}, s, false},
+			"but not forever":                           {goawayState{answer: pool.NotReady, stopping: true, probed: 20 * s}, 20 * s, false},
 			"its last requests are awaited":             {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 5 * s, true},
 			"a shell is not":                            {goawayState{answer: pool.Gone, probed: 4 * s, gone: 4 * s}, 7 * s, false},
 		} {
@@ -146,6 +166,7 @@ func TestGoodbyeMutants(t *testing.T) {
 	for name, change := range map[string]func(*goawayState, *time.Duration){
 		"an old probe counts":       func(g *goawayState, _ *time.Duration) { g.probed = s },
 		"a stopping server stays":   func(g *goawayState, _ *time.Duration) { g.answer = pool.OK },
+		"an unready server stops":   func(g *goawayState, _ *time.Duration) { g.stopping = true },
 		"GOAWAY ends every request": func(g *goawayState, _ *time.Duration) { g.gone = -lastStreams },
 		"time stands still":         func(_ *goawayState, now *time.Duration) { *now = 0 },
 	} {

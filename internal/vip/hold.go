@@ -42,6 +42,12 @@ func (p timing) remaining(s lease.Status, now time.Duration) time.Duration {
 	return s.Renewed + p.holdFor - now
 }
 
+// mayAnnounce reports whether the holder knows that nobody has taken the lease early. Otherwise it would win the
+// neighbours back from its successor. The time counts from the answer, or a slow store would allow no announcement.
+func (p timing) mayAnnounce(s lease.Status, now time.Duration) bool {
+	return now < s.Renewed+s.Took+p.renewEvery+renewalSlack
+}
+
 // putPause returns when to renew a lifetime of left. The only master's is long, and each renewal wakes every
 // process that follows the machine's addresses.
 func putPause(left time.Duration) time.Duration { return max(putEvery, left/4) }
@@ -62,6 +68,9 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	kept := make(chan error, 1)
 	go func() {
 		err := k.keep(keeping)
+		if lost := leased.Err() != nil; lost && k.placements[0].there {
+			k.abandon(context.WithoutCancel(ctx), true)
+		}
 		k.removeAll()
 		stop()
 		kept <- err
@@ -133,10 +142,10 @@ func (k *Keeper) vacate(leased context.Context) {
 }
 
 // abandon must come before the addresses go. Afterwards no reset can be sent, and watches would hang.
-func (k *Keeper) abandon(ctx context.Context) {
+func (k *Keeper) abandon(ctx context.Context, lost bool) {
 	ctx, cancel := context.WithTimeout(ctx, maxAbandonTime)
 	defer cancel()
-	if err := k.cfg.Balancer.Abandon(ctx); err != nil {
+	if err := k.cfg.Balancer.Abandon(ctx, lost); err != nil {
 		k.cfg.Logger.Warn("connections to the virtual IP may hang", "err", err)
 	}
 }
@@ -150,14 +159,18 @@ func (k *Keeper) keep(ctx context.Context) error {
 	for ctx.Err() == nil {
 		changed := k.changes.Next()
 		s, renewed := k.elector.Status()
-		left, wait := k.remaining(s, lease.Boottime{}.Now()), putEvery
+		now := lease.Boottime{}.Now()
+		left, certain, wait := k.remaining(s, now), k.mayAnnounce(s, now), putEvery
 		if left > 0 {
-			renewed, wait = nil, left
+			wait = left
 		} else if all[0].there {
-			k.abandon(ctx)
+			k.abandon(ctx, false)
+		}
+		if left > 0 && certain { // nothing waits for a renewal
+			renewed = nil
 		}
 		for i, p := range k.cfg.Places {
-			next, err := k.place(p, &all[i], left)
+			next, err := k.place(p, &all[i], left, certain)
 			if err != nil {
 				return err
 			}
@@ -187,7 +200,7 @@ type placement struct {
 }
 
 // place makes one address stay for left, or removes it. It returns when it should be called again.
-func (k *Keeper) place(p link.Place, at *placement, left time.Duration) (time.Duration, error) {
+func (k *Keeper) place(p link.Place, at *placement, left time.Duration, mayAnnounce bool) (time.Duration, error) {
 	l, err := p.Find()
 	if err != nil || left <= 0 {
 		if at.there {
@@ -209,6 +222,9 @@ func (k *Keeper) place(p link.Place, at *placement, left time.Duration) (time.Du
 			return 0, err
 		}
 		at.put = now.Add(putPause(left))
+	}
+	if !mayAnnounce {
+		return time.Until(at.put), nil
 	}
 	if !now.Before(at.announce) {
 		if err := k.announce(l, at.announced); err != nil {

@@ -44,6 +44,33 @@ func TestHoldMutants(t *testing.T) {
 	}
 }
 
+func TestAnnouncementMutants(t *testing.T) {
+	broken := func(may func(lease.Status, time.Duration) bool) string {
+		for _, took := range []time.Duration{0, time.Second} {
+			s := lease.Status{Renewed: time.Hour, Took: took, LoopedAt: time.Hour + took + renewEvery}
+			switch answered := s.Renewed + took; {
+			case !may(s, answered+renewEvery):
+				return "the holder announces until the next renewal, however slow the store is"
+			case may(s, answered+overdueAfter):
+				return "it does not once another master may take the lease"
+			}
+		}
+		return ""
+	}
+	if rule := broken(defaultTiming.mayAnnounce); rule != "" {
+		t.Errorf("broken: %s", rule)
+	}
+	for name, change := range map[string]func(*lease.Status){
+		"it announces while it has the address": func(s *lease.Status) { s.Took += holdFor },
+		"a renewal counts without an answer":    func(s *lease.Status) { s.Renewed, s.Took = s.LoopedAt, 0 },
+		"the time counts from the sending":      func(s *lease.Status) { s.Took = 0 },
+	} {
+		if broken(func(s lease.Status, now time.Duration) bool { change(&s); return defaultTiming.mayAnnounce(s, now) }) == "" {
+			t.Errorf("not caught: %s", name)
+		}
+	}
+}
+
 // The only master keeps its address through a slow moment, and is safe when others join.
 func TestTheOnlyMasterIsPatient(t *testing.T) {
 	p := singleMasterTiming

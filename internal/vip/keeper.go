@@ -49,8 +49,8 @@ type Balancer interface {
 	Check(ctx context.Context) (usable int, err error)
 	// Vacate returns when the connections to the addresses have ended. New ones wait until ctx ends.
 	Vacate(ctx context.Context) error
-	// Abandon resets those connections if this master reaches no other one.
-	Abandon(ctx context.Context) error
+	// Abandon resets those connections if the lease is lost, or this master reaches no other one.
+	Abandon(ctx context.Context, lost bool) error
 }
 
 // Config sets up a Keeper. Only Hooks and SingleMaster are optional.

@@ -3,6 +3,7 @@ package vip
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -20,7 +21,8 @@ import (
 const (
 	pingEvery    = 100 * time.Millisecond
 	silentAfter  = 3
-	overdueAfter = renewEvery + 100*time.Millisecond
+	renewalSlack = 100 * time.Millisecond
+	overdueAfter = renewEvery + renewalSlack
 	// askEvery is the least number of pings from one question to the next.
 	askEvery = int(link.Pause/pingEvery) + 1
 )
@@ -49,8 +51,10 @@ func (h observations) after(r round) observations {
 	if !r.pinged {
 		h.missed++
 	}
-	if h.missed > askEvery && r.beat != h.beat { // the holder lives, so something filters pings
-		h.heard = false
+	if h.missed > askEvery && r.beat != h.beat {
+		// If the address was claimed, the holder lives, and something filters pings. If not, this may be a dead
+		// holder's last renewal, which has waited for an election, so the question is asked again.
+		h.heard, h.unclaimed = h.heard && h.unclaimed, false
 	}
 	if r.asked {
 		h.unclaimed, h.rest = !r.claimed && !r.pinged, askEvery
@@ -147,11 +151,18 @@ func (k *Keeper) awaitOthersLease(ctx context.Context) {
 
 // othersLease returns the record of the lease that this master waits for. Its token is 0 if there is none.
 func (k *Keeper) othersLease() lease.Record {
-	if s, _ := k.elector.Status(); s.Role == lease.Waiting && !s.Record.Ended {
+	if s, _ := k.elector.Status(); s.Role == lease.Waiting && !released(s.Record) {
 		return s.Record
 	}
 	return lease.Record{}
 }
+
+// fallenSilent is the reason in a record that earlyLock has made up.
+const fallenSilent = "the holder has fallen silent"
+
+// released reports whether the store says that the lease has ended. The witness goes on while only earlyLock
+// says so, because the take may fail.
+func released(rec lease.Record) bool { return rec.Ended && rec.Reason != fallenSilent }
 
 // earlyLock shows the elector a lease whose holder has fallen silent as if it had been handed to this
 // master. The take that follows fails, as every take does, if there was a renewal after all.
@@ -160,6 +171,33 @@ type earlyLock struct {
 	me     string
 	silent *latest.Value[int64]
 	log    *slog.Logger
+
+	mu   sync.Mutex
+	last lease.Record
+	due  time.Time // when a renewal after last is overdue; the elector begins a new watch more often than that
+}
+
+// Read implements lease.Lock. If the store is slow, the holder's renewals are waiting, too, so their time
+// begins anew.
+func (l *earlyLock) Read(ctx context.Context) (lease.Record, error) {
+	began := time.Now()
+	rec, err := l.Lock.Read(ctx)
+	if err != nil || time.Since(began) >= renewEvery/2 {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.due = time.Now().Add(overdueAfter)
+	}
+	return rec, err
+}
+
+// overdue returns a channel that fires when a renewal after rec is overdue.
+func (l *earlyLock) overdue(rec lease.Record) <-chan time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if rec.Token != l.last.Token || rec.Beat != l.last.Beat || rec.Nonce != l.last.Nonce {
+		l.last, l.due = rec, time.Now().Add(overdueAfter)
+	}
+	return time.After(time.Until(l.due))
 }
 
 // Watch implements lease.Lock.
@@ -167,12 +205,12 @@ func (l *earlyLock) Watch(ctx context.Context, rec lease.Record) <-chan lease.Re
 	in, out := l.Lock.Watch(ctx, rec), make(chan lease.Record)
 	go func() {
 		defer close(out)
-		due := time.After(overdueAfter) // nil: a renewal is overdue
+		due := l.overdue(rec) // nil: a renewal is overdue
 		for {
 			silent, changed := l.silent.Get()
 			if due == nil && silent != 0 && silent == rec.Token && !rec.Ended && rec.Order == 0 {
-				l.log.Warn("the holder has fallen silent", "holder", rec.Holder, "token", rec.Token)
-				rec.Ended, rec.Next = true, l.me
+				l.log.Warn(fallenSilent, "holder", rec.Holder, "token", rec.Token)
+				rec.Ended, rec.Next, rec.Reason = true, l.me, fallenSilent
 			} else {
 				var open bool
 				select {
@@ -180,7 +218,7 @@ func (l *earlyLock) Watch(ctx context.Context, rec lease.Record) <-chan lease.Re
 					if !open {
 						return
 					}
-					due = time.After(overdueAfter)
+					due = l.overdue(rec)
 				case <-due:
 					due = nil
 					continue

@@ -14,8 +14,8 @@ import (
 )
 
 // hear plays a story, and returns what was heard and the rounds that had a question. In the story, y is a
-// round with answers, n one without, and a one in which only a question is answered. In an A, the lease is
-// also renewed. | begins another lease.
+// round with answers, n one without, and a one in which only a question is answered. In an A or N, the
+// lease is also renewed. | begins another lease.
 func hear(story string, after func(observations, round) observations) (h observations, questions []int) {
 	r := round{token: 1}
 	for i, c := range story {
@@ -23,13 +23,13 @@ func hear(story string, after func(observations, round) observations) (h observa
 		case '|':
 			r.token++
 			continue
-		case 'A':
+		case 'A', 'N':
 			r.beat++
 		}
 		if r.asked = h.asks(); r.asked {
 			questions = append(questions, i)
 		}
-		r.pinged, r.claimed = c == 'y', r.asked && c != 'n'
+		r.pinged, r.claimed = c == 'y', r.asked && c != 'n' && c != 'N'
 		h = after(h, r)
 	}
 	return h, questions
@@ -43,6 +43,8 @@ func misheard(after func(observations, round) observations) string {
 		"y|nnn":  false, "ynnn|n": false, "y|ynnn": true,
 		"yaaaaaa":                              false, // a firewall parts the masters, but the holder is still on the link
 		"yaaa" + strings.Repeat("n", askEvery): true,
+		"y" + strings.Repeat("n", 20) + "Nn":   true,  // the last renewal has waited for an election
+		"y" + strings.Repeat("n", 20) + "Aa":   false, // one answer to a question was lost
 		"ynnyynnn":                             false, // a question may not follow so soon
 	} {
 		if h, _ := hear(story, after); (h.silent() != 0) != want {

@@ -71,17 +71,15 @@ func (p *Probes) ready(ctx context.Context, m config.Master) error {
 // OtherAPIServerReady returns nil if another master's API server is ready.
 func (p *Probes) OtherAPIServerReady(ctx context.Context) error { return p.anyOther(ctx, p.ready) }
 
-// AnyAPIServer returns nil if any API server can be reached directly: our own or, if that is
-// slow, another one.
+// AnyAPIServer returns nil if any API server is ready: our own or, if that is slow, another one. A handshake
+// would not do, because a balancer lets its clients wait for a server that is starting.
 func (p *Probes) AnyAPIServer(ctx context.Context) error {
 	own, cancel := context.WithTimeout(ctx, 200*time.Millisecond)
 	defer cancel()
-	if p.Handshake(p.cluster.APIServerAddress(p.self))(own) == nil {
+	if p.ready(own, p.self) == nil {
 		return nil
 	}
-	return p.anyOther(ctx, func(ctx context.Context, m config.Master) error {
-		return p.Handshake(p.cluster.APIServerAddress(m))(ctx)
-	})
+	return p.OtherAPIServerReady(ctx)
 }
 
 // anyOther returns nil if check succeeds for one of the other masters. It asks all in parallel.

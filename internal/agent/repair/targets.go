@@ -23,7 +23,7 @@ const etcdGrace = 10 * time.Minute
 const (
 	needsEtcd = "etcd"
 	needsCPU  = "cpu"
-	// needsAPI is any API server: without one the balancer cannot work.
+	// needsAPI is any API server that is ready: without one the balancer cannot work.
 	needsAPI = "apiserver"
 )
 

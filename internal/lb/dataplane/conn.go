@@ -60,6 +60,7 @@ type conn struct {
 	replay  bool   // hello may be sent to another backend
 	tried   []*Target
 	slow    *Target // the first target that was given up because it was silent
+	waiting bool    // its target has accepted, but is held
 	final   bool    // there is no other target left to try
 	waits   uint8   // how often it has stayed with a slow target, because the others were slow, too
 	address netip.Addr
@@ -146,7 +147,7 @@ func (l *loop) closeBack(c *conn, reset bool) {
 		return
 	}
 	c.target.per[l.id].active.Add(-1)
-	c.target = nil
+	c.target, c.waiting = nil, false
 	l.closeEnd(&c.back, reset)
 	c.back = end{fd: -1}
 }

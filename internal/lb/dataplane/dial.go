@@ -262,7 +262,7 @@ func (l *loop) connected(c *conn) {
 		l.retry(c, Refused)
 		return
 	}
-	if !c.back.writable {
+	if !c.back.writable || l.holds(c) {
 		return
 	}
 	if c.replay {

@@ -16,6 +16,7 @@
 //     sent to another backend. After it nothing is ever repeated.
 //   - In hello mode only the ClientHello is sent before the backend's first byte. What follows
 //     it (early data) waits, so only one backend gets it.
+//   - A target that is held gets no byte of a new connection.
 //   - A direction is read only when everything read before has been written, so a slow reader
 //     costs a limited amount of memory.
 //   - An event for a connection that has been closed is recognised by its generation.

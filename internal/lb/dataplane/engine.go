@@ -30,6 +30,7 @@ type Engine struct {
 	stopping  atomic.Bool
 	listeners atomic.Pointer[[]int32]
 	mu        sync.Mutex // held while listeners is changed
+	ignoring  int        // see ignoreVirtual; guarded by mu
 }
 
 // New returns an engine without listeners. It starts nothing.

@@ -229,7 +229,11 @@ func (l *loop) expire() {
 		l.close(c, true)
 	}
 	for c := l.tryQ.expired(l.now); c != nil; c = l.tryQ.expired(l.now) {
-		l.silent(c)
+		if c.waiting {
+			l.waitOrMove(c)
+		} else {
+			l.silent(c)
+		}
 	}
 	for c := l.lastQ.expired(l.now); c != nil; c = l.lastQ.expired(l.now) {
 		l.eng.count.noAnswer.Add(1)

@@ -22,6 +22,7 @@ type Target struct {
 	broken atomic.Int32 // attempts that were refused or broken since its last answer
 	silent atomic.Int32 // attempts that got no answer at all since its last answer
 	slow   atomic.Int64 // until when it counts as slow, as a time since epoch
+	held   atomic.Bool  // see hold.go
 	per    []targetCounters
 	loops  atomic.Int32 // per is zero from this index on
 }

@@ -42,13 +42,10 @@ func (l *loop) pick(c *conn) *Target {
 // left between an answer and the next request, as far as that can be guessed. When there is none, it
 // tells done how many it has closed. It returns when ctx ends.
 func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func(closed int64)) error {
-	listeners, err := e.virtualListeners()
-	for _, fd := range listeners {
-		defer func() { _ = ignoreClients(fd, false); _ = unix.Close(fd) }()
-		err = errors.Join(err, ignoreClients(fd, true))
-	}
+	admit, err := e.ignoreVirtual()
+	defer admit()
 	if err != nil {
-		return fmt.Errorf("hold back new clients: %w", err)
+		return err
 	}
 	began := time.Now()
 	var closed atomic.Int64
@@ -75,15 +72,39 @@ func (e *Engine) Vacate(ctx context.Context, awaited func() *Target, done func(c
 	return nil
 }
 
-// ResetVirtual resets the connections at Config.Virtual, and returns how many there were.
-func (e *Engine) ResetVirtual() int64 {
-	return e.countVirtual(func(l *loop, c *conn) bool { l.close(c, true); return true })
+// ResetVirtual resets the connections at Config.Virtual, even if it fails, and returns how many there were.
+// Their clients reconnect at once, and would hang when the addresses go. So new ones are ignored for hold.
+func (e *Engine) ResetVirtual(hold time.Duration) (int64, error) {
+	admit, err := e.ignoreVirtual()
+	defer time.AfterFunc(hold, admit)
+	return e.countVirtual(func(l *loop, c *conn) bool { l.close(c, true); return true }), err
 }
 
-// virtualListeners returns duplicates, which stay valid if the engine stops accepting.
-func (e *Engine) virtualListeners() (fds []int, err error) {
+// ignoreVirtual makes the listeners of Config.Virtual ignore new clients, until each caller has called admit.
+func (e *Engine) ignoreVirtual() (admit func(), err error) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	listeners, err := e.virtualListeners()
+	for _, fd := range listeners {
+		err = errors.Join(err, ignoreClients(fd, true))
+	}
+	if err != nil {
+		err = fmt.Errorf("hold back new clients: %w", err)
+	}
+	e.ignoring++
+	return func() {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.ignoring--
+		for _, fd := range listeners {
+			_ = ignoreClients(fd, e.ignoring > 0)
+			_ = unix.Close(fd)
+		}
+	}, err
+}
+
+// virtualListeners returns duplicates, which stay valid if the engine stops accepting. The caller holds mu.
+func (e *Engine) virtualListeners() (fds []int, err error) {
 	for _, fd := range e.listenerFDs() {
 		if e.isVirtual(fd) {
 			dup, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)

@@ -1,9 +1,38 @@
 package dataplane
 
 import (
+	"errors"
+	"net"
+	"net/netip"
+	"syscall"
 	"testing"
 	"time"
+
+	"github.com/hactl/hactl/test/must"
 )
+
+// A client that reconnected before the address goes would get no second reset.
+func TestAResetClientDoesNotReturn(t *testing.T) {
+	ln, target := listenTCP(t), server(t, "a", echo)
+	e := must.Get(New(Config{
+		Router: routerOf(target), Home: func() *Target { return target }, Virtual: []netip.AddrPort{ln.Addr().(*net.TCPAddr).AddrPort()},
+	}))(t)
+	p := &plane{e, handTo(t, e, ln), runUntilEnd(t, e)}
+	c := p.dial(t)
+	must.Get(c.Write([]byte{1}))(t)
+	must.Get(c.Read(make([]byte, 1)))(t)
+	admit := must.Get(e.ignoreVirtual())(t) // a planned move, which fails
+	if n := must.Get(e.ResetVirtual(time.Hour))(t); n != 1 {
+		t.Errorf("%d connections were reset", n)
+	}
+	admit()
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		t.Errorf("the client reads: %v", err)
+	}
+	if again, err := net.DialTimeout("tcp", p.addr, 100*time.Millisecond); err == nil {
+		t.Error("the client has reconnected", again.Close())
+	}
+}
 
 func TestBetweenRequests(t *testing.T) {
 	const ms = time.Millisecond

@@ -43,7 +43,7 @@ type Entry[T Handle] struct {
 	Ready  bool
 	Local  bool // in the own zone
 	Off    bool // drained by an operator: not used even if no backend is ready
-	New    bool // was gone, and has not been ready since: used last if no backend is ready
+	New    bool // may still be starting: used last if no backend is ready
 
 	// turn is its state in the smooth weighted round robin that decides between equals. Pool.Set sets it,
 	// and keeps it while the backend is in the pool.

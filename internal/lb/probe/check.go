@@ -10,6 +10,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -32,6 +33,9 @@ type HTTPSConfig struct {
 	Certificate func() *tls.Certificate
 	Token       func() string
 	Over        *Path // is kept up to date; may be nil
+	// Ended is called when the server ends a connection without a word, as the kernel does for a process
+	// that has died. It must not block, and may be nil.
+	Ended func()
 }
 
 // HTTPS returns a check that is OK if GET Path returns 200 over verified TLS, and a function
@@ -61,6 +65,7 @@ func Alive(cfg HTTPSConfig) Check {
 
 // alive requests cfg.Alive over a new connection, which ends with the request.
 func (cfg HTTPSConfig) alive(ctx context.Context) Result {
+	cfg.Ended = nil
 	t := cfg.transport()
 	t.DisableKeepAlives = true
 	defer t.CloseIdleConnections() // abandons a handshake that is still in progress
@@ -115,9 +120,27 @@ func (cfg HTTPSConfig) transport() *http.Transport {
 		GetClientCertificate: who,
 	})
 	t.DialContext = func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return cfg.Over.dial(ctx, d, cfg.Network, cfg.Address)
+		c, err := cfg.Over.dial(ctx, d, cfg.Network, cfg.Address)
+		if err != nil || cfg.Ended == nil {
+			return c, err
+		}
+		return watchedConn{c, cfg.Ended}, nil
 	}
 	return t
+}
+
+// watchedConn reports its end at once, since net/http also reads from a connection that is idle.
+type watchedConn struct {
+	net.Conn
+	ended func()
+}
+
+func (c watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) {
+		c.ended()
+	}
+	return n, err
 }
 
 func verify(cs tls.ConnectionState, roots *x509.CertPool, name string) error {
@@ -161,9 +184,28 @@ func (cfg HTTPSConfig) get(ctx context.Context, t *http.Transport, path string) 
 	r := Result{Answer: pool.OK, Why: "says 200", Lost: lost(), Verified: true, Generation: clusterid.Among(resp.TLS.PeerCertificates[0].DNSNames)}
 	if resp.StatusCode != http.StatusOK {
 		r.Answer, r.Why = pool.NotReady, fmt.Sprintf("says %d%s", resp.StatusCode, cfg.reason(resp.StatusCode, string(body)))
-		r.Stuck = strings.Contains(string(body), "[-]etcd")
+		r.Phase = phase(resp.StatusCode, string(body))
+		r.Stuck, r.Stopping = fails(string(body), "etcd"), fails(string(body), "shutdown")
 	}
 	return r
+}
+
+// fails reports whether a Kubernetes health page marks a check as failed whose name has one of the prefixes.
+func fails(body string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.Contains(body, "[-]"+prefix) })
+}
+
+// phase returns how far a server that is not ready has come with its start.
+func phase(code int, body string) pool.Phase {
+	switch {
+	case code == http.StatusForbidden:
+		return pool.Forbidding
+	case fails(body, "informer-sync", "poststarthook/generic-apiserver-start-informers"): // the first ignores those that have not begun
+		return pool.Loading
+	case fails(body, "poststarthook/", "autoregister-completion"):
+		return pool.Finishing
+	}
+	return pool.Started
 }
 
 // reason returns why an answer is not 200 and, if that is not clear, what to do about it. If
@@ -236,7 +278,7 @@ func failure(err error) Result {
 	)
 	switch {
 	case errors.As(err, &untrusted), errors.As(err, &record), errors.As(err, &op) && op.Op == "remote error": // a TLS alert
-		return Result{Answer: pool.NotReady, Why: err.Error()}
+		return Result{Answer: pool.NotReady, Why: err.Error(), Phase: pool.Started} // waiting would not tell more
 	case errors.Is(err, syscall.ECONNREFUSED), errors.Is(err, syscall.ENOENT):
 		return Result{Answer: pool.Gone, Why: "connection refused"}
 	case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():

@@ -193,3 +193,27 @@ func TestKeptConnectionIsUsedAgain(t *testing.T) {
 		t.Errorf("%d connections for five probes, one of them fresh; want 2", n)
 	}
 }
+
+func TestAnUnreadyServerSaysWhy(t *testing.T) {
+	for page, want := range map[string]Result{
+		"":                 {Phase: pool.Forbidding},
+		"[-]informer-sync": {Phase: pool.Loading},
+		"[+]informer-sync ok\n[-]poststarthook/generic-apiserver-start-informers":           {Phase: pool.Loading},
+		"[+]informer-sync ok\n[-]poststarthook/rbac/bootstrap-roles failed\n[+]shutdown ok": {Phase: pool.Finishing},
+		"[-]autoregister-completion": {Phase: pool.Finishing},
+		"[-]etcd failed\n[+]informer-sync ok\n[+]poststarthook/crd-informer-synced\n[+]shutdown": {Phase: pool.Started, Stuck: true},
+		"[+]etcd ok\n[-]shutdown failed": {Phase: pool.Started, Stopping: true},
+	} {
+		_, cfg := tlsServer(t, func(w http.ResponseWriter, _ *http.Request) {
+			if page == "" {
+				w.WriteHeader(http.StatusForbidden)
+				return
+			}
+			http.Error(w, page, http.StatusInternalServerError)
+		})
+		check, end := HTTPS(cfg)
+		if r := ask(t, check, end); (Result{Phase: r.Phase, Stuck: r.Stuck, Stopping: r.Stopping}) != want {
+			t.Errorf("%q: %+v", page, r)
+		}
+	}
+}

@@ -74,6 +74,9 @@ func tcpInfo(c net.Conn) (info linux.TCPInfo) {
 	if t, ok := c.(*tls.Conn); ok {
 		c = t.NetConn()
 	}
+	if w, ok := c.(watchedConn); ok {
+		c = w.Conn
+	}
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return info

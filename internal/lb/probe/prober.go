@@ -20,11 +20,13 @@ type Check func(ctx context.Context, fresh bool) Result
 
 // Result is the result of a check.
 type Result struct {
-	Answer pool.Answer
-	Why    string        // in words
-	Stuck  bool          // it says that its etcd does not answer
-	Lost   bool          // TCP had to send a packet again
-	Took   time.Duration // from the start to the answer
+	Answer   pool.Answer
+	Why      string        // in words
+	Phase    pool.Phase    // of its start
+	Stuck    bool          // it says that its etcd does not answer
+	Stopping bool          // it says that it shuts down
+	Lost     bool          // TCP had to send a packet again
+	Took     time.Duration // from the start to the answer
 	// Verified says that a server with a valid certificate has answered, and Generation is the cluster ID
 	// in that certificate, if it has one.
 	Verified   bool

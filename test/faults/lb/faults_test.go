@@ -4,9 +4,11 @@ package lb
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -222,6 +224,17 @@ func allDown(t *testing.T, p *plane, ours *balancer) {
 	var fresh []load.Result
 	var wg sync.WaitGroup
 	wg.Go(func() { fresh = p.target().newConnections(ctx, ours.addr, newEvery, newTimeout) })
+	wg.Go(func() { // unlike an administrator, it needs the RBAC rules, which a server reads after it has begun to serve
+		anybody := p.target()
+		anybody.tls = &tls.Config{RootCAs: anybody.tls.RootCAs, ServerName: anybody.tls.ServerName}
+		codes := map[int]int{}
+		for _, r := range anybody.newConnections(ctx, ours.addr, newEvery, newTimeout) {
+			codes[r.Code]++
+		}
+		if codes[http.StatusForbidden] > 0 || codes[http.StatusOK] == 0 {
+			t.Errorf("the answers to an ordinary client, by their codes: %v", codes)
+		}
+	})
 	sleep.For(t.Context(), 500*time.Millisecond)
 	down := time.Now()
 	p.apis[1].start()

@@ -146,7 +146,8 @@ func (m *machine) serve(port int) {
 			takes, _ := time.ParseDuration(r.URL.Query().Get("takes"))
 			sleep.For(r.Context(), takes)
 		} else if m.stopping.Load() {
-			w.WriteHeader(http.StatusInternalServerError)
+			http.Error(w, "[-]shutdown failed: reason withheld", http.StatusInternalServerError)
+			return
 		}
 		_, _ = io.WriteString(w, "{}")
 	})

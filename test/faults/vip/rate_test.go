@@ -34,9 +34,18 @@ type tap struct {
 // The kinds of packets.
 const (
 	arp           = "ARP packets"
+	announcement  = "ARP packets that announce the address" // they also count as arp
 	solicitation  = "neighbour solicitations"
 	advertisement = "unsolicited neighbour advertisements"
 )
+
+func (l *lab) taps() map[*machine]*tap {
+	taps := map[*machine]*tap{}
+	for _, m := range l.masters {
+		taps[m] = m.tap()
+	}
+	return taps
+}
 
 func (m *machine) tap() *tap {
 	l, t := m.lab, &tap{at: map[string][]time.Time{}}
@@ -59,6 +68,9 @@ func (m *machine) tap() *tap {
 					stamp := (*unix.Timespec)(unsafe.Pointer(&control[unix.CmsgLen(0)]))
 					t.mu.Lock()
 					t.at[kind] = append(t.at[kind], time.Unix(stamp.Unix()))
+					if kind == announcement {
+						t.at[arp] = append(t.at[arp], time.Unix(stamp.Unix()))
+					}
 					t.mu.Unlock()
 				}
 			}
@@ -74,6 +86,8 @@ func (l *lab) kindOf(frame []byte) string {
 		return len(frame) >= at+len(want) && slices.Equal(frame[at:at+len(want)], want)
 	}
 	switch ether := binary.BigEndian.Uint16(frame[12:]); {
+	case ether == unix.ETH_P_ARP && is(28, l.v4) && is(38, l.v4):
+		return announcement
 	case ether == unix.ETH_P_ARP && (is(28, l.v4) || is(38, l.v4)) && !is(38, l.ip4(1)):
 		return arp
 	case ether != unix.ETH_P_IPV6 || !is(62, l.v6) || frame[20] != unix.IPPROTO_ICMPV6:
@@ -131,10 +145,7 @@ func TestFewPacketsReachTheSwitch(t *testing.T) {
 }
 
 func fewPackets(l *lab) {
-	taps := map[*machine]*tap{}
-	for _, m := range l.masters {
-		taps[m] = m.tap()
-	}
+	taps := l.taps()
 	l.startAll()
 	first := l.settled()
 	l.sends(taps[first], 6, arp)

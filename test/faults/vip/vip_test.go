@@ -7,6 +7,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -60,21 +61,35 @@ func TestPartitionThenPowerCut(t *testing.T) {
 	l.holder(second)
 }
 
-// A client that only listens, like a watch, would not notice by itself that the address has gone.
+// A client that only listens, like a watch, would not notice by itself that the address has gone. It reconnects
+// at once, and must not reach the old holder again.
 func TestAHolderThatIsCutOffResetsItsClients(t *testing.T) {
 	l := newLab(t, "")
+	taps := l.taps()
 	l.startAll()
 	first := l.settled()
 	c := must.Get(tls.Dial("tcp", l.v4+":6443", l.trust()))(l)
 	defer c.Close()
+	l.sends(taps[first], 1, announcement) // the next one is due after the takeover
 	// The other masters' API servers are on the test's own address.
 	first.sh(fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; add rule ip t c iif eth0 ip saddr != %s drop; "+
-		"add rule ip t c tcp sport %d-%d tcp sport != %d drop'", l.ip4(1), firstAPIPort, firstAPIPort+2, firstAPIPort+slices.Index(l.masters, first)))
+		"add rule ip t c tcp sport %d-%d tcp sport != %d drop; "+
+		"add table arp t; add chain arp t c { type filter hook input priority 0; }; add rule arp t c arp saddr ip != %[1]s drop'",
+		l.ip4(1), firstAPIPort, firstAPIPort+2, firstAPIPort+slices.Index(l.masters, first)))
 	must.Do(l, c.SetReadDeadline(time.Now().Add(10*time.Second))) // before its first keep-alive, which the next holder would reset
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		t.Errorf("the client reads: %v", err)
 	}
-	l.holder(first)
+	again := must.Get(net.Dial("tcp", l.v4+":6443"))(l)
+	defer again.Close()
+	second := l.holder(first)
+	if strings.Contains(first.sh("ss -Htan"), again.LocalAddr().String()) {
+		t.Error("the client has reconnected to the old holder")
+	}
+	l.sends(taps[second], 1, announcement)
+	if old := taps[first].times(announcement); old[len(old)-1].After(taps[second].times(announcement)[0]) {
+		t.Error("the old holder has announced the address after the new one")
+	}
 }
 
 func TestANewHolderDetectsNoDuplicate(t *testing.T) {

@@ -1,0 +1,25 @@
+package lb
+
+import (
+	"testing"
+
+	"github.com/hactl/hactl/test/mutant"
+)
+
+var mutants = mutant.Set{
+	"a starting server is the last resort": mutant.New("lb/control.go", "m.target.Hold()", "",
+		"lb", "TestNoClientReachesAServerThatIsStarting"),
+	"a new balancer forwards at once": mutant.New("lb/member.go", "m.startup.Holds(now)", "!m.lastAt.IsZero() && m.startup.Holds(now)",
+		"lb", "TestANewBalancerAsksBeforeItForwards"),
+	"only a probe notices a death": mutant.New("lb/probe/check.go", "c.ended()", "",
+		"lb", "TestADeathIsNoticedWithoutAClient"),
+	"a client waits for one server only": mutant.New("lb/dataplane/hold.go", "!t.held.Load()", "false",
+		"lb", "TestNoClientReachesAServerThatIsStarting"),
+	"a server is held for ever": mutant.New("lb/pool/startup.go", "now.Sub(s.since) < s.limit()", "true",
+		"lb", "TestAServerThatNeverGetsReadyIsReached"),
+	"whoever is unready shuts down": mutant.New("lb/overload.go", "m.stopping", "m.health.State == pool.Draining",
+		"lb", "TestOverloadedBackendsAreNotCutInTurn"),
+}
+
+// TestMutantsAreCaught, with the tag faults, builds and runs them.
+func TestMutantsFitTheSource(t *testing.T) { mutants.Fit(t) }
