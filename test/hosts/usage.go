@@ -29,6 +29,9 @@ type Usage struct {
 // WholeHost is the key of a host's total among its units.
 const WholeHost = "all"
 
+// podsUnit is the unit to which the pods count, also where they have groups of their own.
+const podsUnit = "containerd.service"
+
 // Usage returns what the host has used, by systemd unit. Pods count as containerd.service. It runs nothing in the host.
 func (h *Host) Usage(ctx context.Context) (map[string]Usage, error) {
 	lab, err := labdir.Group(h.lab.state.Cgroup)
@@ -102,8 +105,12 @@ func groupUsage(g labdir.Cgroup, units map[string]Usage) (u Usage, err error) {
 			return u, err
 		}
 		u.Memory, u.Written = u.Memory+below.Memory, u.Written+below.Written
-		if kind := filepath.Ext(e.Name()); kind == ".service" || kind == ".scope" {
-			units[e.Name()] = below
+		switch name := e.Name(); {
+		case name == "kubepods", name == podsUnit:
+			sum := units[podsUnit]
+			units[podsUnit] = Usage{CPU: sum.CPU + below.CPU, Memory: sum.Memory + below.Memory, Written: sum.Written + below.Written}
+		case filepath.Ext(name) == ".service", filepath.Ext(name) == ".scope":
+			units[name] = below
 		}
 	}
 	return u, nil

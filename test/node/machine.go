@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strings"
@@ -36,13 +37,13 @@ func EquipPackage(ctx context.Context, cfg *hosts.Config, set func(root string) 
 // Adapt writes the settings that a kubelet and containerd need because their machine, which
 // EquipMachines has equipped, is a container. It writes nothing that hactl is to write.
 func Adapt(ctx context.Context, h *hosts.Host) error {
-	groups, err := h.ReadFile(ctx, "/proc/1/cgroup")
+	hybrid, err := hasV1(ctx, h)
 	if err != nil {
 		return err
 	}
 	files := labFiles()
 	runtime, kubelet := noCgroups, noLimits
-	if strings.Contains(string(groups), ":memory:") {
+	if hybrid {
 		runtime, kubelet = "", ""
 		files = append(files, text("/usr/local/sbin/lab-cgroups", cgroupsScript, 0o755),
 			text("/etc/systemd/system/"+Kubelet+".d/zz-lab.conf", cgroupsDropIn, 0o644),
@@ -58,9 +59,26 @@ func Adapt(ctx context.Context, h *hosts.Host) error {
 	return err
 }
 
+// CanPausePods returns an error if Adapt cannot give the host's pods control groups of their own.
+func CanPausePods(ctx context.Context, h *hosts.Host) error {
+	if hybrid, err := hasV1(ctx, h); hybrid || err != nil {
+		return err
+	}
+	return errors.New("the lab's pods cannot be paused on a machine with only cgroup2, where their kubelets make no control groups: " +
+		"boot it with systemd.unified_cgroup_hierarchy=0, or run make vm LAB='-run Pause'")
+}
+
+func hasV1(ctx context.Context, h *hosts.Host) (bool, error) {
+	groups, err := h.ReadFile(ctx, "/proc/1/cgroup")
+	return strings.Contains(string(groups), ":memory:"), err
+}
+
 // Where the machine's controllers belong to cgroup v1, a host's cgroup2 has none, so nothing could
 // measure or limit a pod's memory. There the kubelet and containerd see the v1 hierarchies instead,
 // and systemd keeps cgroup2. All their other mounts are shared with the host.
+//
+// They see the host's cgroup2 as "unified", so each pod also gets a group there, which can be frozen. Unlike
+// the v1 freezer, that one holds no process through a power cut.
 const (
 	// The weight of hactl.slice has no effect either, so a burst of shims would starve the API server.
 	belowControlPlane = "Nice=7\n"
@@ -80,6 +98,8 @@ while IFS=: read -r _ controllers _; do
 	mkdir "/sys/fs/cgroup/$controllers"
 	mount -t cgroup -o "$controllers" cgroup "/sys/fs/cgroup/$controllers"
 done </proc/1/cgroup
+mkdir /sys/fs/cgroup/unified
+mount -t cgroup2 cgroup2 /sys/fs/cgroup/unified
 set +u
 eval "exec $command"
 `

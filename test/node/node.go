@@ -218,8 +218,8 @@ test -e /dev/kmsg || ln -s null /dev/kmsg
 `
 )
 
-// endPodsUnit kills what containerd's unit has left, after a shutdown has stopped all units. systemd would first
-// wait 90 s for the processes that ignore SIGTERM.
+// endPodsUnit kills the pods and what containerd's unit has left, after a shutdown has stopped all units.
+// systemd would first wait 90 s for the processes that ignore SIGTERM.
 const endPodsUnit = `[Unit]
 DefaultDependencies=no
 After=shutdown.target
@@ -228,6 +228,7 @@ Before=final.target
 [Service]
 Type=oneshot
 ExecStart=-/bin/sh -c 'echo 1 >/sys/fs/cgroup/system.slice/containerd.service/cgroup.kill'
+ExecStart=-/bin/sh -c 'echo 1 >/sys/fs/cgroup/kubepods/cgroup.kill'
 `
 
 const kubeletConfig = `apiVersion: kubelet.config.k8s.io/v1beta1

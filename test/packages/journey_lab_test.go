@@ -50,7 +50,7 @@ func TestJourney(t *testing.T) {
 		{"its page while a machine is off", func(s site) { j.whileOff(s, 2) }},
 		{"the guestbook's lines and image", j.addGuestbook},
 		{"a bucket", continuous.configure},
-		{"a bucket for volumes", j.backUpVolumes(s)},
+		{"a bucket for volumes", j.backUpVolumes(s, longPause)},
 		{"the guestbook", j.guestbook},
 		{"its add-ons are ready", j.addonsAreReady},
 		{"an application", j.application},

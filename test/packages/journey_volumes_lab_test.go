@@ -5,7 +5,10 @@ package packages
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"regexp"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -25,15 +28,18 @@ func resticArchive(t *testing.T) []hosts.Bind {
 	return []hosts.Bind{{Source: dir, Target: "/srv/restic"}, {Source: dir + "/sources.list", Target: "/etc/apt/sources.list"}}
 }
 
-// backUpVolumes returns the step that adds addons.storage.backup to the file, for the next hactl apply. The lab needs
-// bucket.Program and resticArchive.
-func (j *journey) backUpVolumes(whole site) func(site) {
+// longPause lets a volume be copied on a busy or an emulated machine.
+const longPause = "maxPause: 20s"
+
+// backUpVolumes returns the step that adds addons.storage.backup, with further fields, to the file, for the next hactl apply.
+// The lab needs bucket.Program and resticArchive.
+func (j *journey) backUpVolumes(whole site, fields ...string) func(site) {
 	s3 := bucket.ServeVolumes(whole.t, whole.Lab, whole.named("desk")[0])
 	return func(s site) {
 		for _, h := range j.masters {
 			s3.Equip(s.t, h)
 		}
-		setting := `backup: {to: "` + bucket.VolumesPlace + `", every: 30s, maxPause: 20s, s3: ` + s3.Access() + "}"
+		setting := volumeBackup(s3, fields...)
 		file := s.read(s.named("desk")[0], "/root/cluster.yaml")
 		file = regexp.MustCompile(`(?m)^  storage: \{`).ReplaceAll(file, []byte("${0}"+setting+", "))
 		file = regexp.MustCompile(`(?m)^  storage: *(#.*)?$`).ReplaceAll(file, []byte("${0}\n    "+setting))
@@ -41,25 +47,54 @@ func (j *journey) backUpVolumes(whole site) func(site) {
 	}
 }
 
-// volumesAreCopied waits until the guestbook's volume has a copy with all that was written so far.
-func (s site) volumesAreCopied() {
+// volumeBackup returns the field of addons.storage with which volumes are copied as often as can be.
+func volumeBackup(s3 bucket.Server, fields ...string) string {
+	return "backup: {" + strings.Join(append(fields, `to: "`+bucket.VolumesPlace+`"`, "every: 30s", "s3: "+s3.Access()), ", ") + "}"
+}
+
+// volume is an entry of hactl volume ls -o json.
+type volume struct {
+	Claim, Node, Set, Error string
+	Copied, Deleted         time.Time
+	PausedSeconds           float64
+}
+
+// volumesOf asks a master or the desk for the volumes that a namespace has in use. Having none is an error.
+func (s site) volumesOf(host, namespace string) ([]volume, error) {
+	script := "hactl volume ls -o json 2>/dev/null"
+	if host == "desk" {
+		script = atDesk(script)
+	}
+	var list struct{ Volumes []volume }
+	out, err := s.sh(host, script)
+	if err := errors.Join(err, json.Unmarshal([]byte(out), &list)); err != nil {
+		return nil, err
+	}
+	inUse := slices.DeleteFunc(list.Volumes, func(v volume) bool { return !strings.HasPrefix(v.Claim, namespace+"/") || !v.Deleted.IsZero() })
+	if len(inUse) == 0 {
+		return nil, fmt.Errorf("%s has no volume: %s", namespace, out)
+	}
+	return inUse, nil
+}
+
+// awaitCopy waits until the guestbook's volume has a copy with all that was written so far.
+func (s site) awaitCopy(within time.Duration) (store volume) {
 	now := time.Now()
-	testwait.For(s.t, "a new copy of the volume", patience, func() error {
-		var list struct {
-			Volumes []struct {
-				Claim           string
-				Copied, Deleted time.Time
+	testwait.For(s.t, "a new copy of the volume", within, func() error {
+		all, err := s.volumesOf("desk", "guestbook")
+		for _, store = range all {
+			if store.Claim == "guestbook/store" && store.Copied.After(now) {
+				return nil
 			}
 		}
-		out, err := s.sh("desk", atDesk("hactl volume ls -o json 2>/dev/null"))
-		err = errors.Join(err, json.Unmarshal([]byte(out), &list))
-		for _, v := range list.Volumes {
-			if v.Claim == "guestbook/store" && v.Deleted.IsZero() && v.Copied.Before(now) {
-				return errors.New(out)
-			}
-		}
-		return err
+		return errors.Join(err, fmt.Errorf("the volumes are %+v", all))
 	})
+	return store
+}
+
+// volumesAreCopied is awaitCopy, after which status knows of it.
+func (s site) volumesAreCopied() {
+	s.awaitCopy(patience)
 	s.says("desk", atDesk("hactl status || true"), "have a copy; the oldest is from")
 }
 

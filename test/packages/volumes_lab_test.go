@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/images"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/node"
 	"github.com/hactl/hactl/test/whole"
 )
 
@@ -25,8 +26,10 @@ addons:
   metrics: {enabled: false}
   storage: {enabled: true, keepDeleted: 7d}
 `
+	storeClaim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: store},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
 	// diary adds a line to its volume at each start.
-	diary = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: store}, spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}
+	diary = storeClaim + `
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -44,15 +47,12 @@ spec:
           command: [sh, -c, 'echo >>/data/starts; echo start $(wc -l </data/starts); exec sleep 99999']
           volumeMounts: [{name: data, mountPath: /data}]
 `
-	// busy writes to the volume from a cgroup with its pod's name. The lab's kubelets may make none that can be frozen.
-	busy = `set -e; mount=$(ls -d /var/lib/kubelet/pods/*/volumes/*local-volume/*); group=/sys/fs/cgroup/pod$(echo $mount | cut -d/ -f6)
-		echo "mkdir $group; echo 0 >$group/cgroup.procs; while sleep 0.01; do echo >>$mount/busy; done" >/run/busy
-		setsid -f sh /run/busy >/dev/null 2>&1 </dev/null`
 )
 
 // TestAVolumeSurvives follows the data of an add-on on a single master, and later on a worker.
 func TestAVolumeSurvives(t *testing.T) {
 	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
+	s.ok(node.CanPausePods(t.Context(), s.Host(1)))
 	j.masters = s.named("m1")
 	file := fmt.Sprintf(oneMaster, s.Host(1).Address(), images.Mirror)
 	starts := func(s site, n int) {
@@ -76,12 +76,11 @@ func TestAVolumeSurvives(t *testing.T) {
 			s.must("desk", atDesk(applyAll))
 			starts(s, 1)
 		}},
-		{"a bucket", j.backUpVolumes(s)},
+		{"a bucket", j.backUpVolumes(s, longPause)},
 		{"a copy", func(s site) {
 			s.must("desk", atDesk(applyAll))
-			s.must("m1", busy)
-			s.volumesAreCopied()
-			s.says("desk", atDesk("hactl volume ls -o json"), "pausedSeconds")
+			s.startCounter(patience)
+			s.counterIsPausedAndGoesOn(patience)
 			s.must("desk", atDesk("hactl volume ls -o json | tee list; grep tested list; ! grep -i error list"))
 			s.refuses("hactl volume restore --lost m1 --yes", "its node is alive")
 			s.must("m1", "echo thawed /run/hactl/proof >/run/hactl-volumes/paused; systemctl kill -s KILL hactl-volumes")
@@ -96,6 +95,8 @@ func TestAVolumeSurvives(t *testing.T) {
 			edit := fmt.Sprintf("sed -i 's/^masters: .*/masters: [{name: m2, address: %s}]/' cluster.yaml\n", s.Host(2).Address())
 			s.saysVolumeRestored(s.must("desk", atDesk(edit+applyAll+"--yes --restore prod.age --identity recovery.key")))
 			starts(s, 2)
+			s.counterFindsOneInstant(patience)
+			s.must("desk", atDesk("kubectl -n guestbook delete deployment counter"))
 			s.volumesAreCopied()
 		}},
 		{"undelete", func(s site) {
