@@ -97,11 +97,11 @@ func TestAFileInAStickyDirectoryIsOpenedWithoutCreatingIt(t *testing.T) {
 	}
 }
 
-// A writer commits 8 KiB at a random place, 500 times a second at most. Before the first of five copies, it has changed a tenth of the pages.
-// HACTL_BUSY=4000 makes the file that many MiB.
+// A writer commits 8 KiB at a random place, 500 times a second at most. Before the first of five copies, it has changed many pages.
+// HACTL_BUSY=1000x10 makes it a file of 1000 MiB, and 10 such changes for each 100 pages.
 func TestABusyFile(t *testing.T) {
-	mib := 32
-	_, _ = fmt.Sscan(os.Getenv("HACTL_BUSY"), &mib)
+	mib, percent := 32, 10
+	_, _ = fmt.Sscanf(os.Getenv("HACTL_BUSY"), "%dx%d", &mib, &percent)
 	onEach(t, "ext4 xfs btrfs", 1000+3*mib, func(t *testing.T, m Mirror) {
 		sh(t, m.Source, fmt.Sprintf("yes | head -c %dM >db", mib))
 		u := must.Get(m.Open())(t)
@@ -112,7 +112,7 @@ func TestABusyFile(t *testing.T) {
 			_, err := db.WriteAt(fmt.Append(data[:0], rand.Int())[:len(data)], rand.Int64N(int64(mib)<<7)<<13)
 			return err
 		}
-		for range mib << 7 / 10 {
+		for range mib << 7 * percent / 100 {
 			must.Do(t, write())
 		}
 		must.Do(t, db.Sync())
