@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/fnv"
+	"hash/crc32"
 	"maps"
 	"slices"
 	"time"
@@ -18,6 +18,8 @@ import (
 // minUploadTime is how long the copies of a set may take to arrive after the first one, unless half a period is longer.
 const minUploadTime = 2 * time.Minute
 
+const extraRounds = 5
+
 // byNamespace returns the volumes that are to be copied.
 func (w view) byNamespace() map[string][]*volumes.Volume {
 	all := map[string][]*volumes.Volume{}
@@ -29,20 +31,22 @@ func (w view) byNamespace() map[string][]*volumes.Volume {
 	return all
 }
 
-// rounds returns the current round of each namespace whose volumes are on several nodes. Another begins each period, and
-// when the volumes change. The namespaces' periods are staggered.
+// rounds returns the current round of each namespace whose volumes are on several nodes. Another begins each period, at
+// a time that depends on the namespace. New volumes cause up to extraRounds more.
 func (w view) rounds() map[string]barrier.Round {
 	rounds, every := map[string]barrier.Round{}, w.Backup.WithDefaults().Every
 	for namespace, all := range w.byNamespace() {
-		nodes, members := map[string]bool{}, fnv.New64a()
+		nodes, newest := map[string]bool{}, int64(0)
 		for _, v := range all {
 			nodes[v.Node()] = true
-			fmt.Fprintln(members, v.Name, v.Node())
+			if created := v.CreationTimestamp.Time; created.Before(w.now.Truncate(every / extraRounds)) {
+				newest = max(newest, created.Unix())
+			}
 		}
 		if len(nodes) > 1 {
-			stagger := time.Duration(members.Sum64() % uint64(every))
-			id := fmt.Sprintf("%x-%d", members.Sum64(), w.now.Add(stagger).Truncate(every).Unix())
-			rounds[namespace] = barrier.Round{ID: id, Nodes: slices.Sorted(maps.Keys(nodes))}
+			stagger := time.Duration(crc32.ChecksumIEEE([]byte(namespace))) * time.Second % every
+			number := w.now.Add(stagger).UnixNano() / int64(every)
+			rounds[namespace] = barrier.Round{ID: fmt.Sprint(number, "-", newest), Number: number, Nodes: slices.Sorted(maps.Keys(nodes))}
 		}
 	}
 	return rounds

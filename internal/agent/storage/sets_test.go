@@ -40,9 +40,14 @@ func TestARoundBeginsEachPeriod(t *testing.T) {
 	if len(ids) < 4 || len(ids) > 5 {
 		t.Errorf("the rounds of an hour: %v", ids)
 	}
-	before := w.rounds()["shop"].ID
-	if w.optedOut = map[string]bool{"shop/db-2": true}; w.rounds()["shop"].ID == before {
-		t.Error("other volumes get no new round")
+	clear(ids)
+	for range 15 * 6 { // as with a build server's volumes
+		w.volumes[2].CreationTimestamp.Time, w.now = w.now, w.now.Add(10*time.Second)
+		w.volumes = append(w.volumes, new(*w.volumes[2]))
+		ids[w.rounds()["shop"].ID]++
+	}
+	if len(ids) < extraRounds || len(ids) > extraRounds+2 {
+		t.Errorf("the rounds of a period with a new volume every ten seconds: %v", ids)
 	}
 }
 

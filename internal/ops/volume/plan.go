@@ -116,6 +116,8 @@ func (c cluster) plan(o Options) []*Step {
 			s.State, s.Why = failed, "its node is alive, and has newer data"
 		case s.To == "":
 			s.State, s.Why = failed, "no node is alive and without taints; choose one with --to"
+		case o.Claim != "" && len(c.siblings(s)) > 1:
+			s.Note = othersStay(namespaceOf(s.Claim))
 		}
 		steps = append(steps, s)
 	}

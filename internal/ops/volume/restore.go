@@ -37,7 +37,7 @@ type Options struct {
 	Every     time.Duration // addons.storage.backup.every
 	Dir       string        // addons.storage.path
 	Progress  io.Writer
-	// Confirm gets the plan before anything is written, and again if it must take older copies; false ends the run without an error.
+	// Confirm gets the plan before anything is written, and again if it turns out to have Notes; false ends the run without an error.
 	Confirm func([]*Step) (bool, error)
 }
 
@@ -88,7 +88,8 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 		if err := carryOut(ctx, api, lists, o.Progress); err != nil {
 			return plan, exitcode.Errorf(exitcode.Failed, "list the copies: %w", err).WithHint("hactl status, and then the same command again")
 		}
-		if c.chooseCopies(lists, o) {
+		c.chooseCopies(lists, o)
+		if len(lists) > 0 && len(Notes(plan)) > 0 && count(plan, planned) > 0 {
 			if yes, err := o.Confirm(plan); err != nil || !yes {
 				return plan, err
 			}

@@ -1,6 +1,7 @@
 package volume
 
 import (
+	"cmp"
 	"crypto/rand"
 	"fmt"
 	"slices"
@@ -24,7 +25,7 @@ func namespaceOf(claim string) string { return volumes.Entry{Claim: claim}.Names
 // siblings returns the volumes that are copied together with the step's, that one included.
 func (c cluster) siblings(s *Step) []*volumes.Volume {
 	return slices.DeleteFunc(slices.Clone(c.volumes), func(v *volumes.Volume) bool {
-		return !v.InUse() || c.optedOut[v.Claim()] || namespaceOf(v.Claim()) != namespaceOf(s.Claim)
+		return !v.InUse() || v.Spec.Local == nil || c.optedOut[v.Claim()] || namespaceOf(v.Claim()) != namespaceOf(s.Claim)
 	})
 }
 
@@ -41,31 +42,37 @@ func (c cluster) listSteps(plan []*Step) (lists []*Step) {
 	return lists
 }
 
-// chooseCopies sets the copy of each step that the lists serve. It reports whether any gets another than its latest.
-func (c cluster) chooseCopies(lists []*Step, o Options) (older bool) {
-	missing := map[string][]*Step{}
+// chooseCopies sets the copy of each step that the lists serve.
+func (c cluster) chooseCopies(lists []*Step, o Options) {
+	missing, unlisted := map[string][]*Step{}, map[string]bool{}
 	for _, l := range lists {
-		switch s := l.serves; {
-		case l.State != listed: // it has failed, or an earlier release has restored it
-			s.State, s.Why, s.Copied = l.State, l.Why, l.Copied
+		s, namespace := l.serves, namespaceOf(l.Claim)
+		switch {
+		case l.State == restored:
+			s.State, s.Copied, s.Note = restored, l.Copied, "an earlier release has restored the latest copies in namespace "+namespace+", so "+misfit
+		case l.State != listed:
+			s.State, s.Why = l.State, l.Why
+			unlisted[namespace] = unlisted[namespace] || l.State == failed
 		case !l.listing.Present && len(l.listing.Copies) > 0:
 			s.listing, s.Copied = l.listing, l.listing.Copies[0].At
-			missing[namespaceOf(s.Claim)] = append(missing[namespaceOf(s.Claim)], s)
+			missing[namespace] = append(missing[namespace], s)
 		}
 	}
-	for _, steps := range missing {
+	for namespace, steps := range missing {
 		set, note, refused := c.chooseSet(steps, o)
+		if unlisted[namespace] && o.Copies != Latest {
+			const unknown = "no set can be chosen for namespace %s while the copies of one of its volumes are unknown. To go on without that volume: %s %s"
+			note, refused = fmt.Sprintf(unknown, namespace, o.command(namespace), Latest), true
+		}
 		for _, s := range steps {
 			s.Note = note
 			if refused {
-				s.State, s.Why = failed, "the copies of its namespace are not of one instant"
+				s.State, s.Why = failed, "no set of copies is chosen for its namespace"
 			} else if chosen, found := s.copyIn(set); found {
-				older = older || chosen.At.Before(s.Copied)
 				s.request.Set, s.Copied = set, chosen.At
 			}
 		}
 	}
-	return older
 }
 
 func (s *Step) copyIn(set string) (volumes.Copy, bool) {
@@ -77,44 +84,86 @@ func (s *Step) copyIn(set string) (volumes.Copy, bool) {
 	return volumes.Copy{}, false
 }
 
-func allHave(steps []*Step, set string) bool {
-	return !slices.ContainsFunc(steps, func(s *Step) bool { _, found := s.copyIn(set); return !found })
+// having returns how many of the steps have a copy in a set.
+func having(steps []*Step, set string) (n int) {
+	for _, s := range steps {
+		if _, found := s.copyIn(set); found {
+			n++
+		}
+	}
+	return n
 }
 
-// chooseSet returns the set for the missing volumes of one namespace; empty: each gets its latest copy. The note says
-// what that costs. A set that is much older than the latest copies is the user's choice.
+// largestSet returns the newest of the sets that most steps share, among those that qualify; zero: no two share one.
+func largestSet(steps []*Step, qualifies func(volumes.Copy) bool) (best volumes.Copy) {
+	most, seen := 2, map[string]bool{}
+	for _, s := range steps {
+		for _, c := range s.listing.Copies {
+			if seen[c.Set] {
+				continue
+			}
+			seen[c.Set] = true
+			n := having(steps, c.Set)
+			if better := cmp.Or(n-most, c.At.Compare(best.At)) > 0; better && qualifies(c) {
+				best, most = c, n
+			}
+		}
+	}
+	return best
+}
+
+// begunSet returns the set with which an earlier run has begun to restore the namespace; empty: there is none.
+func (c cluster) begunSet(steps []*Step, newest time.Time) string {
+	for _, v := range c.siblings(steps[0]) {
+		set := v.Request().Set
+		if from := c.reports[v.Node()].Volumes[v.Name].Origin; set == "" && from.RestoredAt.After(newest) {
+			set = from.Set
+		}
+		if having(steps, set) == len(steps) {
+			return set
+		}
+	}
+	return ""
+}
+
+// chooseSet returns the set for the missing volumes of one namespace. Those that are not in it get their latest copies. The note
+// says what that costs. A set that is much older than the latest copies is the user's choice.
 func (c cluster) chooseSet(steps []*Step, o Options) (set, note string, refused bool) {
 	byAge := func(a, b *Step) int { return a.Copied.Compare(b.Copied) }
 	oldest, newest := slices.MinFunc(steps, byAge).Copied, slices.MaxFunc(steps, byAge).Copied
-	namespace, siblings := namespaceOf(steps[0].Claim), c.siblings(steps[0])
-	for _, v := range siblings { // an earlier run has restored some of a set
-		if from := c.reports[v.Node()].Volumes[v.Name].Origin; o.Copies != Latest && from.RestoredAt.After(newest) && allHave(steps, from.Set) {
-			return from.Set, "", false
-		}
+	namespace, latest := namespaceOf(steps[0].Claim), steps[0].listing.Copies[0].Set
+	if set := c.begunSet(steps, newest); set != "" && o.Copies != Latest {
+		return set, "", false
 	}
-	if len(steps) < len(siblings) {
-		note = fmt.Sprintf("the other volumes of namespace %s do not go back to these copies, so %s", namespace, misfit)
+	if len(steps) < len(c.siblings(steps[0])) {
+		note = othersStay(namespace)
 	}
-	at := slices.IndexFunc(steps[0].listing.Copies, func(c volumes.Copy) bool { return allHave(steps, c.Set) })
 	if len(steps) == 1 {
 		return "", note, false
 	}
-	apart := fmt.Sprintf("the latest copies of namespace %s are not of one instant, but up to %s apart", namespace, newest.Sub(oldest).Round(time.Second))
-	if at < 0 {
-		return "", apart + ", and there is no earlier set; with the latest copies, " + misfit, o.Copies == LastSet
+	if latest != "" && !slices.ContainsFunc(steps, func(s *Step) bool { return s.listing.Copies[0].Set != latest }) {
+		return latest, note, false
 	}
-	last := steps[0].listing.Copies[at]
-	lastSet := fmt.Sprintf("the last set, of %s, which is %s older than the newest copy", last.At.Format(time.RFC3339), newest.Sub(last.At).Round(time.Second))
+	isWhole := func(c volumes.Copy) bool { return having(steps, c.Set) == len(steps) }
+	isRecent := func(c volumes.Copy) bool { return newest.Sub(c.At) <= volumes.LateAfter(o.Every) }
+	last := largestSet(steps, isWhole)
+	partial := largestSet(steps, func(c volumes.Copy) bool { return isRecent(c) && !isWhole(c) })
+	apart := fmt.Sprintf("the latest copies of namespace %s are not of one instant, but up to %v apart", namespace, newest.Sub(oldest).Round(time.Second))
+	lastSet := fmt.Sprintf("the last set, of %s, which is %v older than the newest copy", last.At.Format(time.RFC3339), newest.Sub(last.At).Round(time.Second))
 	switch {
-	case !slices.ContainsFunc(steps, func(s *Step) bool { return s.listing.Copies[0].Set != last.Set }):
-		return last.Set, note, false
+	case last.Set == "":
+		return partial.Set, apart + ", and there is no earlier set of them all; so " + misfit, o.Copies == LastSet
 	case o.Copies == Latest:
-		return "", apart + ", so " + misfit, false
-	case o.Copies == LastSet || newest.Sub(last.At) <= volumes.LateAfter(o.Every):
+		return partial.Set, apart + ", so " + misfit, false
+	case o.Copies == LastSet || isRecent(last):
 		return last.Set, apart + "; so its volumes get " + lastSet, false
 	}
 	again := o.command(namespace)
 	return "", fmt.Sprintf("%s. To get %s: %s %s. To get the latest copies, with which %s: %[3]s %[6]s", apart, lastSet, again, LastSet, misfit, Latest), true
+}
+
+func othersStay(namespace string) string {
+	return fmt.Sprintf("the other volumes of namespace %s do not go back to these copies, so %s", namespace, misfit)
 }
 
 // command returns how to repeat the run for one namespace, up to the value of --copies.

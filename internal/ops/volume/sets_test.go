@@ -18,7 +18,7 @@ func listing(text string) (l volumes.Listing) {
 	for word := range strings.FieldsSeq(text) {
 		var at int
 		if _, err := fmt.Sscan(word[1:], &at); err != nil {
-			l.Present = true
+			l.Present, l.Error = word == "present", strings.TrimPrefix(word, "present")
 			continue
 		}
 		l.Copies = append(l.Copies, volumes.Copy{At: minute(at), Set: strings.Trim(word[:1], "-")})
@@ -35,12 +35,15 @@ func TestWhichCopiesARestoreTakes(t *testing.T) {
 	}{
 		"a set":                    {listings: [3]string{"b30 a15", "b30 a15", "b30 a15"}, want: "b,b,b,"},
 		"lost during an upload":    {listings: [3]string{"b30 a15", "a15", "b30 a15"}, want: "a,a,a,", note: "15m0s older than the newest copy"},
-		"the latest all the same":  {listings: [3]string{"b30 a15", "a15", "b30 a15"}, copies: Latest, want: ",,,", note: "can lose commits"},
+		"the latest all the same":  {listings: [3]string{"b30 a15", "a15", "b30 a15"}, copies: Latest, want: "b,,b,", note: "can lose commits"},
 		"a node was off for long":  {listings: [3]string{"b300 a15", "a15", "b300 a15"}, want: "!,!,!,", note: "hactl volume restore -n shop --all --copies set"},
 		"that set all the same":    {listings: [3]string{"b300 a15", "a15", "b300 a15"}, copies: LastSet, want: "a,a,a,", note: "get the last set"},
 		"copies of 0.5.0":          {listings: [3]string{"-30", "-24", "-23"}, want: ",,,", note: "up to 7m0s apart, and there is no earlier set"},
 		"only a set will do":       {listings: [3]string{"-30", "-24", "-23"}, copies: LastSet, want: "!,!,!,", note: "there is no earlier set"},
 		"one has never had a copy": {listings: [3]string{"b30 a15", "a15", ""}, want: "a,a,,", note: "get the last set"},
+		"an unrelated volume":      {listings: [3]string{"c45 b30", "b30", "-5"}, want: "b,b,,", note: "no earlier set of them all"},
+		"a list has failed":        {listings: [3]string{"b30 a15", "b30 a15", "error"}, want: "!,!,!,", note: "--copies latest"},
+		"without that list":        {listings: [3]string{"b30 a15", "b30 a15", "error"}, copies: Latest, want: "b,b,!,", note: "do not go back"},
 		"one disk is lost":         {listings: [3]string{"present c45", "present c45", "b30 a15"}, origin: volumes.Origin{Set: "a", RestoredAt: minute(20)}, want: ",,,", note: "do not go back"},
 		"an interrupted restore":   {listings: [3]string{"present a15", "b30 a15", "b30 a15"}, origin: volumes.Origin{Set: "a", RestoredAt: minute(40)}, want: ",a,a,"},
 	} {
@@ -59,14 +62,14 @@ func TestWhichCopiesARestoreTakes(t *testing.T) {
 			answer.ID = l.request.ID
 			cluster{reports: map[string]volumes.Report{l.To: {Listings: map[string]volumes.Listing{l.name: answer}}}}.judge(l, cl.volumes[i])
 		}
-		older := cl.chooseCopies(lists, o)
+		cl.chooseCopies(lists, o)
 		var got []string
 		for _, s := range plan {
 			got = append(got, map[string]string{planned: s.request.Set, failed: "!"}[s.State])
 		}
 		notes := strings.Join(Notes(plan), "\n")
-		if strings.Join(got, ",") != c.want || !strings.Contains(notes, c.note) || (notes == "") != (c.note == "") || older != strings.Contains(c.want, "a") {
-			t.Errorf("%s: %q, want %q; older: %v; notes: %s", name, got, c.want, older, notes)
+		if strings.Join(got, ",") != c.want || !strings.Contains(notes, c.note) || (notes == "") != (c.note == "") {
+			t.Errorf("%s: %q, want %q; notes: %s", name, got, c.want, notes)
 		}
 	}
 }

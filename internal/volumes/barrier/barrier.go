@@ -21,8 +21,9 @@ var ErrOver = errors.New("the round is over")
 
 // Round asks some nodes for one set of copies.
 type Round struct {
-	ID    string   `json:"id"`
-	Nodes []string `json:"nodes"` // sorted
+	ID     string   `json:"id"`
+	Number int64    `json:"number"` // of its period
+	Nodes  []string `json:"nodes"`  // sorted
 }
 
 // step is how far a node has come.
@@ -172,6 +173,9 @@ func (b *Barrier) await(ctx context.Context, s step, deadline time.Time) map[str
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	marks := b.board.Await(ctx, func(marks map[string]Mark) bool {
+		if s == ready && slices.ContainsFunc(b.awaited, func(other string) bool { return b.stepOf(marks[other]) == paused }) {
+			return true // that node has stopped waiting, and its pods are frozen
+		}
 		return !slices.ContainsFunc(b.awaited, func(other string) bool { return b.stepOf(marks[other]) < s })
 	})
 	b.awaited = slices.DeleteFunc(b.awaited, func(other string) bool {

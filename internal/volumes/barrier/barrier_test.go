@@ -183,6 +183,23 @@ func TestNodesThatAreOffOrSlowHoldNobodyUp(t *testing.T) {
 	}
 }
 
+// a and b become ready at different times, and so would give up on c at different times.
+func TestTheOthersStayTogetherIfANodeDies(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		steps := map[string]*int{"a": new(int), "b": new(int), "c": new(int)}
+		sets := run(t, &board{delay: func() time.Duration { return time.Millisecond }}, 1, func(node string) bool {
+			*steps[node]++
+			if node == "b" && *steps[node] == 3 {
+				time.Sleep(10 * time.Second)
+			}
+			return node != "c" || *steps[node] < 3
+		})
+		if len(sets) != 1 {
+			t.Errorf("%+v", sets)
+		}
+	})
+}
+
 func TestALateNodeWaitsForTheNextRound(t *testing.T) {
 	for mark, want := range map[Mark]error{{Round: "1", Step: paused}: ErrOver, {Round: "1", Step: caughtUp}: nil, {Round: "0", Step: paused}: nil} {
 		on := &board{delay: func() time.Duration { return 0 }}

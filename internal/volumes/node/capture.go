@@ -64,7 +64,9 @@ func (t *task) capture(ctx context.Context, b *barrier.Barrier, all []*copying) 
 	}
 	b.Ready(ctx, readyTime+livePasses*limit)
 	var set barrier.Set
-	whole := t.whole && len(unfailed(all)) == len(all)
+	// Retention keeps only the newest whole sets. So a volume whose uploads fail must not make sets look whole.
+	fails := func(c *copying) bool { return c.failure != nil || c.state.Error != "" }
+	whole := t.whole && !slices.ContainsFunc(all, fails)
 	meet := func(ctx context.Context) { set = b.Paused(ctx, limit/2, whole) }
 	if len(frozen) > 0 {
 		t.pause(ctx, frozen, limit, meet)

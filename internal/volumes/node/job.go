@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -24,14 +25,26 @@ func workDir(v volumes.Entry) string { return filepath.Join(filepath.Dir(v.Path)
 type job struct {
 	volumes.Entry
 	volumes.Backup
-	diskOf func(string) disk
-	groups func() []string // the cgroups of its writers
+	diskOf  func(string) disk
+	groups  func() []string // the cgroups of its writers
+	dropped latch           // the volume is no longer as in Entry
 
 	// Its results, which begin as the last ones.
 	state   volumes.State
 	backoff backoff
 	listing volumes.Listing
 	err     error
+}
+
+// latch is closed once, by one goroutine for another.
+type latch struct {
+	context.Context
+	cancel context.CancelFunc
+}
+
+func newLatch() latch {
+	ctx, cancel := context.WithCancel(context.Background())
+	return latch{ctx, cancel}
 }
 
 func text(err error) string {

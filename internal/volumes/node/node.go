@@ -39,6 +39,7 @@ type agent struct {
 	tried       map[string]time.Time // by volume: the last attempt that state.Copied does not tell of
 	backoffs    map[string]backoff   // by volume
 	joined      map[string]string    // by namespace: the last round
+	stride      map[string]int64     // by namespace; see strideAfter
 	parents     map[string]bool      // the directories that have had volumes
 	freeing     map[uint64]freeing   // by device
 
@@ -52,7 +53,7 @@ func newAgent(l layout.Layout, node string, log *slog.Logger) *agent {
 	return &agent{
 		layout: l, node: node, log: log, diskOf: diskOf,
 		tried: map[string]time.Time{}, backoffs: map[string]backoff{}, joined: map[string]string{}, freeing: map[uint64]freeing{},
-		parents: map[string]bool{l.Under(config.LocalStorage{}.Dir()): true},
+		stride: map[string]int64{}, parents: map[string]bool{l.Under(config.LocalStorage{}.Dir()): true},
 		running: map[string]*task{}, lanes: newLanes(), results: make(chan job), ended: make(chan string),
 	}
 }
@@ -72,9 +73,7 @@ func Run(ctx context.Context, l layout.Layout, node string, log *slog.Logger) er
 			log.Warn("cannot reach the masters", "err", err)
 		}
 		for _, t := range a.running {
-			if !a.wanted(t) {
-				t.cancel()
-			}
+			a.endUnwanted(t)
 		}
 		a.collect(ctx.Done(), time.After(askEvery))
 	}
@@ -92,7 +91,11 @@ func (a *agent) collect(done <-chan struct{}, tick <-chan time.Time) {
 	case j := <-a.results:
 		a.note(j)
 	case namespace := <-a.ended:
-		a.running[namespace].cancel()
+		t := a.running[namespace]
+		t.cancel()
+		if t.took > 0 {
+			a.stride[namespace] = strideAfter(t.took, t.jobs[0].Every)
+		}
 		delete(a.running, namespace)
 	}
 }
@@ -138,7 +141,7 @@ func (a *agent) start(ctx context.Context, namespace string, all []volumes.Entry
 	t := &task{record: a.layout.Under(pauseRecords + "-" + namespace), lanes: a.lanes, tell: func(j job) { a.results <- j }}
 	for _, v := range all {
 		t.jobs = append(t.jobs, &job{
-			Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], backoff: a.backoffs[v.Name],
+			Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], backoff: a.backoffs[v.Name], dropped: newLatch(),
 			diskOf: a.diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
 		})
 	}

@@ -61,7 +61,7 @@ func (a *agent) sweep(parent string, needed map[string]bool, now time.Time) (fou
 		_, err := os.Lstat(filepath.Join(dir, mirror.Data))
 		t, hasMirror := a.taskIn(dir), err == nil
 		switch {
-		case t != nil && short && a.yields(t, hasMirror):
+		case t != nil && short && hasMirror && !t.restores(): // a restore has made sure of its room
 			a.callOff(t, now)
 			found = true
 		case t != nil:
@@ -75,20 +75,12 @@ func (a *agent) sweep(parent string, needed map[string]bool, now time.Time) (fou
 	return found
 }
 
-// yields reports whether a task ends for the sake of its short disk. A restore only does if a kept volume would pay for it.
-func (a *agent) yields(t *task, hasMirror bool) bool {
-	if t.restores() {
-		return slices.ContainsFunc(a.spec.Volumes, func(v volumes.Entry) bool { return !v.Deleted.IsZero() })
-	}
-	return hasMirror
-}
-
 // callOff ends a task until its volumes' next period, and has status say why.
 func (a *agent) callOff(t *task, now time.Time) {
 	t.cancel()
 	for _, j := range t.jobs {
 		a.tried[j.Name] = now
-		if s, known := a.report.Volumes[j.Name]; known && !t.restores() {
+		if s, known := a.report.Volumes[j.Name]; known {
 			s.Error = errShort.Error()
 			a.report.Volumes[j.Name] = s
 		}

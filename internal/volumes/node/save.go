@@ -29,10 +29,12 @@ func (t *task) save(ctx context.Context) (all error) {
 	if err != nil {
 		return err
 	}
+	began := time.Now()
+	defer func() { t.took = time.Since(began) }()
 	var copies []*copying
 	for _, j := range t.jobs {
 		c := &copying{job: j}
-		c.failure = t.lanes.mirror.run(ctx, c.begin)
+		c.failure = t.lanes.mirror.run(ctx, c.untilDropped(c.begin))
 		copies = append(copies, c)
 	}
 	t.capture(ctx, b, copies)
@@ -44,7 +46,7 @@ func (t *task) save(ctx context.Context) (all error) {
 	}
 	for _, c := range copies {
 		if c.failure == nil {
-			c.failure = t.lanes.upload.run(ctx, c.upload)
+			c.failure = t.lanes.upload.run(ctx, c.untilDropped(c.upload))
 		}
 		c.state.Error, c.state.Missing = text(c.failure), errors.Is(c.failure, errEmpty)
 		t.report(ctx, c.job, c.failure)

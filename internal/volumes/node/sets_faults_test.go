@@ -106,8 +106,9 @@ func TestNoPodIsPausedInVain(t *testing.T) {
 	busy, quiet := newSite(t, t.TempDir()), newSite(t, t.TempDir())
 	busy.pod("while :; do echo >x; done")
 	testwait.For(t, "a writer", time.Minute, func() error { _, err := os.Stat(busy.Path + "/x"); return err })
+	busy.state.Tested, quiet.state.Tested = time.Time{}, time.Time{}
 	busy.MaxPause, busy.record = time.Microsecond, "/nowhere/paused" // a pause would fail with another error
-	if err := busy.task(&quiet.job).run(t.Context()); !errors.Is(err, errTooBusy) || quiet.state.Copied.IsZero() {
+	if err := busy.task(&quiet.job).run(t.Context()); !errors.Is(err, errTooBusy) || quiet.state.Copied.IsZero() || quiet.state.Tested.IsZero() {
 		t.Errorf("%v; the volume beside it: %+v", err, quiet.state)
 	}
 	busy.MaxPause, busy.backoff = time.Minute, backoff{2, time.Now().Add(time.Hour), errTooBusy}

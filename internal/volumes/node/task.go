@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/internal/volumes/barrier"
@@ -17,6 +18,7 @@ type task struct {
 	lanes  lanes
 	tell   func(job) // gets each result as soon as there is one
 	cancel context.CancelFunc
+	took   time.Duration // its copies; 0: it has made none
 }
 
 // joinFunc enters the namespace's round. The function that it returns leaves the round.
@@ -53,7 +55,7 @@ func (t *task) run(ctx context.Context) (err error) {
 		err = j.restore(ctx)
 		s.Restored.Error, s.Missing = text(err), s.Missing && err != nil
 	case j.Expired:
-		err = t.lanes.check.run(ctx, j.expire)
+		err = t.lanes.mirror.run(ctx, j.expire)
 		s.Expired = err == nil
 	default:
 		if err = t.save(ctx); errors.Is(err, barrier.ErrOver) {
@@ -66,20 +68,37 @@ func (t *task) run(ctx context.Context) (err error) {
 }
 
 // maintain does a daily check that is due, unless another task is doing one: the next copies are not to wait for that.
-func (t *task) maintain(ctx context.Context) error {
+func (t *task) maintain(ctx context.Context) (all error) {
 	for _, j := range t.jobs {
-		if j.maintenanceDue() && len(t.lanes.check) == 0 {
-			err := t.lanes.check.run(ctx, j.maintain)
-			t.report(ctx, j, err)
-			return err
+		if !j.maintenanceDue() || len(t.lanes.check) > 0 {
+			continue
+		}
+		err := t.lanes.check.run(ctx, j.untilDropped(j.maintain))
+		t.report(ctx, j, err)
+		all = errors.Join(all, err)
+		if !j.maintenanceDue() { // otherwise it had no copy to check
+			break
 		}
 	}
-	return nil
+	return all
+}
+
+// untilDropped returns do, which then also ends when the volume is no longer this node's.
+func (j *job) untilDropped(do func(context.Context) error) func(context.Context) error {
+	return func(ctx context.Context) error {
+		if err := j.dropped.Err(); err != nil {
+			return err
+		}
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		defer context.AfterFunc(j.dropped, cancel)()
+		return do(ctx)
+	}
 }
 
 // report passes a job's result on, unless the task was called off.
 func (t *task) report(ctx context.Context, j *job, err error) {
-	if err == nil || !errors.Is(ctx.Err(), context.Canceled) {
+	if calledOff := errors.Is(ctx.Err(), context.Canceled) || j.dropped.Err() != nil; err == nil || !calledOff {
 		j.err = err
 		t.tell(*j)
 	}
