@@ -14,5 +14,6 @@
 //   - A pod that must not run twice is only deleted after it has provably stopped.
 //   - A network volume only moves after the kernel that had it mounted has ended.
 //   - Any other pod is only deleted after its replacement is ready.
+//   - Only a pod of a known Shape gets a replacement, at most one in an incident, and only if that cannot preempt.
 //   - A node that reaches enough other nodes stops nothing, whatever happens to the masters.
 package failover

@@ -194,8 +194,8 @@ func (s *simulation) masters() {
 		case absence.Obstacle(p.Pod) != "":
 		case p.Kind == Exclusive:
 			p.deleted, p.forced = true, true
-		case (s.anyStrategy || Surges(&appsv1.Deployment{Spec: appsv1.DeploymentSpec{Strategy: strategy}})) && s.schedule(p) != "" && s.admitted(a):
-			p.Pod.Pod = Release(p.Pod.Pod)
+		case (s.anyStrategy || surges(&appsv1.Deployment{Spec: appsv1.DeploymentSpec{Strategy: strategy}})) && s.schedule(p) != "" && s.admitted(a):
+			p.Pod.Pod = Release(p.Pod.Pod, web)
 		}
 	}
 }
@@ -203,7 +203,7 @@ func (s *simulation) masters() {
 // counted returns the pods that the controller counts.
 func (a *application) counted() []*replica {
 	return slices.DeleteFunc(slices.Clone(a.pods), func(p *replica) bool {
-		return p.forced || p.deleted && a.controller == replicaSet || controllerOf(p.Pod.Pod) == ""
+		return p.forced || p.deleted && a.controller == replicaSet || Released(p.Pod.Pod)
 	})
 }
 
@@ -256,7 +256,7 @@ func (s *simulation) controller(a *application) {
 		s.create(a)
 	case len(pods) > int(a.replicas):
 		worth := func(p *replica) string {
-			return fmt.Sprint(p.runs || p.Spec.NodeName == "n1", p.ready, p.Annotations[corev1.PodDeletionCost])
+			return fmt.Sprint(p.runs || p.Spec.NodeName == "n1", p.ready, p.started < 0) // the Surplus is young
 		}
 		slices.MinFunc(pods, func(p, q *replica) int { return cmp.Compare(worth(p), worth(q)) }).deleted = true
 	}

@@ -21,6 +21,7 @@ const (
 
 // The controllers that the rules know, as controllerOf names them.
 const (
+	deployment  = "apps/v1 Deployment" // only while a pod is released
 	replicaSet  = "apps/v1 ReplicaSet"
 	statefulSet = "apps/v1 StatefulSet"
 	job         = "batch/v1 Job"
@@ -44,7 +45,7 @@ func Classify(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) Pod {
 	case stateful || persistent:
 	case controller == "":
 		kind = Resident
-	case controller == replicaSet || controller == "v1 ReplicationController":
+	case controller == replicaSet, controller == "v1 ReplicationController", controller == deployment && Released(p):
 		kind = Replaceable
 	}
 	return Pod{p, kind, storage}
@@ -89,27 +90,33 @@ type Obstacle string
 
 // The obstacles, as events name them.
 const (
-	Unmanaged     Obstacle = "nothing would start it elsewhere"
-	WouldFailJob  Obstacle = "its Job would count it as failed"
-	DataOnNode    Obstacle = "its data is on the node"
-	Tolerating    Obstacle = "it tolerates an unreachable node"
-	MayStillRun   Obstacle = "it must not run twice"
-	MayStillWrite Obstacle = "the node may still have its volume mounted"
-	NoRollout     Obstacle = "it has no Deployment that allows a second copy"
-	TooMany       Obstacle = "more than a third of the nodes that could take them are silent"
-	NoRoom        Obstacle = "no other node has room for it"
-	WouldPreempt  Obstacle = "its replacement could preempt other pods"
+	Unmanaged      Obstacle = "nothing would start it elsewhere"
+	WouldFailJob   Obstacle = "its Job would count it as failed"
+	DataOnNode     Obstacle = "its data is on the node"
+	Tolerating     Obstacle = "it tolerates an unreachable node"
+	MayStillRun    Obstacle = "it must not run twice"
+	MayStillWrite  Obstacle = "the node may still have its volume mounted"
+	NoRollout      Obstacle = "it has no Deployment that allows a second copy"
+	TooMany        Obstacle = "more than a third of the nodes that could take them are silent"
+	NoNode         Obstacle = "no other node would take it"
+	HadItsTurn     Obstacle = "it is younger than the node's silence, or its replacement was refused"
+	UnknownShape   Obstacle = "it has a setting whose effect is not known, such as a scheduler, a device claim or the host's network"
+	ToleratesMark  Obstacle = "it tolerates the taint " + Taint + ", so its replacement could come to the same node"
+	HostPort       Obstacle = "it has a host port"
+	PlacedByOthers Obstacle = "its place depends on other applications' pods"
+	WouldPreempt   Obstacle = "its replacement could preempt other pods"
 )
 
 // Absence is what the masters know about a silent node.
 type Absence struct {
 	Silence           time.Duration
+	Marked            time.Time
 	Fenced            bool  // its exclusive pods have stopped
 	Off               bool  // so has the kernel that ran them
 	DefaultToleration int64 // the seconds that the API server gives a pod without a toleration of its own
 }
 
-// Obstacle returns why a pod stays. A Replaceable one also needs a Deployment that Surges, and FreeResources.
+// Obstacle returns why a pod stays. A Replaceable one must also pass Shape and the Census.
 //
 // For an Exclusive one the answer does not depend on the time, so that all masters agree.
 func (a Absence) Obstacle(p Pod) Obstacle {
@@ -126,8 +133,8 @@ func (a Absence) Obstacle(p Pod) Obstacle {
 		return DataOnNode
 	case p.tolerates(a.DefaultToleration) > patience:
 		return Tolerating
-	case p.Kind == Replaceable && preemptsDespiteRoom(p.Pod):
-		return WouldPreempt
+	case p.Kind == Replaceable && hadItsTurn(p.Pod, a.Marked):
+		return HadItsTurn
 	case p.Kind == Exclusive && !a.Fenced:
 		return MayStillRun
 	case p.Storage == NetworkVolume && !a.Off:

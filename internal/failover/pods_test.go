@@ -45,7 +45,6 @@ func volumeAt(key, value string) *corev1.PersistentVolume {
 
 func TestKindsOfPods(t *testing.T) {
 	const stays = "tolerations: [{key: node.kubernetes.io/unreachable, effect: NoExecute, tolerationSeconds: %d}]"
-	const hostPort, itself = "containers: [{ports: [{hostPort: 80}]}]", "{matchExpressions: [{key: other, operator: DoesNotExist}]}"
 	for _, tc := range []struct {
 		controller, spec string
 		kind             Kind
@@ -82,13 +81,6 @@ func TestKindsOfPods(t *testing.T) {
 		{replicaSet, mount("hostPath: {path: /etc/shop}", true), Replaceable, DataOnNode},
 		{replicaSet, mount("hostPath: {path: /usr/share/nginx/html}", true), Replaceable, DataOnNode},
 		{replicaSet, mount("hostPath: {path: /run/media/films}", true), Replaceable, DataOnNode},
-		{replicaSet, "priority: 1", Replaceable, ""},
-		{replicaSet, hostPort, Replaceable, ""},
-		{replicaSet, "priority: 1, preemptionPolicy: Never, " + hostPort, Replaceable, ""},
-		{replicaSet, "priority: 1, " + hostPort, Replaceable, WouldPreempt},
-		{replicaSet, "priority: 1, affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{}]}}", Replaceable, WouldPreempt},
-		{replicaSet, "priority: 1, topologySpreadConstraints: [{whenUnsatisfiable: DoNotSchedule}]", Replaceable, WouldPreempt},
-		{replicaSet, "priority: 1, topologySpreadConstraints: [{whenUnsatisfiable: DoNotSchedule, labelSelector: " + itself + "}]", Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 30), Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 5), Replaceable, ""},
 		{replicaSet, fmt.Sprintf(stays, 300), Replaceable, Tolerating},

@@ -1,19 +1,13 @@
 package failover
 
 import (
-	"maps"
 	"slices"
-	"strings"
+	"strconv"
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
-	"k8s.io/component-helpers/resource"
-	scheduling "k8s.io/component-helpers/scheduling/corev1"
-	"k8s.io/component-helpers/scheduling/corev1/nodeaffinity"
-	"k8s.io/klog/v2"
 
 	"github.com/hactl/hactl/internal/kube/conditions"
 )
@@ -24,17 +18,12 @@ import (
 // ReleasedLabel marks a released pod. It has the value of the pod's former label pod-template-hash.
 const ReleasedLabel = "hactl/released"
 
+// refusedAnnotation is on a pod whose replacement was refused. It has the time of the node's mark, which names the incident.
+const refusedAnnotation = "hactl/refused"
+
 // probation is for how long a replacement must be ready, since one without a probe is so until it crashes. It is also
 // for how long a ReplicaSet may fail to create one.
 const probation = 30 * time.Second
-
-// Surges reports whether a Deployment lets an old and a new pod run together.
-func Surges(d *appsv1.Deployment) bool {
-	if r := d.Spec.Strategy.RollingUpdate; r != nil && d.Spec.Replicas != nil && *d.Spec.Replicas == 1 {
-		return strings.TrimSuffix(r.MaxSurge.String(), "%") != "0"
-	}
-	return d.Spec.Strategy.Type == appsv1.RollingUpdateDeploymentStrategyType
-}
 
 // Released reports whether a pod is released.
 func Released(p *corev1.Pod) bool { return p.Labels[ReleasedLabel] != "" }
@@ -48,28 +37,57 @@ func ReplicaSetOf(p *corev1.Pod) *metav1.OwnerReference {
 	return &p.OwnerReferences[i]
 }
 
-// Release returns a pod that its ReplicaSet does not count. It stays in its Services, and is deleted with its Deployment.
-func Release(p *corev1.Pod) *corev1.Pod {
-	return relabel(p, appsv1.DefaultDeploymentUniqueLabelKey, ReleasedLabel, false)
+// Release returns a pod that its ReplicaSet does not count. It stays in its Services. Its Deployment becomes its
+// controller, so that a drain evicts the pod, and no other workload adopts it.
+func Release(p *corev1.Pod, controller metav1.OwnerReference) *corev1.Pod {
+	p = relabel(p, appsv1.DefaultDeploymentUniqueLabelKey, ReleasedLabel, false)
+	p.OwnerReferences = append(p.OwnerReferences, controller)
+	return p
 }
 
-// Readopt undoes Release. The ReplicaSet then deletes its least ready pod; the deletion cost decides a tie.
+// Readopt undoes Release. The ReplicaSet then deletes its least ready pod, and among equals the Surplus.
 func Readopt(p *corev1.Pod) *corev1.Pod {
-	p = relabel(p, ReleasedLabel, appsv1.DefaultDeploymentUniqueLabelKey, true)
-	if !metav1.HasAnnotation(p.ObjectMeta, corev1.PodDeletionCost) {
-		metav1.SetMetaDataAnnotation(&p.ObjectMeta, corev1.PodDeletionCost, "1")
-	}
-	return p
+	return relabel(p, ReleasedLabel, appsv1.DefaultDeploymentUniqueLabelKey, true)
 }
 
 func relabel(p *corev1.Pod, from, to string, controlled bool) *corev1.Pod {
 	p = p.DeepCopy()
+	p.OwnerReferences = slices.DeleteFunc(p.OwnerReferences, func(o metav1.OwnerReference) bool { return o.APIVersion+" "+o.Kind == deployment })
 	if owner := ReplicaSetOf(p); owner != nil {
 		owner.Controller = &controlled
 	}
-	p.Labels[to] = p.Labels[from]
+	if hash, ok := p.Labels[from]; ok {
+		p.Labels[to] = hash
+	}
 	delete(p.Labels, from)
 	return p
+}
+
+// Surplus returns the youngest pods that a ReplicaSet has too many of. pods are those that it has, and those that return.
+func Surplus(set *appsv1.ReplicaSet, pods []corev1.Pod) []corev1.Pod {
+	pods = slices.DeleteFunc(slices.Clone(pods), func(p corev1.Pod) bool { return p.DeletionTimestamp != nil || conditions.PodFinished(&p) })
+	slices.SortStableFunc(pods, func(a, b corev1.Pod) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) })
+	return pods[min(len(pods), int(*set.Spec.Replicas)):]
+}
+
+// Expendable returns a pod that its ReplicaSet deletes before other ready ones. By itself, it would begin on the most crowded node.
+// A younger pod is cheaper, because one that has outlived an earlier incident keeps its cost. Half of the seconds fit into 32 bits.
+func Expendable(p *corev1.Pod) *corev1.Pod {
+	p = p.DeepCopy()
+	metav1.SetMetaDataAnnotation(&p.ObjectMeta, corev1.PodDeletionCost, strconv.FormatInt(-p.CreationTimestamp.Unix()/2, 10))
+	return p
+}
+
+// GiveUp is Readopt for a pod whose ReplicaSet is Refused. The pod is not released again while its node has this mark.
+func GiveUp(p *corev1.Pod, marked time.Time) *corev1.Pod {
+	p = Readopt(p)
+	metav1.SetMetaDataAnnotation(&p.ObjectMeta, refusedAnnotation, marked.UTC().Format(time.RFC3339))
+	return p
+}
+
+// hadItsTurn reports whether a pod was released since the node was marked, or may itself be a replacement.
+func hadItsTurn(p *corev1.Pod, marked time.Time) bool {
+	return p.CreationTimestamp.After(marked) || p.Annotations[refusedAnnotation] == marked.UTC().Format(time.RFC3339)
 }
 
 // Replaced reports whether a ReplicaSet has all its replicas ready on nodes that are heard. pods match its selector.
@@ -85,76 +103,10 @@ func Replaced(set *appsv1.ReplicaSet, pods []corev1.Pod, silent func(node string
 	return set.Spec.Replicas != nil && ready >= *set.Spec.Replicas
 }
 
-// Refused reports whether a quota or a webhook keeps refusing a ReplicaSet's pods. It then gets its released pod back
-// for a moment, which ends its back-off. That would grow to minutes before Kubernetes has even begun to act.
+// Refused reports whether a quota or a webhook keeps refusing a ReplicaSet's pods. It then gets its released pod back,
+// which ends its back-off. That would grow to minutes before Kubernetes has even begun to act.
 func Refused(set *appsv1.ReplicaSet, now time.Time) bool {
 	return slices.ContainsFunc(set.Status.Conditions, func(c appsv1.ReplicaSetCondition) bool {
 		return c.Type == appsv1.ReplicaSetReplicaFailure && c.Status == corev1.ConditionTrue && now.Sub(c.LastTransitionTime.Time) > probation
 	})
-}
-
-// Admits reports whether a pod's selector, node affinity and tolerations allow a node.
-func Admits(n *corev1.Node, p *corev1.Pod) bool {
-	matches, _ := nodeaffinity.GetRequiredNodeAffinity(p).Match(n) // an invalid selector matches nothing
-	_, tainted := scheduling.FindMatchingUntoleratedTaint(klog.Logger{}, n.Spec.Taints, p.Spec.Tolerations,
-		func(t *corev1.Taint) bool { return t.Effect != corev1.TaintEffectPreferNoSchedule }, true)
-	return matches && !tainted && !n.Spec.Unschedulable
-}
-
-// FreeResources is what a node has left for further pods. A replacement that finds none could preempt a pod that was unharmed.
-type FreeResources corev1.ResourceList
-
-// FreeResourcesOn returns the FreeResources of a node with these unfinished pods.
-func FreeResourcesOn(n *corev1.Node, pods []corev1.Pod) FreeResources {
-	r := FreeResources(n.Status.Allocatable)
-	for _, p := range pods {
-		r, _ = r.Without(&p)
-	}
-	return r
-}
-
-// Without returns what a pod leaves of the room, and whether it fits.
-func (r FreeResources) Without(p *corev1.Pod) (rest FreeResources, fits bool) {
-	requests := resource.PodRequests(p, resource.PodResourcesOptions{})
-	one := requests[corev1.ResourcePods]
-	one.Set(1)
-	requests[corev1.ResourcePods] = one
-	rest, fits = FreeResources{}, true
-	maps.Copy(rest, r)
-	for name, wanted := range requests {
-		left := r[name].DeepCopy()
-		left.Sub(wanted)
-		rest[name], fits = left, fits && (left.Sign() >= 0 || wanted.IsZero())
-	}
-	return rest, fits
-}
-
-// preemptsDespiteRoom reports whether a pod outranks ordinary ones, and needs more of a node than FreeResources can tell.
-func preemptsDespiteRoom(p *corev1.Pod) bool {
-	s := &p.Spec
-	if s.Priority == nil || *s.Priority <= 0 || s.PreemptionPolicy != nil && *s.PreemptionPolicy == corev1.PreemptNever {
-		return false
-	}
-	hostPort := func(c corev1.Container) bool {
-		return slices.ContainsFunc(c.Ports, func(port corev1.ContainerPort) bool { return port.HostPort != 0 })
-	}
-	return slices.ContainsFunc(slices.Concat(s.InitContainers, s.Containers), hostPort) || slices.ContainsFunc(avoided(s), func(others *metav1.LabelSelector) bool {
-		selector, err := metav1.LabelSelectorAsSelector(others)
-		return err != nil || selector.Empty() || !selector.Matches(labels.Set(p.Labels)) // its own replicas have its priority
-	})
-}
-
-// avoided returns the selectors of the pods that can keep a pod off a node.
-func avoided(s *corev1.PodSpec) (all []*metav1.LabelSelector) {
-	if s.Affinity != nil && s.Affinity.PodAntiAffinity != nil {
-		for _, term := range s.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution {
-			all = append(all, term.LabelSelector)
-		}
-	}
-	for _, c := range s.TopologySpreadConstraints {
-		if c.WhenUnsatisfiable == corev1.DoNotSchedule {
-			all = append(all, c.LabelSelector)
-		}
-	}
-	return all
 }

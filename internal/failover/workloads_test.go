@@ -7,7 +7,6 @@ import (
 	"time"
 
 	appsv1 "k8s.io/api/apps/v1"
-	corev1 "k8s.io/api/core/v1"
 
 	"github.com/hactl/hactl/internal/config"
 )
@@ -120,32 +119,6 @@ func TestWorkloadsLeaveAMachineThatStaysOff(t *testing.T) {
 		}
 		if got := fmt.Sprint(quick); got != want {
 			t.Errorf("with %v, these are back within seconds: %s", level, got)
-		}
-	}
-}
-
-func TestAReplacementNeedsANodeWithRoom(t *testing.T) {
-	const half = "containers: [{resources: {requests: {cpu: 500m}}}]"
-	for _, tc := range []struct {
-		node, pod string
-		want      bool
-	}{
-		{"", half, true},
-		{"", "containers: [{resources: {requests: {cpu: 501m}}}]", false},
-		{"", "containers: [{resources: {requests: {example.com/gpu: 1}}}]", false},
-		{"", "nodeSelector: {site: b}", false},
-		{"", "affinity: {nodeAffinity: {requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: [{matchExpressions: [{key: site, operator: NotIn, values: [a]}]}]}}}", false},
-		{"unschedulable: true", "", false},
-		{"taints: [{key: k, effect: NoSchedule}]", "", false},
-		{"taints: [{key: k, effect: NoSchedule}]", "tolerations: [{key: k}]", true},
-		{"taints: [{key: k, effect: PreferNoSchedule}]", "", true},
-	} {
-		n := parse[corev1.Node](t, "{metadata: {labels: {site: a}}, spec: {"+tc.node+"}, status: {allocatable: {cpu: 1, pods: 2}}}")
-		p := podOf(t, replicaSet, tc.pod)
-		rest, fits := FreeResourcesOn(n, []corev1.Pod{*podOf(t, job, half)}).Without(p)
-		_, another := rest.Without(podOf(t, replicaSet, ""))
-		if got := fits && Admits(n, p); got != tc.want || another {
-			t.Errorf("%+v: %v; a third pod fits: %v", tc, got, another)
 		}
 	}
 }

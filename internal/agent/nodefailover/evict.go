@@ -2,32 +2,35 @@ package nodefailover
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
 	"time"
 
-	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	schedulingv1 "k8s.io/api/scheduling/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-const (
-	// admitWithin limits a batch of writes to pods. They pass webhooks, which may run on the silent node.
-	admitWithin = 3 * time.Second
-	// candidates is on how many nodes one attempt looks for room for a pod. The next attempt tries others.
-	candidates = 10
-)
+// admitWithin limits a batch of writes to pods. They pass webhooks, which may run on the silent node.
+const admitWithin = 3 * time.Second
+
+const priorityClasses apiclient.Resource = "/apis/scheduling.k8s.io/v1/priorityclasses"
 
 // write changes one pod.
 type write func(context.Context) error
+
+// ranked is a pod whose replacement would outrank others.
+type ranked struct {
+	failover.Pod
+	priority int32
+	release  write
+}
 
 // evict releases the replaceable pods from their ReplicaSets, and deletes those that are replaced. It is done when
 // no pod waits for either.
@@ -36,8 +39,13 @@ func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(n
 	if err != nil {
 		return false, err
 	}
+	classes, err := apiclient.List[schedulingv1.PriorityClass](ctx, in.api, priorityClasses, nil)
+	if err != nil {
+		return false, err
+	}
 	var writes []write
-	rooms, left := map[string]failover.FreeResources{}, leftPods{}
+	var outranking []ranked
+	nodes, left := in.schedulingNodes(), leftPods{}
 	done = true
 	for _, p := range pods {
 		var next write
@@ -47,116 +55,95 @@ func (in *incident) evict(ctx context.Context, a failover.Absence, silent func(n
 			continue
 		case failover.Released(p.Pod):
 			obstacle = ""
-			next, err = in.conclude(ctx, p.Pod, silent)
-		case obstacle == "":
-			obstacle, err = in.reserve(ctx, p.Pod, rooms, silent)
-			next = func(ctx context.Context) error { return update(ctx, in.api, p.Pod, failover.Release(p.Pod)) }
+			next, err = in.conclude(ctx, p.Pod, a.Marked, silent)
+		case obstacle != "":
+		case !slices.ContainsFunc(nodes, func(n *corev1.Node) bool { return !silent(n.Name) && failover.Admits(n, p.Pod) }):
+			obstacle = failover.NoNode
+		default:
+			next, obstacle, err = in.release(ctx, p.Pod)
+			if priority, preempts := failover.Rank(p.Pod, classes); next != nil && preempts {
+				outranking, next = append(outranking, ranked{p, priority, next}), nil
+			}
 		}
 		if err != nil {
 			return false, err
 		}
-		if obstacle == "" && next != nil {
+		if next != nil {
 			writes = append(writes, next)
 		}
 		left.add(obstacle, p)
-		done = done && obstacle != "" && obstacle != failover.Tolerating && obstacle != failover.NoRoom
+		done = done && obstacle != "" && obstacle != failover.Tolerating && obstacle != failover.NoNode
 	}
-	in.report(left)
-	ctx, cancel := context.WithTimeout(ctx, admitWithin)
-	defer cancel()
-	return done, each(writes, func(w *write) error { return (*w)(ctx) })
+	defer in.report(left)
+	err = apply(ctx, writes) // these do not wait for a census
+	if len(outranking) == 0 || in.now().Before(in.nextCensus) {
+		return done, err
+	}
+	in.nextCensus = in.now().Add(a.Silence / 2) // it reads every pod of the cluster
+	return false, errors.Join(err, in.releaseRanked(ctx, outranking, pods, silent, left))
 }
 
-// reserve takes room for a pod's replacement out of rooms, or returns why it gets none.
-func (in *incident) reserve(ctx context.Context, p *corev1.Pod, rooms map[string]failover.FreeResources, silent func(node string) bool) (failover.Obstacle, error) {
-	set, err := in.replicaSet(ctx, p)
-	owner := metav1.GetControllerOfNoCopy(set)
-	if err != nil || owner == nil || owner.APIVersion != "apps/v1" || owner.Kind != "Deployment" {
-		return failover.NoRollout, err
+// release returns the write that releases a pod, or why it stays.
+func (in *incident) release(ctx context.Context, p *corev1.Pod) (write, failover.Obstacle, error) {
+	set, err := replicaSet(ctx, in.api, p)
+	if err != nil || deploymentOf(set) == nil {
+		return nil, failover.NoRollout, err
 	}
 	var d appsv1.Deployment
-	if err := in.api.Get(ctx, apiclient.Deployments.In(p.Namespace), owner.Name, &d); err != nil || !failover.Surges(&d) {
-		return failover.NoRollout, apiclient.Ignore(err, http.StatusNotFound)
+	if err := in.api.Get(ctx, apiclient.Deployments.In(p.Namespace), deploymentOf(set).Name, &d); err != nil {
+		return nil, failover.NoRollout, apiclient.Ignore(err, http.StatusNotFound)
 	}
-	if set.Spec.Template.Spec.NodeName != "" || failover.Refused(set, in.now()) {
-		return failover.NoRoom, nil
+	if obstacle := failover.Shape(p, set, &d); obstacle != "" {
+		return nil, obstacle, nil
 	}
-	for _, n := range in.admitting(p, silent) {
-		if _, known := rooms[n.Name]; !known {
-			others, err := running(ctx, in.api, n.Name)
-			if err != nil {
-				return "", err
-			}
-			rooms[n.Name] = failover.FreeResourcesOn(n, others)
-		}
-		if rest, fits := rooms[n.Name].Without(p); fits {
-			rooms[n.Name] = rest
-			return "", nil
-		}
-	}
-	return failover.NoRoom, nil
+	return update(in.api, p, failover.Release(p, *deploymentOf(set))), "", nil
 }
 
-// admitting returns some of the heard nodes on which a pod may run, in no order.
-func (c *Controller) admitting(p *corev1.Pod, silent func(node string) bool) (nodes []*corev1.Node) {
+// releaseRanked releases the pods whose replacements would gain nothing by a preemption. before are the node's pods as
+// this step has found them. Those that were released by then have their replacements, which count instead.
+func (in *incident) releaseRanked(ctx context.Context, pods []ranked, before []failover.Pod, silent func(node string) bool, left leftPods) error {
+	unfinished := url.Values{"fieldSelector": {"status.phase!=Succeeded,status.phase!=Failed"}}
+	tenants, err := apiclient.ListTrimmed(ctx, in.api, apiclient.Pods, unfinished, func(p corev1.Pod) failover.Tenant {
+		leaving := silent(p.Spec.NodeName) && failover.Classify(&p, nil).Kind != failover.Resident
+		replaced := slices.ContainsFunc(before, func(old failover.Pod) bool { return old.UID == p.UID && failover.Released(old.Pod) })
+		return failover.TenantOf(&p, leaving && !replaced)
+	})
+	if err != nil {
+		return err
+	}
+	var writes []write
+	census := failover.NewCensus(in.schedulingNodes(), tenants)
+	for _, p := range pods {
+		if census.MayPreempt(p.Pod.Pod, p.priority) {
+			left.add(failover.WouldPreempt, p.Pod)
+		} else {
+			writes = append(writes, p.release)
+		}
+	}
+	return apply(ctx, writes)
+}
+
+func (c *Controller) schedulingNodes() (nodes []*corev1.Node) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for name, n := range c.nodes {
-		if len(nodes) < candidates && !silent(name) && failover.Admits(n.scheduling, p) {
-			nodes = append(nodes, n.scheduling)
-		}
+	for _, n := range c.nodes {
+		nodes = append(nodes, n.scheduling)
 	}
 	return nodes
 }
 
-// replicaSet returns an empty one if the pod has none.
-func (in *incident) replicaSet(ctx context.Context, p *corev1.Pod) (*appsv1.ReplicaSet, error) {
-	set, owner := &appsv1.ReplicaSet{}, failover.ReplicaSetOf(p)
-	if owner == nil {
-		return set, nil
+func deploymentOf(set *appsv1.ReplicaSet) *metav1.OwnerReference {
+	if set == nil {
+		return nil
 	}
-	return set, apiclient.Ignore(in.api.Get(ctx, apiclient.ReplicaSets.In(p.Namespace), owner.Name, set), http.StatusNotFound)
+	if owner := metav1.GetControllerOf(set); owner != nil && owner.APIVersion == "apps/v1" && owner.Kind == "Deployment" {
+		return owner
+	}
+	return nil
 }
 
-// conclude returns the write that ends a pod's release; nil if it is to wait.
-func (in *incident) conclude(ctx context.Context, p *corev1.Pod, silent func(node string) bool) (write, error) {
-	set, err := in.replicaSet(ctx, p)
-	if err != nil || set.Spec.Selector == nil {
-		return nil, err
-	}
-	if failover.Refused(set, in.now()) {
-		return func(ctx context.Context) error { return update(ctx, in.api, p, failover.Readopt(p)) }, nil
-	}
-	pods, err := apiclient.List[corev1.Pod](ctx, in.api, apiclient.Pods.In(p.Namespace), url.Values{"labelSelector": {metav1.FormatLabelSelector(set.Spec.Selector)}})
-	if err != nil || !failover.Replaced(set, pods, silent, in.now()) {
-		return nil, err
-	}
-	return func(ctx context.Context) error { // by its version, so that a master that has stalled deletes no readopted pod
-		return in.delete(ctx, p, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &p.UID, ResourceVersion: &p.ResourceVersion}})
-	}, nil
-}
-
-// readopt gives the released pods of the nodes that are back to their ReplicaSets.
-func readopt(ctx context.Context, api *apiclient.Client, back func(node string) bool) error {
-	pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods, url.Values{"labelSelector": {failover.ReleasedLabel}})
-	if err != nil {
-		return fmt.Errorf("list the released pods: %w", err)
-	}
-	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.DeletionTimestamp != nil || !back(p.Spec.NodeName) })
+func apply(ctx context.Context, writes []write) error {
 	ctx, cancel := context.WithTimeout(ctx, admitWithin)
 	defer cancel()
-	return each(pods, func(p *corev1.Pod) error { return update(ctx, api, p, failover.Readopt(p)) })
-}
-
-// update writes a pod's new metadata, unless the pod has changed.
-func update(ctx context.Context, api *apiclient.Client, old, p *corev1.Pod) error {
-	unversioned := old.ObjectMeta
-	unversioned.ResourceVersion = "" // so that the patch names the version
-	before, errBefore := json.Marshal(unversioned)
-	after, errAfter := json.Marshal(p.ObjectMeta)
-	patch, err := jsonpatch.CreateMergePatch(before, after)
-	if err := errors.Join(errBefore, errAfter, err); err != nil {
-		return err
-	}
-	return api.Do(ctx, http.MethodPatch, apiclient.Pods.In(p.Namespace).Named(p.Name), object{"metadata": json.RawMessage(patch)}, nil)
+	return each(writes, func(w *write) error { return (*w)(ctx) })
 }

@@ -23,7 +23,7 @@ func released(t *testing.T) *cluster {
 func (c *cluster) startOnN2() {
 	c.with(func() {
 		c.others = []corev1.Pod{podOf("new", "ReplicaSet")}
-		c.others[0].Spec.NodeName = "n2"
+		c.others[0].Spec.NodeName, c.others[0].CreationTimestamp.Time = "n2", c.time
 		c.others[0].Status.Conditions[1].LastTransitionTime.Time = c.time
 	})
 }
@@ -37,7 +37,7 @@ func TestAPodIsOnlyDeletedWhenItIsReplaced(t *testing.T) {
 	c.after(time.Minute, silent(180), "evict web:deleted db:unready only")
 }
 
-func TestARefusedReplicaSetBeginsAgain(t *testing.T) {
+func TestARefusalEndsAPodsTurn(t *testing.T) {
 	c := released(t)
 	c.with(func() {
 		c.failures = []object{{"type": "ReplicaFailure", "status": "True", "lastTransitionTime": c.time}}
@@ -47,8 +47,62 @@ func TestARefusedReplicaSetBeginsAgain(t *testing.T) {
 		c.after(time.Minute, silent(130), "evict web:unready db:unready only")
 	}
 	c.with(func() { c.failures = nil })
+	clear(c.incidents) // another master leads
+	for range 2 {
+		c.after(time.Minute, silent(3600), "evict web:unready db:unready only")
+	}
+	c.after(0, heard, healthy)
+	c.after(time.Second, silent(2), out)
+	c.after(time.Minute, silent(60), evicted)
+}
+
+func TestNothingIsReleasedWhileTooManyNodesAreSilent(t *testing.T) {
+	c := newCluster(t, "evict")
+	c.pods[0].Spec.NodeSelector = map[string]string{"only": "n1"}
+	c.after(0, silent(2), out)
+	c.after(time.Minute, silent(60), "evict web:unready db:unready only")
+	c.with(func() { c.pods[0].Spec.NodeSelector = nil })
 	c.after(time.Minute, failover.Verdict{Silent: true, For: time.Hour, Mass: true}, "evict web:unready db:unready only")
 	c.after(time.Minute, silent(3600), evicted)
+}
+
+func TestAPodOfHighPriorityLeavesWhenThereIsRoom(t *testing.T) {
+	c, censuses := newCluster(t, "evict"), 0
+	c.pods[0].Spec.PriorityClassName = "high"
+	c.startOnN2()
+	c.before = func(r *http.Request) bool {
+		censuses += strings.Count(r.URL.RawQuery, "Succeeded")
+		return false
+	}
+	c.after(0, silent(2), out)
+	c.after(time.Minute, silent(60), "evict web:unready db:unready only")
+	c.with(func() { c.others = nil })
+	c.after(10*time.Second, silent(70), "evict web:unready db:unready only")
+	c.after(time.Minute, silent(130), evicted)
+	if censuses != 2 {
+		t.Errorf("all pods were listed %d times", censuses)
+	}
+}
+
+func TestAReplacementIsExpendableBeforeThePodReturns(t *testing.T) {
+	c := released(t)
+	c.startOnN2()
+	c.with(func() { c.before = func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/pods/new") } }) // a webhook is down
+	c.after(0, heard, "web:released db only")
+	c.with(func() { c.before = nil })
+	c.sweep(t.Context(), nil)
+	c.after(0, failover.Verdict{}, healthy)
+	if old, replacement := c.pods[0].Annotations, c.others[0].Annotations; len(old) > 0 || !strings.HasPrefix(replacement[corev1.PodDeletionCost], "-") {
+		t.Errorf("the pod has %v, and its replacement %v", old, replacement)
+	}
+}
+
+func TestAReleasedPodEndsWithItsReplicaSet(t *testing.T) {
+	for want, v := range map[string]failover.Verdict{"evict web:deleted db:unready only": silent(120), "web:deleted db only": heard} {
+		c := released(t)
+		c.with(func() { c.rolledOut = true })
+		c.after(time.Minute, v, want)
+	}
 }
 
 func TestAStalledMasterDeletesNoReadoptedPod(t *testing.T) {
@@ -88,8 +142,13 @@ func TestAPodThatKubernetesMayEvictDisplacesNoReplacement(t *testing.T) {
 
 func TestPodsThatAreLeftToKubernetes(t *testing.T) {
 	for why, change := range map[failover.Obstacle]func(*cluster){
-		failover.NoRollout: func(c *cluster) { c.strategy["rollingUpdate"] = object{"maxSurge": "0%"} },
-		failover.NoRoom:    (*cluster).startOnN2,
+		failover.NoRollout:  func(c *cluster) { c.strategy["rollingUpdate"] = object{"maxSurge": "0%"} },
+		failover.NoNode:     func(c *cluster) { c.pods[0].Spec.NodeSelector = map[string]string{"only": "n1"} },
+		failover.HadItsTurn: func(c *cluster) { c.pods[0].CreationTimestamp.Time = c.time.Add(time.Second) },
+		failover.ToleratesMark: func(c *cluster) {
+			c.pods[0].Spec.Tolerations = []corev1.Toleration{{Operator: "Exists", Effect: "NoSchedule"}}
+		},
+		failover.WouldPreempt: func(c *cluster) { c.pods[0].Spec.PriorityClassName = "high"; c.startOnN2() },
 		failover.WouldFailJob: func(c *cluster) {
 			c.pods[0].OwnerReferences[0].APIVersion, c.pods[0].OwnerReferences[0].Kind = "batch/v1", "Job"
 		},

@@ -105,7 +105,7 @@ func (in *incident) move(ctx context.Context) error {
 		if a.Obstacle(*p) != "" {
 			return nil
 		}
-		err := in.delete(ctx, p.Pod, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &p.UID}, GracePeriodSeconds: new(int64)})
+		err := deletePod(ctx, in.api, p.Pod, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &p.UID}, GracePeriodSeconds: new(int64)})
 		return apiclient.Ignore(err, http.StatusConflict) // it has a successor
 	})
 }

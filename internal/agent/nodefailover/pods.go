@@ -115,9 +115,9 @@ func (in *incident) restore(ctx context.Context, n *corev1.Node) error {
 	})
 }
 
-func (in *incident) delete(ctx context.Context, p *corev1.Pod, options metav1.DeleteOptions) error {
+func deletePod(ctx context.Context, api *apiclient.Client, p *corev1.Pod, options metav1.DeleteOptions) error {
 	options.TypeMeta = metav1.TypeMeta{APIVersion: "v1", Kind: "DeleteOptions"}
-	return in.api.Do(ctx, http.MethodDelete, apiclient.Pods.In(p.Namespace).Named(p.Name), options, nil)
+	return api.Do(ctx, http.MethodDelete, apiclient.Pods.In(p.Namespace).Named(p.Name), options, nil)
 }
 
 // leftPods has the names of the pods that are left to Kubernetes.

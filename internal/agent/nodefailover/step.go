@@ -42,15 +42,16 @@ type incident struct {
 	name  string
 	began time.Time
 
-	api      *apiclient.Client
-	watch    failover.Watch
-	done     [config.FailoverFence + 1]bool      // the stages whose work on the pods is finished
-	again    [config.FailoverFence + 1]time.Time // when that of the others continues
-	next     time.Time                           // of the next step
-	nextHook time.Time
-	warned   bool
-	reported []failover.Obstacle
-	failure  string // the last one that was logged
+	api        *apiclient.Client
+	watch      failover.Watch
+	done       [config.FailoverFence + 1]bool      // the stages whose work on the pods is finished
+	again      [config.FailoverFence + 1]time.Time // when that of the others continues
+	next       time.Time                           // of the next step
+	nextHook   time.Time
+	nextCensus time.Time
+	warned     bool
+	reported   []failover.Obstacle
+	failure    string // the last one that was logged
 }
 
 // reconcile takes a step if one is due.
@@ -94,7 +95,7 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 	if stage == config.FailoverOff {
 		clear(in.done[:])
 		clear(in.again[:])
-		in.reported = nil
+		in.reported, in.nextCensus = nil, time.Time{}
 	}
 	target := failover.Case{Verdict: v, Stage: stage, Cordoned: n.Spec.Unschedulable, Watch: in.watch}.Target(in.Cluster.Failover(), in.now())
 	if target == config.FailoverOff {
@@ -123,7 +124,9 @@ func (in *incident) step(ctx context.Context, v failover.Verdict, silent func(no
 		}
 	}
 	work(config.FailoverTraffic, requeueAfter, func() (bool, error) { return in.unready(ctx, silent) })
-	absence := failover.Absence{Silence: in.watch.Silence(v, in.now()), DefaultToleration: in.Cluster.DefaultToleration()}
+	absence := failover.Absence{
+		Silence: in.watch.Silence(v, in.now()), Marked: failover.MarkedAt(n.Spec.Taints), DefaultToleration: in.Cluster.DefaultToleration(),
+	}
 	if !v.Mass {
 		work(config.FailoverEvict, requeueAfter, func() (bool, error) { return in.evict(ctx, absence, silent) })
 	}

@@ -41,14 +41,15 @@ type cluster struct {
 	events []string
 
 	sync.Mutex
-	node     corev1.Node
-	pods     []corev1.Pod
-	others   []corev1.Pod // on n2
-	alive    []corev1.Pod // as n1's kubelet says
-	strategy object
-	failures []object // the ReplicaSet's conditions
-	renewal  time.Time
-	before   func(r *http.Request) (fails bool)
+	node      corev1.Node
+	pods      []corev1.Pod
+	others    []corev1.Pod // on n2
+	alive     []corev1.Pod // as n1's kubelet says
+	strategy  object
+	failures  []object // the ReplicaSet's conditions
+	rolledOut bool     // the ReplicaSet is gone
+	renewal   time.Time
+	before    func(r *http.Request) (fails bool)
 }
 
 const promise = `{"reset":true,"seconds":11,"masters":{"need":1,"witnesses":[{"address":"m"}]},"peers":{"need":1,"witnesses":[{"address":"n"}]}}`
@@ -108,11 +109,17 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 		answer = object{"spec": object{"renewTime": metav1.NewMicroTime(c.renewal)}}
 	case name == "endpointslices":
 		answer = object{"items": []object{{"endpoints": []object{{"nodeName": "n1", "targetRef": object{"uid": "only"}}}}}}
+	case strings.Contains(r.URL.Path, "/replicasets/") && c.rolledOut:
+		w.WriteHeader(http.StatusNotFound)
 	case strings.Contains(r.URL.Path, "/replicasets/"):
 		answer = object{"metadata": podOf(name, "Deployment").ObjectMeta, "status": object{"conditions": c.failures},
 			"spec": object{"replicas": 1, "selector": object{"matchLabels": object{"app": name}}}}
 	case strings.Contains(r.URL.Path, "/deployments/"):
 		answer = object{"spec": object{"replicas": 1, "strategy": c.strategy}}
+	case name == "priorityclasses":
+		answer = object{"items": []object{{"metadata": object{"name": "high"}, "value": 1, "preemptionPolicy": "PreemptLowerPriority"}}}
+	case strings.HasPrefix(r.FormValue("fieldSelector"), "status.phase"):
+		answer = object{"items": slices.Concat(c.pods, c.others)}
 	case name == "runningpods":
 		answer = object{"items": c.alive}
 	case r.FormValue("labelSelector") == failover.ReleasedLabel:
@@ -126,6 +133,8 @@ func (c *cluster) serve(w http.ResponseWriter, r *http.Request) {
 	case name == "n1" && (sent.ResourceVersion == "" || sent.ResourceVersion == c.node.ResourceVersion):
 		c.node.Spec.Taints, c.node.ResourceVersion = sent.Spec.Taints, c.node.ResourceVersion+"1"
 		answer = c.node
+	case name == "new": // on n2
+		c.others[0].Annotations = sent.Annotations
 	case pod < 0 || sent.Preconditions.UID != nil && *sent.Preconditions.UID != c.pods[pod].UID,
 		sent.Preconditions.ResourceVersion != nil && *sent.Preconditions.ResourceVersion != c.pods[pod].ResourceVersion:
 		w.WriteHeader(http.StatusConflict)
@@ -166,7 +175,7 @@ func (c *cluster) after(d time.Duration, v failover.Verdict, want string) {
 		switch {
 		case p.DeletionTimestamp != nil:
 			got = append(got, p.Name+":deleted")
-		case metav1.GetControllerOf(&p) == nil:
+		case failover.Released(&p):
 			got = append(got, p.Name+":released")
 		case !conditions.PodReady(&p):
 			got = append(got, p.Name+":unready")
