@@ -18,7 +18,8 @@ func untilElected(ctx context.Context, leads func(context.Context) bool, led boo
 	go func() {
 		for sleep.For(ctx, beat.Pause(leadsEvery)) {
 			before := led
-			if led = leads(ctx); led && !before {
+			led = leads(ctx)
+			if led && !before {
 				cancel()
 			}
 		}
