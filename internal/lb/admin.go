@@ -162,6 +162,7 @@ func (b *Balancer) adminHandler() http.Handler {
 	mux.HandleFunc("POST /v1/suspect", onBackend(b.Suspect))
 	mux.HandleFunc("POST /v1/vacate", b.serveVacate)
 	mux.HandleFunc("POST /v1/abandon", b.serveAbandon)
+	mux.HandleFunc("GET /v1/clients", func(w http.ResponseWriter, _ *http.Request) { reply(w, b.engine.VirtualClients(lasting), nil) })
 	mux.HandleFunc("POST /v1/reload", func(w http.ResponseWriter, _ *http.Request) {
 		b.Reload()
 		reply(w, struct{}{}, nil)

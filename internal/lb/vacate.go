@@ -36,6 +36,8 @@ const (
 	vacateHold = maxVacateTime + 5*time.Second
 	// abandonHold is how long new clients are ignored after a reset. The addresses are gone much sooner.
 	abandonHold = 500 * time.Millisecond
+	// lasting is the age from which a connection may carry a watch. Most commands have ended by then.
+	lasting = time.Second
 )
 
 // goawayState is what is known of the own API server. Its times count from the start of vacating.
@@ -152,6 +154,12 @@ func (b *Balancer) serveAbandon(w http.ResponseWriter, r *http.Request) {
 // others. Otherwise etcd has probably stalled, the addresses will return, and the connections can go on.
 func (c *Client) Abandon(ctx context.Context, lost bool) error {
 	return c.call(ctx, http.MethodPost, fmt.Sprint("/v1/abandon?lost=", lost), &struct{}{})
+}
+
+// Clients returns the lasting connections at the virtual IPs.
+func (c *Client) Clients(ctx context.Context) (all dataplane.Clients, err error) {
+	err = c.call(ctx, http.MethodGet, "/v1/clients", &all)
+	return all, err
 }
 
 // Vacate returns when the balancer has no connections at the virtual IPs. It ignores new clients there

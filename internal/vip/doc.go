@@ -3,6 +3,7 @@
 //	keeper.go   a master is a candidate while its balancer serves and its interface is up
 //	hold.go     the holder of the lease keeps the address while renewals are answered, and announces it
 //	witness.go  the others ping the address, and take the lease early if its holder falls silent
+//	clients.go  a new holder ends the connections that the last one has left hanging
 //	hooks.go    in clouds and routed networks, commands replace announcements and pings
 //
 // A holder removes the address 1.5 s after it sent its last answered renewal. If it is killed or frozen,

@@ -65,7 +65,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	}()
 	keeping, stop := context.WithCancel(leased)
 	defer stop()
-	kept := make(chan error, 1)
+	kept, announced := make(chan error, 1), k.announced.Next()
 	go func() {
 		err := k.keep(keeping)
 		if lost := leased.Err() != nil; lost && k.placements[0].there {
@@ -79,9 +79,12 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	worsens := k.becameLossy.Next()
 	failed := k.hooks.take(ctx, term.Token(), false)
 	if failed == nil {
-		retaking, enough := context.WithCancel(keeping)
-		var retakes sync.WaitGroup
-		retakes.Go(func() { k.retake(retaking, term.Token()) })
+		holding, enough := context.WithCancel(keeping)
+		var chores sync.WaitGroup
+		chores.Go(func() { k.retake(holding, term.Token()) })
+		if !k.cfg.SingleMaster {
+			chores.Go(func() { k.tendClients(holding, term.Token(), announced) })
+		}
 		select {
 		case <-ctx.Done():
 		case <-worsens:
@@ -89,7 +92,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		case <-keeping.Done():
 		}
 		enough()
-		retakes.Wait()
+		chores.Wait()
 		if keeping.Err() == nil {
 			k.vacate(leased)
 		}
@@ -231,6 +234,9 @@ func (k *Keeper) place(p link.Place, at *placement, left time.Duration, mayAnnou
 			k.cfg.Logger.Warn("the virtual IP was not announced", "address", p.Address, "err", err)
 		}
 		at.announce, at.announced = time.Now().Add(link.Pause), at.announced+1
+		if p == k.cfg.Places[len(k.cfg.Places)-1] {
+			k.announced.Notify()
+		}
 	}
 	return min(time.Until(at.put), time.Until(at.announce)), nil
 }

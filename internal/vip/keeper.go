@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/vip/link"
@@ -51,6 +52,8 @@ type Balancer interface {
 	Vacate(ctx context.Context) error
 	// Abandon resets those connections if the lease is lost, or this master reaches no other one.
 	Abandon(ctx context.Context, lost bool) error
+	// Clients returns those connections that have lasted for a while.
+	Clients(ctx context.Context) (dataplane.Clients, error)
 }
 
 // Config sets up a Keeper. Only Hooks and SingleMaster are optional.
@@ -81,6 +84,7 @@ type Keeper struct {
 	lossy          atomic.Bool         // the last check returned ErrLossy
 	becameLossy    latest.Change       // lossy has become true
 	changes        latest.Change       // of the interfaces
+	announced      latest.Change       // the holder has announced all addresses
 	returned       latest.Change       // the balancer can use more API servers, as when a master is back
 	retaken        latest.Value[error] // why the last repeat of the hook take has failed
 

@@ -7,6 +7,12 @@ import (
 )
 
 var mutants = mutant.Set{
+	"a holder lists only its own clients": mutant.New("vip/clients.go", "merge(own, l.inherited)", "merge(own)",
+		"vip", "TestClientsOutliveTwoHolders"),
+	"a note may name any server": mutant.New("vip/clients.go", "p.Address == server.Addr()", "true",
+		"vip", "TestOnlyClientsOfTheOwnAddressesAreInherited"),
+	"a former holder writes the note": mutant.New("lease/etcdlock/note.go", "{l.modIs(keyTerm, token)}", "{}",
+		"lease/etcdlock", "TestOnlyTheHolderWritesTheNote"),
 	"a failed take ends the witness": mutant.New("vip/witness.go", " && rec.Reason != fallenSilent", "",
 		"vip", "TestAFailedTakeIsRepeated"),
 	"each watch has its own timer": mutant.New("vip/witness.go", "if rec.Token != l.last.Token", "if true || rec.Token != l.last.Token",

@@ -409,7 +409,7 @@ func TestWhatIsAHeartbeat(t *testing.T) {
 	}{
 		{"/other/leases/kube-node-lease/w1", 2, nil, true}, {"/other/leases/kube-node-lease/w1", 1, nil, false}, {"/other/leases/kube-node-lease/w1", 0, nil, false},
 		{"/other/masterleases/10.0.0.1", 9, nil, true}, {"/other/peerserverleases/apiserver-a", 9, nil, true},
-		{"compact_rev_key", 9, nil, true}, {layout.KeySingletons + "x/beat", 9, nil, true},
+		{"compact_rev_key", 9, nil, true}, {layout.KeySingletons + "x/beat", 9, nil, true}, {layout.KeySingletons + "vip/will", 9, nil, true},
 		{layout.KeySingletons + "x/term", 9, nil, false}, {"/other/configmaps/leases/beat", 9, nil, false}, {ledger.StreamKeys + "lock/x", 1, nil, true},
 		{"/other/minions/w1", 7, nodeValue(t, 1, "True"), false}, {"/other/minions/w1", 8, nodeValue(t, 2, "True"), true},
 		{"/other/minions/w1", 9, nodeValue(t, 3, "False"), false}, {"/other/minions/w1", 0, nil, false}, {"/other/minions/w1", 1, nodeValue(t, 3, "False"), false},

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -78,6 +79,29 @@ func (e *Engine) ResetVirtual(hold time.Duration) (int64, error) {
 	admit, err := e.ignoreVirtual()
 	defer time.AfterFunc(hold, admit)
 	return e.countVirtual(func(l *loop, c *conn) bool { l.close(c, true); return true }), err
+}
+
+// Clients has the clients' addresses and ports, by the address and port to which they are connected.
+type Clients map[netip.AddrPort][]netip.AddrPort
+
+// VirtualClients returns the connections at Config.Virtual that are older than age.
+func (e *Engine) VirtualClients(age time.Duration) Clients {
+	var mu sync.Mutex
+	all := Clients{}
+	e.countVirtual(func(l *loop, c *conn) bool {
+		if int64(l.tick()-c.born)*tickMS < age.Milliseconds() {
+			return false
+		}
+		peer, err := unix.Getpeername(int(c.client.fd))
+		if err == nil { // otherwise the client has reset it
+			server := localAddress(c.client.fd)
+			mu.Lock()
+			defer mu.Unlock()
+			all[server] = append(all[server], addrPort(peer))
+		}
+		return err == nil
+	})
+	return all
 }
 
 // ignoreVirtual makes the listeners of Config.Virtual ignore new clients, until each caller has called admit.
@@ -173,6 +197,10 @@ func ignoreClients(fd int, ignore bool) error {
 // localAddress is invalid for a unix socket.
 func localAddress(fd int32) netip.AddrPort {
 	sa, _ := unix.Getsockname(int(fd))
+	return addrPort(sa)
+}
+
+func addrPort(sa unix.Sockaddr) netip.AddrPort {
 	switch sa := sa.(type) {
 	case *unix.SockaddrInet4:
 		return netip.AddrPortFrom(netip.AddrFrom4(sa.Addr), uint16(sa.Port))

@@ -4,6 +4,7 @@
 //	                       beat              written by each renewal
 //	                       order             an order from a person: pause, or hand over to a candidate …
 //	                       waiting/WHO       a candidate; on an etcd lease, so it disappears with its process
+//	                       will              a note from the holder to its successors; only the virtual IP has one
 //
 // The token is the revision of the transaction that took the lock. It is also the modification
 // revision of the key term until the lease ends, so one comparison protects everything:

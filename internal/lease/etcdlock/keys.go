@@ -55,6 +55,7 @@ const (
 	keyOrder   = "order"
 	keyTerm    = "term"
 	keyWaiting = "waiting/"
+	keyNote    = "will" // after the others, so that no candidate watches it
 )
 
 // termValue is the value of the key term. The times are for people only.

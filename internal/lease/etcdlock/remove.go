@@ -25,7 +25,7 @@ func (l *Lock) Remove(ctx context.Context, seen lease.Record) error {
 	nobody.Key, nobody.RangeEnd = l.waiting()
 	resp, err := l.c.txn(ctx, noRetry, &etcdserverpb.TxnRequest{
 		Compare: []*etcdserverpb.Compare{l.modIs(keyTerm, seen.Token), l.modIs(keyBeat, seen.Beat), l.modIs(keyOrder, seen.Order), nobody},
-		Success: []*etcdserverpb.RequestOp{del(l.key(keyTerm)), del(l.key(keyBeat)), del(l.key(keyOrder))},
+		Success: []*etcdserverpb.RequestOp{del(l.key(keyTerm)), del(l.key(keyBeat)), del(l.key(keyOrder)), del(l.key(keyNote))},
 	})
 	if err != nil {
 		return fmt.Errorf("etcd: remove %s: %w", l.name, err)

@@ -92,6 +92,77 @@ func TestAHolderThatIsCutOffResetsItsClients(t *testing.T) {
 	}
 }
 
+// listening opens a connection that sends nothing more, not even keep-alives, and waits until the holder has listed it.
+func (l *lab) listening(address string) net.Conn {
+	l.Helper()
+	conf := l.trust()
+	conf.NextProtos = []string{"http/1.1"}
+	c := must.Get(tls.DialWithDialer(&net.Dialer{KeepAlive: -1}, "tcp", net.JoinHostPort(address, "6443"), conf))(l)
+	l.Cleanup(func() { _ = c.Close() })
+	l.awaitListed(c, true)
+	return c
+}
+
+func (l *lab) awaitListed(c net.Conn, want bool) {
+	l.Helper()
+	lock := must.Get(l.client.Lock(config.VIPSingleton))(l)
+	l.await("the note", func() error {
+		ctx, cancel := context.WithTimeout(l.Context(), 5*time.Second)
+		defer cancel()
+		note, err := lock.Note(ctx)
+		if err != nil || strings.Contains(string(note), strconv.Quote(c.LocalAddr().String())) != want {
+			return errors.Join(err, fmt.Errorf("it is %s", note))
+		}
+		return nil
+	})
+}
+
+func (l *lab) awaitReset(c net.Conn) {
+	l.Helper()
+	must.Do(l, c.SetReadDeadline(time.Now().Add(patience/4)))
+	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
+		l.Errorf("the client of %s reads: %v", c.RemoteAddr(), err)
+	}
+}
+
+// The first packet to each client is lost.
+func TestAPowerCutLeavesNoWatchHanging(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	clients := []net.Conn{l.listening(l.v4), l.listening(l.v6)}
+	l.sh(fmt.Sprintf("nft 'add table inet t%[1]d; add chain inet t%[1]d c { type filter hook input priority 0; }; "+
+		"add rule inet t%[1]d c ip saddr %[2]s tcp sequence 0 numgen inc mod 1000 0 drop; "+
+		"add rule inet t%[1]d c ip6 saddr %[3]s tcp sequence 0 numgen inc mod 1000 0 drop'", l.n, l.v4, l.v6))
+	first.cutOff()
+	first.kill("etcd", "lb", "vip")
+	for _, c := range clients {
+		l.awaitReset(c)
+		l.awaitListed(c, false)
+	}
+}
+
+// A holder that begins a new lease still has its connections, and tickles its own clients.
+func TestATickleEndsNoConnectionThatWorks(t *testing.T) {
+	l := newLab(t, "")
+	l.masters[0].start("vip")
+	l.holder()
+	c := l.listening(l.v4)
+	counter := fmt.Sprintf("inet t%d c", l.n)
+	l.sh(fmt.Sprintf("nft 'add table inet t%d; add chain %s { type filter hook input priority 0; }; add rule %[2]s ip saddr %s tcp sequence 0 counter'",
+		l.n, counter, l.v4))
+	l.masters[0].kill("vip")
+	l.masters[0].start("vip")
+	l.await("two tickles", func() error {
+		if rules := l.sh("nft list chain " + counter); regexp.MustCompile(`packets [01] `).MatchString(rules) {
+			return errors.New(rules)
+		}
+		return nil
+	})
+	must.Get(c.Write([]byte("GET / HTTP/1.0\r\n\r\n")))(l)
+	must.Get(c.Read(make([]byte, 1)))(l)
+}
+
 func TestANewHolderDetectsNoDuplicate(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
