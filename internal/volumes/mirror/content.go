@@ -34,10 +34,11 @@ func (c *copier) content(ctx context.Context, to, from *os.File) error {
 	}
 	cloning := c.reflinks // a single file may lack them, such as one that btrfs does not copy on write
 	for at := int64(0); at < size && ctx.Err() == nil; at = nextData(at, from, to) {
-		if cloning = cloning && c.clone(ctx, to, from, at) == nil; cloning {
+		if cloning && c.clone(ctx, to, from, at) == nil {
 			at += cloneStep
 			continue
 		}
+		cloning = false
 		if err := c.compare(to, from, at, min(chunk, size-at)); err != nil {
 			return err
 		}

@@ -40,8 +40,10 @@ func (j *job) maintain(ctx context.Context) error {
 	if err == nil {
 		err = j.checkFits(ctx, repo, s)
 	}
-	if u.Failures++; err == nil || errors.Is(err, errSparse) {
+	if err == nil || errors.Is(err, errSparse) {
 		u.Failures = 0
+	} else {
+		u.Failures++
 	}
 	err = errors.Join(j.checkEmptied(), restic.CheckVersion(ctx), err)
 	j.state.Tested, j.state.TestError = time.Now().UTC(), strings.ReplaceAll(text(err), "\n", "; ")
