@@ -8,6 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/lenient"
 	"github.com/hactl/hactl/internal/config/importer"
+	"github.com/hactl/hactl/internal/kube"
 )
 
 func configImportCommand(e *env) *cli.Command {
@@ -56,5 +57,9 @@ func importFiles(e *env, files []string, read func(i *importer.Importer, file st
 			return err
 		}
 	}
-	return i.Print(e.stdout, e.stderr)
+	if err := i.Print(e.stdout, e.stderr); err != nil {
+		return err
+	}
+	warnOfFields(e, kube.Hazards(i.Cluster()))
+	return nil
 }

@@ -42,7 +42,12 @@ func APIServer(l layout.Layout, c *config.Cluster, master string) ([]string, err
 	if err := checkExtraArgs(c.APIServer); err != nil {
 		return nil, err
 	}
-	var f flags
+	f := h.apiServer()
+	f.override(c.APIServer.ExtraArgs)
+	return f.argv(h.program("kube-apiserver")), nil
+}
+
+func (h host) apiServer() (f flags) {
 	h.serving(&f)
 	h.etcd(&f)
 	h.authentication(&f)
@@ -51,9 +56,8 @@ func APIServer(l layout.Layout, c *config.Cluster, master string) ([]string, err
 	h.outgoing(&f)
 	h.audit(&f)
 	h.stopping(&f)
-	f.emulate(c.Kubernetes.Emulation.APIServer)
-	f.override(c.APIServer.ExtraArgs)
-	return f.argv(h.program("kube-apiserver")), nil
+	f.emulate(h.cluster.Kubernetes.Emulation.APIServer)
+	return f
 }
 
 // checkExtraArgs rejects flags that conflict with ours, so that the mistake is reported here and

@@ -17,9 +17,8 @@
 // written into that file, and --anonymous-auth and --oidc-* are rejected in extraArgs. A user's
 // own file is used as it is; if it has no rule for anonymous requests, ours is added.
 //
-// extraArgs override all of hactl's flags, even those on which safety depends: overriding
-// etcd-servers, leader-elect or authorization-mode is the owner's responsibility. Lists such as
-// enable-admission-plugins are replaced, not extended.
+// extraArgs override all of hactl's flags, even those on which safety depends. override.go keeps
+// hactl's value beside the user's where that is safe, and Hazards says what the other overrides do.
 //
 // # etcd-servers
 //

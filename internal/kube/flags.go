@@ -2,9 +2,7 @@ package kube
 
 import (
 	"fmt"
-	"maps"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,16 +11,16 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// flags is a command line under construction: each flag once, in the order in which it was first
-// set.
+// flags is a command line under construction, in the order in which its flags were first set.
 type flags struct {
 	names  []string
 	values map[string]string
+	second map[string]string // of the flags that are given twice
 }
 
 func (f *flags) set(name, value string) {
 	if f.values == nil {
-		f.values = map[string]string{}
+		f.values, f.second = map[string]string{}, map[string]string{}
 	}
 	if _, known := f.values[name]; !known {
 		f.names = append(f.names, name)
@@ -36,10 +34,10 @@ func (f *flags) int(name string, value int)         { f.set(name, strconv.Itoa(v
 
 func (f *flags) duration(name string, value time.Duration) { f.set(name, value.String()) }
 
-// override sets the user's flags: ours keep their positions, others follow, sorted by name.
-func (f *flags) override(extra map[string]string) {
-	for _, name := range slices.Sorted(maps.Keys(extra)) {
-		f.set(name, extra[name])
+// repeat gives a flag a second time, unless it has that value already.
+func (f *flags) repeat(name, value string) {
+	if f.values[name] != value {
+		f.second[name] = value
 	}
 }
 
@@ -48,6 +46,9 @@ func (f *flags) argv(program string) []string {
 	out := []string{program}
 	for _, name := range f.names {
 		out = append(out, "--"+name+"="+f.values[name])
+		if value, twice := f.second[name]; twice {
+			out = append(out, "--"+name+"="+value)
+		}
 	}
 	return out
 }

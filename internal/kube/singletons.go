@@ -33,10 +33,14 @@ func Scheduler(l layout.Layout, c *config.Cluster, master string) ([]string, err
 	if err != nil {
 		return nil, err
 	}
-	var f flags
-	h.singleton(&f, "scheduler", config.SchedulerPort)
+	f := h.scheduler()
 	f.override(extraArgs(c, config.KubeScheduler))
 	return f.argv(h.program(config.KubeScheduler)), nil
+}
+
+func (h host) scheduler() (f flags) {
+	h.singleton(&f, "scheduler", config.SchedulerPort)
+	return f
 }
 
 // ControllerManager returns the command line of kube-controller-manager on master. It has no
@@ -46,7 +50,13 @@ func ControllerManager(l layout.Layout, c *config.Cluster, master string) ([]str
 	if err != nil {
 		return nil, err
 	}
-	var f flags
+	f := h.controllerManager()
+	f.override(extraArgs(c, config.KubeControllerManager))
+	return f.argv(h.program(config.KubeControllerManager)), nil
+}
+
+func (h host) controllerManager() (f flags) {
+	c := h.cluster
 	h.singleton(&f, "controller-manager", config.ControllerManagerPort)
 	// All default controllers, and the two for the bootstrap tokens with which workers join.
 	f.list("controllers", "*", "bootstrapsigner", "tokencleaner")
@@ -64,8 +74,7 @@ func ControllerManager(l layout.Layout, c *config.Cluster, master string) ([]str
 	// The controller manager creates this directory, so it has to be below the root.
 	f.set("flex-volume-plugin-dir", h.Under("/usr/libexec/kubernetes/kubelet-plugins/volume/exec"))
 	f.int("terminated-pod-gc-threshold", 1000) // the default of 12500 would fill etcd with dead pods
-	f.override(extraArgs(c, config.KubeControllerManager))
-	return f.argv(h.program(config.KubeControllerManager)), nil
+	return f
 }
 
 // singleton sets the flags that both have in common: their credentials, their address, and no

@@ -60,6 +60,9 @@ func (i *Importer) Add(file string, data []byte) error {
 	return nil
 }
 
+// Cluster returns what Print has written.
+func (i *Importer) Cluster() *config.Cluster { return i.cluster }
+
 // Print writes the cluster to stdout, and notes for the user to stderr.
 func (i *Importer) Print(stdout, stderr io.Writer) error {
 	if i.cluster == nil {

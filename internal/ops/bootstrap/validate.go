@@ -7,6 +7,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/config/networks"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -55,7 +56,9 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 		v.Faults, v.Warnings = append(unusable(v.Cluster), v.Cluster.Misplaced()...), v.Cluster.Warnings()
 	}
 	if v.Cluster != nil {
-		if faults, warnings := builtin.Check(v.Cluster); len(faults)+len(warnings) > 0 {
+		faults, warnings := builtin.Check(v.Cluster)
+		warnings = append(warnings, kube.Hazards(v.Cluster)...)
+		if len(faults)+len(warnings) > 0 {
 			config.Locate(slices.Concat(faults, warnings), o.Layout, o.Files...)
 			v.Faults, v.Warnings = append(v.Faults, faults...), append(v.Warnings, warnings...)
 		}

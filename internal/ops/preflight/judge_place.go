@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
+	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -40,6 +41,7 @@ func judgeConfig(f *Facts, v *verdict) {
 		unusable, badPatch = Warning, Warning // the backup's cluster ran with them
 	}
 	add(Warning, validate, f.Cluster.Warnings())
+	add(Warning, validate, kube.Hazards(f.Cluster))
 	add(f.unlessMember(), validate, f.Cluster.Misplaced())
 	add(Error, validate, f.NetworkFaults)
 	add(Warning, validate, f.NetworkWarnings)

@@ -363,6 +363,7 @@ func (r *run) kubeletText() ([]byte, error) {
 	warn("the ConfigMap "+joining.KubeletConfig, ignoredSettings(r.base))
 	warn(OwnSettings(r.cfg.Layout), ignoredSettings(text))
 	warn("the kubelet's settings", append(overridden(cluster, m, own), lostThresholds(merge(cluster, own))...))
+	warn("the kubelet's settings", lostProtections(merge(cluster, own)))
 	return kubeletConfiguration(r.base, m, own)
 }
 

@@ -87,6 +87,9 @@ func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[
 			p.onlyOurs(args, component, name)
 		}
 	}
+	if plugins, set := args["enable-admission-plugins"]; set && !strings.Contains(plugins+theirs["disable-admission-plugins"], "NodeRestriction") {
+		p.Differs("The admission plugin NodeRestriction is on, so a kubelet can only change its own node and pods.")
+	}
 	return args
 }
 

@@ -157,6 +157,10 @@ func TestWhatIsKept(t *testing.T) {
 			},
 		},
 		{
+			name: "plugins without NodeRestriction", kubeadm: args("apiServer", "enable-admission-plugins=AlwaysPullImages"),
+			want: []string{"api --enable-admission-plugins=AlwaysPullImages,NodeRestriction;", "NodeRestriction is on"},
+		},
+		{
 			name: "the user's files where hactl has its own", kubeadm: args("apiServer", "audit-policy-file=/etc/kubernetes/audit-policy.yaml",
 				"authentication-config=/etc/kubernetes/authentication.yaml", "encryption-provider-config=/etc/kubernetes/encryption.yaml",
 				"egress-selector-config-file=/etc/kubernetes/egress-selector.yaml"),
