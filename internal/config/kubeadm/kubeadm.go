@@ -130,11 +130,11 @@ func (r *Result) cluster(doc *document) (port bool) {
 			c.FrontDoor.SANs = append(c.FrontDoor.SANs, san)
 		}
 	}
-	if args := doc.args("apiServer.extraArgs"); len(args) > 0 {
+	if args := r.args(doc, "apiServer"); len(args) > 0 {
 		c.APIServer.ExtraArgs = args
 	}
 	for i := range c.Singletons {
-		if args := doc.args(sections[c.Singletons[i].Name] + ".extraArgs"); len(args) > 0 {
+		if args := r.args(doc, sections[c.Singletons[i].Name]); len(args) > 0 {
 			c.Singletons[i].ExtraArgs = args
 		}
 	}
