@@ -60,6 +60,7 @@ func newApp(e *env) *cli.App {
 		relayFromDesk(e, path, c)
 		refuseWithoutLinux(runtime.GOOS, path, c)
 		strict(c)
+		hideSecrets(c)
 	})
 	return &cli.App{
 		Name:      "hactl",
@@ -76,7 +77,10 @@ func newApp(e *env) *cli.App {
 		ErrWriter:             e.stderr,
 		ExitErrHandler:        func(*cli.Context, error) {}, // main exits, so that deferred clean-up runs
 		OnUsageError:          usageError,
-		Before:                setUmask,
+		Before: func(c *cli.Context) error {
+			setUmask(c)
+			return refuseSecretArguments(c.Args().Slice())
+		},
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
 				return unknownCommand(c.App.Commands, c.Args().First(), "hactl", "hactl --help")
@@ -117,9 +121,8 @@ var installers = []string{"adopt", "apply", "bootstrap", "join", "kube", "recove
 
 // setUmask gives what the installers create the modes that the code names. Hardened machines have the umask 027 or 077,
 // and so do the units that run some of these commands. Other commands keep it: their files are the user's, or private.
-func setUmask(c *cli.Context) error {
+func setUmask(c *cli.Context) {
 	if slices.Contains(installers, c.Args().First()) {
 		syscall.Umask(0o022)
 	}
-	return nil
 }

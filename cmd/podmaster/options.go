@@ -15,6 +15,7 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/base/secret"
 	"github.com/hactl/hactl/internal/lease"
 	"github.com/hactl/hactl/internal/lease/etcdlock"
 	"github.com/hactl/hactl/internal/lease/singleton"
@@ -63,6 +64,9 @@ func parse(c *cli.Context) (*options, error) {
 		if len(o.command) == 0 {
 			o.command = command
 		}
+	}
+	if err := secret.HideIn(c, "etcd-keyfile", "kubelet-keyfile"); err != nil {
+		return nil, err
 	}
 	var errs []error
 	add := func(format string, args ...any) { errs = append(errs, fmt.Errorf(format, args...)) }

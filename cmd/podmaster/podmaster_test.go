@@ -179,6 +179,7 @@ func TestBadInput(t *testing.T) {
 	}{
 		"nothing":                {nil, 2, "--etcd-servers: required"},
 		"no key":                 {append([]string{etcd}, command...), 2, "--key: required"},
+		"a key for its file":     {with("--etcd-servers="+tlsCluster.Endpoints()[0], "--etcd-certfile="+otherCA, "--etcd-keyfile=MHcCAQEE"), 2, "open [not shown"},
 		"bad key":                {append([]string{etcd, "--key=a/b"}, command...), 2, "want letters"},
 		"Kubernetes' key":        {append([]string{etcd, "--key=/registry/secrets"}, command...), 2, "Kubernetes keeps its objects in /registry"},
 		"an API server's key":    {append([]string{etcd, "--key=/prod/k8s/secrets"}, command...), 3, "Kubernetes keeps its objects in /prod/k8s\ntry: podmaster --key secrets"},

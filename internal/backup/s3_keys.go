@@ -13,6 +13,8 @@ import (
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"gopkg.in/ini.v1"
+
+	"github.com/hactl/hactl/internal/base/secret"
 )
 
 // No error in this file quotes a credentials file, or wraps an error of its parser, which does.
@@ -70,7 +72,7 @@ func readAccess(file string) (s3Access, error) {
 // sharedCredentialsFile is the file that Amazon's tools read; empty: there is no home directory.
 func sharedCredentialsFile() string {
 	if file := os.Getenv("AWS_SHARED_CREDENTIALS_FILE"); file != "" {
-		return file
+		return secret.FileName(file)
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/hactl/hactl/internal/base/lenient"
+	"github.com/hactl/hactl/internal/base/secret"
 )
 
 // decoder reads YAML files one after the other into one Cluster, and remembers where each field
@@ -115,6 +116,9 @@ func (d *decoder) syntax(err error) {
 	if strings.HasPrefix(msg, "unknown anchor") || msg == "did not find expected alphabetic or numeric character" {
 		msg = `a value that begins with * or & needs quotes, as in "*.example.com"`
 	}
+	if strings.HasSuffix(msg, "are not allowed in this context") {
+		msg += `; check the indentation, and put quotes around a value such as "oidc:" or "-"`
+	}
 	d.faults = append(d.faults, &FieldError{At: at, Err: fmt.Errorf("not YAML: %s", msg)})
 }
 
@@ -165,7 +169,11 @@ func (d *decoder) value(n *yaml.Node, v, def reflect.Value, path string) {
 	case reflect.Map:
 		d.stringMap(n, v, path)
 	default:
+		known := len(d.faults)
 		d.scalar(n, v, path)
+		if means := emptyMeans[path]; means != "" && v.IsZero() && len(d.faults) == known {
+			d.doubt(n, path, "", fmt.Sprintf("%q stands for %s", n.Value, means))
+		}
 	}
 }
 
@@ -363,6 +371,11 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 			d.doubt(n, path, n.Value, fmt.Sprintf("ssh takes all of it for a name; write ssh: {host: %s, port: %s}", host, port))
 		}
 		v.SetString(n.Value)
+		isRefused := strings.HasSuffix(path, "ssh.key") && strings.Contains(n.Value, "\n")
+		if isSecretItself(path, n.Value) && !isRefused { // it must not get into messages, units or the machines' files
+			d.doubt(n, path, "", "has the secret itself, which is left out; save the secret in a file, and name that file")
+			v.SetString(secret.Hidden)
+		}
 	}
 }
 

@@ -173,7 +173,7 @@ apiServer:
   #-   clientID: kubernetes
   #-   caFile: /etc/hactl/oidc-ca.crt        # default: the system's CAs
   #-   usernameClaim: sub
-  #-   usernamePrefix: "oidc:"
+  #-   usernamePrefix: "oidc:"               # "-": none
   #-   groupsClaim: groups                   # default: no groups
   #-   groupsPrefix: "oidc:"
   #- authenticationFile: /etc/hactl/authentication.yaml # Kubernetes' AuthenticationConfiguration, instead of oidc

@@ -201,6 +201,11 @@ func (d *decoder) finish(c *Cluster, args string) (*Cluster, error) {
 	if len(d.faults) == 0 {
 		return c, nil
 	}
+	for _, f := range d.faults {
+		if mayBeSecret(f) {
+			f.Value = ""
+		}
+	}
 	return nil, (&exitcode.Error{Code: exitcode.Usage, Err: joinFields(d.faults)}).
 		WithHint("hactl config validate%s; docs/reference/config.md explains each field", args)
 }

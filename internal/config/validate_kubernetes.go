@@ -177,24 +177,25 @@ func (c *Cluster) otherFamily(service netip.Prefix) (masters []int) {
 	return masters
 }
 
-// podRange checks that kube-controller-manager can give each node a part of the pod range.
-func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
+// nodeRangeBits returns the prefix length of each node's part of the pod range, and how to change that length. fix is
+// empty if kube-controller-manager may give the nodes no such parts.
+func (c *Cluster) nodeRangeBits(pods netip.Prefix) (bits int, fix string) {
 	i := c.singletonIndex(KubeControllerManager)
 	if i < 0 {
-		return
+		return 0, ""
 	}
 	args := c.Singletons[i].ExtraArgs
 	for _, flag := range []string{"cluster-cidr", "controllers"} { // these flags can turn that off
 		if _, theirs := args[flag]; theirs {
-			return
+			return 0, ""
 		}
 	}
 	if args["allocate-node-cidrs"] == "false" {
-		return
+		return 0, ""
 	}
-	part, flag := 24, "node-cidr-mask-size-ipv4"
+	bits, flag := 24, "node-cidr-mask-size-ipv4"
 	if pods.Addr().Is6() {
-		part, flag = 64, "node-cidr-mask-size-ipv6"
+		bits, flag = 64, "node-cidr-mask-size-ipv6"
 	}
 	flags := []string{flag}
 	if !c.Kubernetes.DualStack() {
@@ -202,12 +203,17 @@ func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
 	}
 	for _, f := range flags {
 		if n, err := strconv.Atoi(args[f]); err == nil && n > 0 {
-			part = n
+			bits = n
 		}
 	}
+	return bits, fmt.Sprintf("singletons[%d].extraArgs.%s gives them another size", i, flag)
+}
+
+// podRange checks that kube-controller-manager can give each node a part of the pod range.
+func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
 	const most = 16 // the maximum difference between the prefix lengths of an IPv6 range and its parts
-	fix := fmt.Sprintf("singletons[%d].extraArgs.%s gives them another size", i, flag)
-	switch {
+	switch part, fix := c.nodeRangeBits(pods); {
+	case fix == "":
 	case pods.Bits() > part:
 		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too small: kube-controller-manager gives each node a /%d of it; %s", part, fix)
 	case pods.Addr().Is6() && part-pods.Bits() > most:

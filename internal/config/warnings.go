@@ -47,6 +47,11 @@ func (c *Cluster) Warnings() []*FieldError {
 	case after < 15*time.Minute:
 		k.bad("etcd.replaceAfter", formatDuration(after), "some servers take longer than that to boot")
 	}
+	k.fit(c)
+	if o := c.APIServer.OIDC; o != nil && strings.Contains(o.IssuerURL, "/.well-known/") {
+		issuer, _, _ := strings.Cut(o.IssuerURL, "/.well-known/")
+		k.bad("apiServer.oidc.issuerURL", o.IssuerURL, "nobody can log in: write the issuer that this document names, probably %s", issuer)
+	}
 	k.inHome("apiServer.extraArgs", c.APIServer.ExtraArgs)
 	for i, s := range c.Singletons {
 		k.inHome(fmt.Sprintf("singletons[%d].extraArgs", i), s.ExtraArgs)

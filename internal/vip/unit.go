@@ -15,6 +15,7 @@ import (
 
 	sd "github.com/coreos/go-systemd/v22/daemon"
 
+	"github.com/hactl/hactl/internal/base/secret"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
@@ -33,7 +34,7 @@ func RunUnit(ctx context.Context, c *config.Cluster, self config.Master, l layou
 	dir := filepath.Join(l.PKI(), "etcd")
 	files := pki.Files{
 		Cert: cmp.Or(os.Getenv("HACTL_VIP_CERTFILE"), filepath.Join(dir, "healthcheck-client.crt")),
-		Key:  cmp.Or(os.Getenv("HACTL_VIP_KEYFILE"), filepath.Join(dir, "healthcheck-client.key")),
+		Key:  cmp.Or(secret.FileName(os.Getenv("HACTL_VIP_KEYFILE")), filepath.Join(dir, "healthcheck-client.key")),
 		CA:   filepath.Join(dir, "ca.crt"),
 	}
 	if files.Key == etcdlock.KeyOnStdin { // hooks do not inherit it
