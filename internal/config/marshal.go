@@ -30,6 +30,16 @@ func Marshal(c *Cluster) ([]byte, error) {
 	return text(encode(reflect.ValueOf(*c), reflect.ValueOf(*Default()), reflect.ValueOf(*c.defaults())))
 }
 
+// AsWritten returns c as a machine reads it from Marshal's text: without the user's own add-ons, and with the
+// defaults in place of empty values. Only that can equal what a machine has.
+func (c *Cluster) AsWritten() *Cluster {
+	text, err := Marshal(c)
+	if d, written := decodeAll([]source{{data: text}}); err == nil && len(d.faults) == 0 {
+		return written
+	}
+	return c
+}
+
 func text(n *yaml.Node) ([]byte, error) {
 	var b bytes.Buffer
 	enc := yaml.NewEncoder(&b)

@@ -129,6 +129,7 @@ func (p *Plan) caution(sentence string) {
 type planner struct {
 	Input
 	*Plan
+	written  *config.Cluster // the file as a machine reads it
 	lead     string
 	machines []config.Machine // those of the file that take part
 	running  string           // Kubernetes' version now; in a new cluster, the wanted one
@@ -141,7 +142,7 @@ type planner struct {
 
 // Make returns the plan, or an error that joins a *Fault for each reason why there is none.
 func Make(w Input) (*Plan, error) {
-	p := &planner{Input: w, Plan: &Plan{Skipped: map[string]string{}}, lead: w.Lead(), joined: map[string]bool{}}
+	p := &planner{Input: w, Plan: &Plan{Skipped: map[string]string{}}, written: w.Cluster.AsWritten(), lead: w.Lead(), joined: map[string]bool{}}
 	p.chooseMachines()
 	p.chooseVersions()
 	if p.Adopt == "" {
@@ -265,7 +266,7 @@ func (p *planner) versionAtHand() string {
 
 // config returns cluster.yaml for the machines, with further workers.
 func (p *planner) config(version string, more []config.Worker) *config.Cluster {
-	c := p.Cluster.WithoutSSH()
+	c := p.written.WithoutSSH()
 	c.Kubernetes.Version, c.Workers = version, append(c.Workers, more...)
 	return c
 }

@@ -9,6 +9,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/kube"
 )
 
 // Change is a setting that the file changes on some masters. It is part of the JSON.
@@ -23,6 +24,7 @@ type Change struct {
 // change unseen.
 func (p *planner) compareSettings(c *config.Cluster) {
 	wanted := settings(c)
+	var hazards []string
 	for _, m := range p.machines {
 		f := p.Machines[m.Name]
 		if !f.inControlPlane() {
@@ -30,6 +32,9 @@ func (p *planner) compareSettings(c *config.Cluster) {
 		} else if f.Config == nil {
 			p.note("%s has a cluster.yaml that this hactl cannot read, and gets the file instead", m.Name)
 			continue
+		}
+		for _, h := range kube.NewHazards(f.Config, c) {
+			hazards = append(hazards, h.Error())
 		}
 		installed := settings(f.Config.WithoutSSH())
 		paths := maps.Clone(installed)
@@ -47,6 +52,12 @@ func (p *planner) compareSettings(c *config.Cluster) {
 		}
 	}
 	slices.SortStableFunc(p.Changes, func(a, b Change) int { return cmp.Compare(a.Setting, b.Setting) })
+	if len(hazards) > 0 && p.Backup == nil {
+		p.caution("Some settings remove a protection, or may lock somebody out")
+		for _, h := range slices.Compact(slices.Sorted(slices.Values(hazards))) {
+			p.warn("%s", h)
+		}
+	}
 }
 
 // settings returns c's values by their paths. Entries of a list go by their names, so that removing one does not
