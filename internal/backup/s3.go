@@ -74,6 +74,10 @@ func newBucket(text, name, prefix string, c S3) (Target, error) {
 	} else if err != nil {
 		return nil, wrong("endpoint %q: %w", c.Endpoint, err)
 	}
+	if below := strings.Trim(u.Path, "/"); below != "" && below != name { // some consoles show the endpoint with the bucket
+		return nil, wrong("the endpoint has the path /%s, but hactl only reaches buckets at the root of a server", below).
+			WithHint("export AWS_ENDPOINT_URL_S3=%s://%s, with a name or port at which the server needs no path", u.Scheme, u.Host)
+	}
 	access, err := readAccess(c.CredentialsFile)
 	if err != nil {
 		return nil, wrong("%w", err).WithHint("correct the file that etcd.backup.s3.credentialsFile names; on a new machine: export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…")

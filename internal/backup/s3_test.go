@@ -162,6 +162,22 @@ func TestAmazonIsNamed(t *testing.T) {
 	}
 }
 
+// Nobody is asked here.
+func TestAnEndpointsPathIsNotDropped(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "a")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "b")
+	for _, variable := range []string{"AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3"} {
+		t.Setenv("AWS_ENDPOINT_URL_S3", "")
+		for path, refused := range map[string]bool{"/storage/v1/s3": true, "/bucket/prod": true, "/": false, "/bucket/": false} {
+			t.Setenv(variable, "http://127.0.0.1:9000"+path)
+			_, err := NewTarget("s3://bucket/prod", Options{})
+			if (err != nil) != refused || strings.Contains(fmt.Sprint(err), "has the path "+path) != refused {
+				t.Errorf("%s with %s: %v", variable, path, err)
+			}
+		}
+	}
+}
+
 // A server that goes away in the middle of a backup is not a damaged backup: the error says how to
 // go on.
 func TestBucketGoesAwayMeanwhile(t *testing.T) {

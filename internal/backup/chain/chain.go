@@ -96,7 +96,8 @@ func (c *Chain) Find(ctx context.Context, to Moment) (Point, error) {
 			return Point{}, err
 		}
 		if to.Revision != 0 {
-			return Point{}, exitcode.Errorf(exitcode.Refused, "the stored changes end at revision %d, before %s", c.End(), to).WithHint("use an earlier revision, or latest")
+			return Point{}, exitcode.Errorf(exitcode.Refused, "the stored changes end at revision %d, before %s", c.End(), to).
+				WithHint("%s", cmp.Or(to.UnixHint(), "use an earlier revision, or latest"))
 		}
 	}
 	if last < 0 {

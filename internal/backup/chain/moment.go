@@ -1,6 +1,7 @@
 package chain
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,6 +28,14 @@ func (m Moment) String() string {
 		return When(m.Time)
 	}
 	return "the latest change"
+}
+
+// UnixHint says what to type if the revision may be meant as a Unix time; otherwise it is empty.
+func (m Moment) UnixHint() string {
+	if t, ok := lenient.Unix(m.Revision); ok {
+		return fmt.Sprintf("a number is a revision; for %s, write @%d", When(t), m.Revision)
+	}
+	return ""
 }
 
 // ParseMoment reads what a user has typed. A time without a zone is in that of now.
@@ -79,7 +88,8 @@ func Base(all []backup.Entry, to Moment) (e backup.Entry, err error) {
 			return e, err
 		}
 	}
-	return e, exitcode.Errorf(exitcode.Failed, "%w from before %s", err, to).WithHint("hactl backup ls shows the oldest one").WithReason(exitcode.BackupNotFound)
+	return e, exitcode.Errorf(exitcode.Failed, "%w from before %s", err, to).
+		WithHint("%s", cmp.Or(to.UnixHint(), "hactl backup ls shows the oldest one")).WithReason(exitcode.BackupNotFound)
 }
 
 // before reports whether m is before a revision that has this number and time.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -43,11 +44,17 @@ func Past(text string, now time.Time) (time.Time, error) {
 	return Time(text, now)
 }
 
-// Time reads a time as hactl, kubectl, date, the journal and logs print it. Without a zone it is in that of now,
+// Time reads a time as hactl, kubectl, date, the journal and logs print it, or @ and a Unix time. Without a zone it is in that of now,
 // without a date it is today, and without a year it is the nearest such day. For a time that the clocks have
 // skipped or repeated, Time returns an error together with a time near it.
 func Time(text string, now time.Time) (time.Time, error) {
 	text = strings.ToUpper(strings.Join(strings.Fields(text), " "))
+	if digits, isUnix := strings.CutPrefix(text, "@"); isUnix {
+		n, _ := strconv.ParseInt(digits, 10, 64)
+		if t, ok := Unix(n); ok {
+			return t, nil
+		}
+	}
 	for _, r := range rewrites {
 		text = r.from.ReplaceAllString(text, r.to)
 	}
@@ -77,6 +84,16 @@ func Time(text string, now time.Time) (time.Time, error) {
 		return time.Time{}, ErrNoTime
 	}
 	return inZone(wall, now.Location(), zone)
+}
+
+// Unix returns the time that n means as seconds or milliseconds since 1970, if that time is in the years 2020 to 2099.
+func Unix(n int64) (time.Time, bool) {
+	for _, t := range []time.Time{time.Unix(n, 0), time.UnixMilli(n)} {
+		if year := t.UTC().Year(); year >= 2020 && year < 2100 {
+			return t, true
+		}
+	}
+	return time.Time{}, false
 }
 
 func parseAny(layouts []string, text string) (time.Time, bool) {

@@ -193,6 +193,19 @@ func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment,
 	return content.Object, found.Point, nil
 }
 
+// refuseUnknownRevision refuses a revision that r has not found, if the cluster has never had that revision, or if the
+// number may be a Unix time. The last state before such a revision could be from any time.
+func (r *replay) refuseUnknownRevision() error {
+	switch hint := r.until.UnixHint(); {
+	case r.at.Revision >= r.until.Revision:
+	case hint != "":
+		return exitcode.Errorf(exitcode.Refused, "no backup has %s", r.until).WithHint("%s", hint)
+	case r.readEtcd:
+		return exitcode.Errorf(exitcode.Refused, "the cluster is at revision %d, before %s", r.at.Revision, r.until).WithHint("use an earlier revision, or latest")
+	}
+	return nil
+}
+
 // find returns the objects that r has at its end, if the one that sel names is among them.
 func (a *Archive) find(ctx context.Context, sel stored.Selector, r *replay) (*Found, error) {
 	at := r.until
@@ -200,6 +213,9 @@ func (a *Archive) find(ctx context.Context, sel stored.Selector, r *replay) (*Fo
 		if err := r.run(ctx, first, len(a.sources)-1); err != nil {
 			return nil, err
 		}
+	}
+	if err := r.refuseUnknownRevision(); err != nil {
+		return nil, errors.Join(append(r.problems, err)...)
 	}
 	if r.state == nil {
 		return nil, errors.Join(append(r.problems, exitcode.Errorf(exitcode.Failed, "no backup reaches back to that moment").WithHint("hactl backup ls"))...)

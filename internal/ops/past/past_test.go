@@ -258,6 +258,7 @@ func TestGet(t *testing.T) {
 		{Revision: 4}: "red", {Revision: 5}: "green", {Time: minute(5).Add(-time.Second)}: "red", {Time: minute(5)}: "green",
 		{Revision: 10}: "green", // no source has the changes from 7 to 11
 		{Revision: 1}:  "no backup reaches back", {}: "there was no cm/settings",
+		{Revision: 15}: "the cluster is at revision 14", {Revision: minute(5).Unix()}: "no backup has revision 1767225900",
 	} {
 		a, _ := shop.archive(t, part{compacted: 2, revision: 3, chainEnd: 6}, part{compacted: 11, revision: 14, live: true})
 		if got, point, err := a.Get(t.Context(), sel, at, false); !strings.Contains(fmt.Sprint(got, err), want) || at.Revision == 10 && point.Revision != 6 {
@@ -267,6 +268,18 @@ func TestGet(t *testing.T) {
 }
 
 // beforeDeletion describes what BeforeDeletion finds.
+// Without a cluster to ask, only the number's size tells that it is no revision.
+func TestAUnixTimeIsNoRevision(t *testing.T) {
+	sel := stored.Selector{Type: "cm", Name: "settings", Namespace: "shop"}
+	for revision, refused := range map[int64]bool{7: false, minute(3).Unix(): true, minute(3).UnixMilli(): true} {
+		a, _ := shop.archive(t, part{compacted: 2, revision: 3, chainEnd: 6})
+		_, _, err := a.Get(t.Context(), sel, chain.Moment{Revision: revision}, false)
+		if (err != nil) != refused || strings.HasSuffix(exitcode.HintOf(err), fmt.Sprint("write @", revision)) != refused {
+			t.Errorf("at %d: %v; %s", revision, err, exitcode.HintOf(err))
+		}
+	}
+}
+
 func beforeDeletion(t *testing.T, s story, target string, parts ...part) string {
 	t.Helper()
 	a, _ := s.archive(t, parts...)

@@ -69,6 +69,7 @@ type replay struct {
 	compactAt int64 // the size of the values at which compact is due
 	begin, at Point
 	problems  []error // why sources could not be read
+	readEtcd  bool    // it has read the running cluster's etcd to its end
 }
 
 var errReached = errors.New("the moment is reached")
@@ -124,6 +125,7 @@ func (r *replay) read(ctx context.Context, s source, end int64) error {
 		if err := r.readSnapshot(ctx, file.path(), s.name, c.manifest.Made); err != nil {
 			return err
 		}
+		r.readEtcd = s.revision == running
 	}
 	if end <= s.revision {
 		return nil
