@@ -43,6 +43,14 @@ func blame(data []byte, parsed bool) (line int, err error) {
 	return odd[0], fmt.Errorf("no-break spaces %s, as in text copied from a web page: write plain spaces", where)
 }
 
+// ExplainSyntax returns the cause of the YAML parser's err for data, if that is a common one; otherwise err.
+func ExplainSyntax(data []byte, err error) error {
+	if line, cause := blame(data, false); cause != nil {
+		return fmt.Errorf("line %d: %w", line, cause)
+	}
+	return err
+}
+
 var (
 	tabbed   = regexp.MustCompile(`^ *\t\s*[^\s#]`)
 	withPort = regexp.MustCompile(`\b(?:host|address): *(\[([0-9A-Fa-f:.]+)\]:[0-9]+)`)

@@ -51,3 +51,8 @@ func TestImportedClustersAreUsable(t *testing.T) {
 		}
 	}
 }
+
+func TestAPastedFileIsExplained(t *testing.T) {
+	_, err := Import([]byte("```yaml\napiVersion: kubeadm.k8s.io/v1beta4\n```\n"))
+	must.Contain(t, fmt.Sprint(err), "line 1: a Markdown fence")
+}

@@ -40,7 +40,7 @@ const serviceSubnet = "10.96.0.0/12"
 func Import(data []byte) (*Result, error) {
 	docs, err := documents(data, true)
 	if err != nil {
-		return nil, err
+		return nil, config.ExplainSyntax(data, err)
 	}
 	c := config.Default()
 	c.Name, c.Kubernetes.ServiceCIDR = "kubernetes", serviceSubnet // kubeadm's defaults
