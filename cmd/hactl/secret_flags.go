@@ -11,7 +11,8 @@ import (
 
 // secretFiles are the flags that name a file with a secret, which the command reads.
 var secretFiles = []string{
-	"identity", "pki", "encryption-config", "token-file", "sudo-password-file", "check-token-file", "check-key-file", "etcd-keyfile", "key-file", "peer-key-file",
+	"identity", "pki", "encryption-config", "token-file", "sudo-password-file",
+	"check-token-file", "check-key-file", "etcd-keyfile", "key-file", "peer-key-file",
 }
 
 const secretHint = "save it in a file, and give that file's name; in bash, <(printenv VARIABLE) is such a name"

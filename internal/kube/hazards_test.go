@@ -235,12 +235,13 @@ func TestOverridesThatActOnOtherFlags(t *testing.T) {
 		extra, flag, runs, warning string
 	}{
 		{api, "", enablePlugins, "NodeRestriction,DenyServiceExternalIPs", ""},
-		{api, "enable-admission-plugins=DenyServiceExternalIPs,NodeRestriction,AlwaysPullImages", enablePlugins, "DenyServiceExternalIPs,NodeRestriction,AlwaysPullImages", ""},
+		{api, "enable-admission-plugins=DenyServiceExternalIPs,Priority", enablePlugins, "DenyServiceExternalIPs,Priority,NodeRestriction", ""},
 		{api, "enable-admission-plugins=NodeRestriction", enablePlugins, "NodeRestriction", "without DenyServiceExternalIPs"}, // as after an adoption
 		{api, "enable-admission-plugins=", enablePlugins, "NodeRestriction", "without DenyServiceExternalIPs"},
 		{api, "disable-admission-plugins=DenyServiceExternalIPs", enablePlugins, "NodeRestriction", ""},
 		{api, "enable-admission-plugins=AlwaysPullImages disable-admission-plugins=DenyServiceExternalIPs", enablePlugins, "AlwaysPullImages,NodeRestriction", ""},
-		{api, "enable-admission-plugins=DenyServiceExternalIPs disable-admission-plugins=NodeRestriction", enablePlugins, "DenyServiceExternalIPs", "without NodeRestriction"},
+		{api, "enable-admission-plugins=DenyServiceExternalIPs disable-admission-plugins=NodeRestriction", enablePlugins, denyExternalIPs,
+			"without NodeRestriction"},
 		{api, "disable-admission-plugins=ValidatingAdmissionPolicy", "", "", "ConfigMaps"},
 		{api, "disable-admission-plugins=ServiceAccount", "", "", "no token"},
 		{api, "api-audiences=vault", "api-audiences", "vault," + serviceAccountIssuer, ""},
@@ -253,7 +254,8 @@ func TestOverridesThatActOnOtherFlags(t *testing.T) {
 		{api, "etcd-prefix=/k8s", "", "", "seems empty"},
 		{api, "etcd-servers-overrides=/events#https://a.example.com:2379", "", "", "backups"},
 		{api, "audit_log_path=", "", "", "no audit log"},
-		{api, "audit-log-path=/var/log/a.log etcd-prefix=registry/ profiling=False client-ca-file=/etc/kubernetes/pki/ca.crt shutdown-delay-duration=1m", "", "", ""},
+		{api, "audit-log-path=/var/log/a.log etcd-prefix=registry/ profiling=False client-ca-file=/etc/kubernetes/pki/ca.crt", "", "", ""},
+		{api, "shutdown-delay-duration=1m", "", "", ""},
 		{api, "tls-min-version=VersionTLS13 tls-cipher-suites=TLS_AES_256_GCM_SHA384 kubelet-preferred-address-types=InternalIP", "", "", ""},
 		{api, "tls-cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_GCM_SHA256", "", "", "forward secrecy"},
 		{scheduler, "config=/srv/a", "", "", "ignores --kubeconfig"},
@@ -308,7 +310,8 @@ func TestNewHazards(t *testing.T) {
 		}
 	}
 	for to, want := range map[config.OIDC]string{
-		{UsernamePrefix: "-"}: "role bindings", {UsernameClaim: "email"}: "role bindings", {UsernameClaim: "sub", UsernamePrefix: "oidc:", GroupsClaim: "groups"}: "",
+		{UsernamePrefix: "-"}: "role bindings", {UsernameClaim: "email"}: "role bindings",
+		{UsernameClaim: "sub", UsernamePrefix: "oidc:", GroupsClaim: "groups"}: "",
 	} {
 		was, c := three(), three()
 		was.APIServer.OIDC, c.APIServer.OIDC = &config.OIDC{}, &to

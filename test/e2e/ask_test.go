@@ -29,7 +29,9 @@ func TestKubernetesJudgesAConfiguration(t *testing.T) {
 	right.APIServer.AuthenticationFile = tempFile(t, "authentication.yaml", head+"AuthenticationConfiguration\n")
 	right.APIServer.AuthorizationFile = tempFile(t, "authorization.yaml", head+"AuthorizationConfiguration\nauthorizers: [{type: Node, name: node}, {type: RBAC, name: rbac}]\n")
 	// hactl keeps its own values beside these.
-	right.APIServer.ExtraArgs = map[string]string{"service-account-issuer": "https://id.example.com", "api-audiences": "vault", "disable-admission-plugins": "NodeRestriction"}
+	right.APIServer.ExtraArgs = map[string]string{
+		"service-account-issuer": "https://id.example.com", "api-audiences": "vault", "disable-admission-plugins": "NodeRestriction",
+	}
 	right.Singletons[1].ExtraArgs = map[string]string{"controllers": "*,-token-cleaner-controller"}
 	must.Do(t, right.Validate())
 	refusals, err := kube.Ask(t.Context(), right, "m1")

@@ -26,12 +26,14 @@ func (r *Result) args(doc *document, section string) map[string]string {
 		volume, _ := item.(map[string]any)
 		inPod, _ := volume["mountPath"].(string)
 		onMachine, _ := volume["hostPath"].(string)
-		if inPod, onMachine = path.Clean(inPod), path.Clean(onMachine); !path.IsAbs(inPod) || !path.IsAbs(onMachine) {
+		inPod, onMachine = path.Clean(inPod), path.Clean(onMachine)
+		if !path.IsAbs(inPod) || !path.IsAbs(onMachine) {
 			continue
 		}
 		m[inPod] = onMachine
 		if inPod != onMachine {
-			r.Notes = append(r.Notes, fmt.Sprintf("%s's %s is the machine's %s: the flags now say so, but change such paths in your files yourself", section, inPod, onMachine))
+			const note = "%s's %s is the machine's %s: the flags now say so, but change such paths in your files yourself"
+			r.Notes = append(r.Notes, fmt.Sprintf(note, section, inPod, onMachine))
 		}
 	}
 	args := doc.args(section + ".extraArgs")

@@ -82,6 +82,9 @@ var faults = []fault{
 	{"no file", func(f *Facts) {
 		*f = Facts{ConfigErr: exitcode.Errorf(exitcode.Usage, "read: %w", fs.ErrNotExist).WithHint("make one"), Systemd: f.Systemd, CPUs: 2, OpenFiles: 1 << 20, Memory: 4 << 30}
 	}, CheckConfig, Error, "read: file does not exist", "make one"},
+	{"a flag that removes a protection", func(f *Facts) {
+		f.Cluster.APIServer.ExtraArgs = map[string]string{"authorization-mode": "AlwaysAllow"}
+	}, CheckConfig, Warning, "may do everything", "hactl config validate"},
 	{"an even number", func(f *Facts) {
 		f.Cluster.Masters = f.Cluster.Masters[:2]
 	}, CheckConfig, Warning, "2", "hactl config validate"},
