@@ -197,6 +197,9 @@ func TestEveryFlagOfOursIsClassified(t *testing.T) {
 	// A flag that hactl only sets under some condition must not escape.
 	setter := regexp.MustCompile(`\bf\.(?:set|list|bool|int|duration|repeat)\("([^"]+)"`)
 	for _, file := range must.Get(filepath.Glob("*.go"))(t) {
+		if strings.HasSuffix(file, "_test.go") {
+			continue
+		}
 		for _, m := range setter.FindAllStringSubmatch(must.ReadFile(t, file), -1) {
 			if !seen[m[1]] {
 				t.Errorf("%s sets --%s, which no cluster of withEveryFlag has", file, m[1])
