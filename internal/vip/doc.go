@@ -4,7 +4,6 @@
 //	hold.go     the holder of the lease keeps the address while renewals are answered, and announces it
 //	witness.go  the others ping the address, and take the lease early if its holder falls silent
 //	clients.go  a new holder ends the connections that the last one has left hanging
-//	handover.go after a planned move, the last holder forwards the SYNs that it has ignored
 //	hooks.go    in clouds and routed networks, commands replace announcements and pings
 //
 // A holder removes the address 1.5 s after it sent its last answered renewal. If it is killed or frozen,

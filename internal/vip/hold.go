@@ -76,7 +76,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		kept <- err
 	}()
 
-	worsens, forwardSYNs := k.becameLossy.Next(), func() {}
+	worsens := k.becameLossy.Next()
 	failed := k.hooks.take(ctx, term.Token(), false)
 	if failed == nil {
 		holding, enough := context.WithCancel(keeping)
@@ -94,7 +94,6 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		enough()
 		chores.Wait()
 		if keeping.Err() == nil {
-			forwardSYNs = k.keepSYNs()
 			k.vacate(leased)
 		}
 	}
@@ -102,7 +101,6 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	if err := <-kept; err != nil {
 		failed = err
 	}
-	forwardSYNs()
 
 	// The next holder's hook should come after this one, but a lost lease cannot wait for it.
 	go func() { k.hooks.release(context.WithoutCancel(ctx)); end() }()

@@ -88,8 +88,7 @@ type Keeper struct {
 	returned       latest.Change       // the balancer can use more API servers, as when a master is back
 	retaken        latest.Value[error] // why the last repeat of the hook take has failed
 
-	placements []placement    // of cfg.Places; only keep uses them
-	forwarding sync.WaitGroup // see forwardSYNs
+	placements []placement // of cfg.Places; only keep uses them
 }
 
 // New starts nothing.
@@ -126,7 +125,6 @@ func (k *Keeper) delay(context.Context, lease.Record) time.Duration {
 func (k *Keeper) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	defer parts.Wait()
-	defer k.forwarding.Wait()
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	parts.Go(func() { k.check(life) })

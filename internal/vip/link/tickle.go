@@ -32,27 +32,23 @@ func Tickle(server netip.AddrPort, clients []netip.AddrPort) error {
 
 // ack returns a TCP header with the flag ACK, and zeros for both sequence numbers.
 func ack(from, to netip.AddrPort) []byte {
-	const flagACK, window = 0x10, 1024
-	h := make([]byte, tcpHeader)
+	const size, flagACK, window = 20, 0x10, 1024
+	h := make([]byte, size)
 	binary.BigEndian.PutUint16(h, from.Port())
 	binary.BigEndian.PutUint16(h[2:], to.Port())
-	h[12], h[13] = tcpHeader/4<<4, flagACK
+	h[12], h[13] = size/4<<4, flagACK
 	binary.BigEndian.PutUint16(h[14:], window)
-	setChecksum(h, slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice()))
+	// The pseudo-headers of IPv4 and IPv6 have the same fields.
+	binary.BigEndian.PutUint16(h[16:], checksum(slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice(), []byte{0, unix.IPPROTO_TCP, 0, size}, h)))
 	return h
 }
 
-// tcpHeader is the size of a TCP header without options.
-const tcpHeader = 20
-
-// setChecksum completes a TCP header that no data follows. addresses are its source and destination. The pseudo-headers of
-// IPv4 and IPv6 have the same fields.
-func setChecksum(h, addresses []byte) {
-	h[16], h[17] = 0, 0
+// checksum is that of RFC 1071, for an even number of bytes.
+func checksum(p []byte) uint16 {
 	var sum uint32
-	for word := range slices.Chunk(slices.Concat(addresses, []byte{0, unix.IPPROTO_TCP, 0, byte(len(h))}, h), 2) {
+	for word := range slices.Chunk(p, 2) {
 		sum += uint32(binary.BigEndian.Uint16(word))
 		sum = sum&0xffff + sum>>16
 	}
-	binary.BigEndian.PutUint16(h[16:], ^uint16(sum))
+	return ^uint16(sum)
 }
