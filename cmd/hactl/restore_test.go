@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -265,7 +266,7 @@ func (m onlyMaster) isToldItsConfiguration(piped, key, recipient string) {
 		m.Fatal(talk)
 	}
 	was, err := config.Parse("cluster.yaml", []byte(text))
-	if err != nil || was.Name != "prod" || !slices.Equal(was.Masters, m.cluster.Masters) || !slices.Equal(was.Etcd.Backup.Recipients, []string{recipient}) {
+	if err != nil || was.Name != "prod" || !reflect.DeepEqual(was.Masters, m.cluster.Masters) || !slices.Equal(was.Etcd.Backup.Recipients, []string{recipient}) {
 		m.Errorf("%v\n%s", err, text)
 	}
 }

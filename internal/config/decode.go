@@ -167,7 +167,11 @@ func (d *decoder) value(n *yaml.Node, v, def reflect.Value, path string) {
 	case reflect.Slice:
 		d.list(n, v, path)
 	case reflect.Map:
-		d.stringMap(n, v, path)
+		if v.Type().Elem().Kind() == reflect.Interface {
+			d.freeForm(n, v, path)
+		} else {
+			d.stringMap(n, v, path)
+		}
 	default:
 		known := len(d.faults)
 		d.scalar(n, v, path)

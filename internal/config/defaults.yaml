@@ -49,6 +49,10 @@ masters:
 #-     labels: {disktype: ssd}
 #-     taints: ["dedicated=db:NoSchedule"]
 
+# For all nodes. A machine's entry can have its own, and a master's also labels and taints.
+#- kubelet: {maxPods: 200}      # fields of KubeletConfiguration
+#- sysctls: {vm.max_map_count: "262144"}
+
 # none, tainted or schedulable. With hactl/v1, the default is tainted if workers are
 # listed, else schedulable.
 #- mastersAsNodes: tainted

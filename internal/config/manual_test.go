@@ -38,6 +38,7 @@ func TestTheDocsNameEveryField(t *testing.T) {
 		if _, login, ok := strings.Cut(common, "[].ssh."); ok { // described once
 			common = "ssh." + login
 		}
+		common = machineField.ReplaceAllString(strings.NewReplacer("masters[].labels", "workers[].labels", "masters[].taints", "workers[].taints").Replace(common), "$1")
 		if !strings.Contains(string(doc), "| `"+common+"` |") {
 			t.Errorf("no row for %s", path)
 		}
@@ -47,6 +48,9 @@ func TestTheDocsNameEveryField(t *testing.T) {
 var (
 	// addonField matches the fields that all add-ons have, which are described once.
 	addonField = regexp.MustCompile(`^addons\.[\w-]+\.(enabled$|patches)`)
+	// machineField matches those that are described for all nodes.
+	machineField = regexp.MustCompile(`^(?:masters|workers)\[]\.(kubelet|sysctls)$`)
+	freeForm     = regexp.MustCompile(`\b(kubelet|sysctls)\..*`)
 	// ownFields are those of users' add-ons, and ownExample matches the names that the manual gives to some.
 	ownFields  = leaves(reflect.TypeFor[OwnAddon](), "addons.OWN")
 	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium|cnpg)\b`)
@@ -78,6 +82,7 @@ func TestTheManualsFieldsExist(t *testing.T) {
 		name, _, _ = strings.Cut(strings.ReplaceAll(name, "[]", ""), "extraArgs.")
 		name, _, _ = strings.Cut(name, ".labels.")
 		name, _, _ = strings.Cut(name, ".mirrors.")
+		name = freeForm.ReplaceAllString(name, "$1")
 		name = strings.TrimSuffix(name, ".") + "."
 		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
 	}

@@ -86,7 +86,9 @@ func encode(v reflect.Value, defaults ...reflect.Value) *yaml.Node {
 		return scalarNode("!!str", fmt.Sprint(value))
 	}
 	switch v.Kind() {
-	case reflect.Pointer:
+	case reflect.Float64:
+		return numberNode(v.Float())
+	case reflect.Pointer, reflect.Interface:
 		return encode(v.Elem())
 	case reflect.Struct:
 		return encodeStruct(v, defaults)

@@ -58,7 +58,7 @@ func TestEveryFieldHasANotation(t *testing.T) {
 	var walk func(ty reflect.Type, path string)
 	walk = func(ty reflect.Type, path string) {
 		switch kind := ty.Kind(); {
-		case ty == reflect.TypeFor[time.Duration](), ty == reflect.TypeFor[Size]():
+		case ty == reflect.TypeFor[time.Duration](), ty == reflect.TypeFor[Size](), ty == reflect.TypeFor[map[string]any]():
 		case kind == reflect.Int, kind == reflect.Bool, kind == reflect.String:
 		case kind == reflect.Pointer, kind == reflect.Slice, kind == reflect.Map:
 			walk(ty.Elem(), path)

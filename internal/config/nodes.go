@@ -13,7 +13,8 @@ type Worker struct {
 	SecondAddress string            `yaml:"secondAddress,omitempty"`
 	Labels        map[string]string `yaml:"labels,omitempty"`
 	Taints        []string          `yaml:"taints,omitempty"` // key[=value]:Effect, as for kubectl taint
-	SSH           SSH               `yaml:"ssh,omitempty"`    // where it differs from the cluster's
+	Tuning                          // over that of all nodes
+	SSH           SSH               `yaml:"ssh,omitempty"` // where it differs from the cluster's
 }
 
 // WorkerByName returns the worker with the name.

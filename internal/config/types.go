@@ -27,6 +27,7 @@ type Cluster struct {
 	// MastersAsNodes defaults to none with V1Alpha1. With V1 it defaults to tainted if there are
 	// Workers, else to schedulable.
 	MastersAsNodes MasterNodes `yaml:"mastersAsNodes,omitdefault"`
+	Tuning                     // of all nodes
 	NodeFailover   string      `yaml:"nodeFailover,omitempty"` // empty: as Cluster.Failover says
 	// FenceHook is a command that turns a silent node's power off.
 	FenceHook []string `yaml:"fenceHook,omitempty"`
@@ -60,7 +61,11 @@ type Master struct {
 	// Spare: this master is not a member of etcd until it replaces a lost one. Like the fields of
 	// Backup, it is omitted by Marshal if it is not set.
 	Spare bool `yaml:"spare,omitempty"`
-	SSH   SSH  `yaml:"ssh,omitempty"` // where it differs from the cluster's
+	// Labels, Taints and Tuning are as for a Worker, if it is a node.
+	Labels map[string]string `yaml:"labels,omitempty"`
+	Taints []string          `yaml:"taints,omitempty"`
+	Tuning
+	SSH SSH `yaml:"ssh,omitempty"` // where it differs from the cluster's
 }
 
 // Seats is the number of masters that should be etcd members: those that are not configured as

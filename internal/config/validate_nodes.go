@@ -15,16 +15,17 @@ import (
 type machine struct {
 	at, name, address, second string
 	node                      bool
+	Tuning
 }
 
 // machines lists the masters, then the workers.
 func (c *Cluster) machines() []machine {
 	var all []machine
 	for i, m := range c.Masters {
-		all = append(all, machine{fmt.Sprintf("masters[%d]", i), m.Name, m.Address, m.SecondAddress, c.MastersAreNodes()})
+		all = append(all, machine{fmt.Sprintf("masters[%d]", i), m.Name, m.Address, m.SecondAddress, c.MastersAreNodes(), m.Tuning})
 	}
 	for i, w := range c.Workers {
-		all = append(all, machine{fmt.Sprintf("workers[%d]", i), w.Name, w.Address, w.SecondAddress, true})
+		all = append(all, machine{fmt.Sprintf("workers[%d]", i), w.Name, w.Address, w.SecondAddress, true, w.Tuning})
 	}
 	return all
 }
@@ -90,6 +91,7 @@ func (k *checker) nodes(c *Cluster) {
 		k.labels(fmt.Sprintf("workers[%d].labels", i), w.Labels)
 		k.taints(fmt.Sprintf("workers[%d].taints", i), w.Taints)
 	}
+	k.tuning(c)
 }
 
 func family(a netip.Addr) string {

@@ -183,6 +183,7 @@ func forWorker(c *config.Cluster, name string) *config.Cluster {
 	part := config.DefaultV1()
 	w, _ := c.WorkerByName(name)
 	part.Name, part.Masters, part.Workers, part.MastersAsNodes, part.Kubernetes = c.Name, c.Masters, []config.Worker{w}, c.MastersAsNodes, c.Kubernetes
+	part.Tuning = c.Tuning
 	part.Addons = config.Addons{Network: c.Addons.Network, KubeProxy: c.Addons.KubeProxy, DNS: c.Addons.DNS, Logging: part.Addons.Logging, Monitoring: part.Addons.Monitoring}
 	return part
 }

@@ -57,7 +57,7 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 		isNew = !nodes.Has(name) && f.Uncertified && !r.wasListed(name)
 	}
 	join := func(t joining.Ticket) error {
-		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.Flags.Join, r.Flags.Preflight)...)
+		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.joinFlags(name))...)
 		return err
 	}
 	restored := r.Backup != nil && f.Role == plan.None // its node is from the backup

@@ -73,7 +73,7 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
 		return err
 	}
-	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.Flags.Join, r.Flags.Preflight)...); err != nil {
+	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.joinFlags(t.Machine))...); err != nil {
 		return err
 	}
 	return lead.do(ctx, slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})...)

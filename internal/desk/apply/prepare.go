@@ -38,7 +38,10 @@ func (r *run) prepare(ctx context.Context) error {
 	others := slices.DeleteFunc(slices.Clone(all), func(in *inspection) bool { return slices.Contains(ports.hubs, in) })
 	err := each(r.Parallel, slices.Concat(ports.hubs, others), func(in *inspection) error { // the hubs first, since the others wait for them
 		isHub := slices.Contains(ports.hubs, in)
-		err := r.send(ctx, in, &sums)
+		err := r.checkSysctls(ctx, in)
+		if err == nil {
+			err = r.send(ctx, in, &sums)
+		}
 		if err == nil {
 			err = r.inspect(ctx, in, isHub)
 		}

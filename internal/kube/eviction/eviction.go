@@ -110,14 +110,19 @@ func (s Settings) Reserve(capacity uint64, signals ...string) int64 {
 	return int64(threshold + min(capacity/100, maxMargin))
 }
 
+// ClusterFile has the thresholds that cluster.yaml gives this node, if there are any.
+const ClusterFile = "/etc/hactl/eviction.yaml"
+
 // kubelet returns the kubelet's settings, and a directory on its disk. Sandboxes hide its own directory, which has
-// the pods' Secrets. They see the file with the user's settings.
+// the pods' Secrets. They see the files with the user's settings.
 func kubelet() (s Settings, dir string, isNode bool) {
 	dir = "/var/lib/kubelet"
 	text, err := os.ReadFile(dir + "/config.yaml")
 	isNode = err == nil || ondisk.Exists("/etc/kubernetes/kubelet.conf")
 	if err != nil {
 		dir = filepath.Dir(dir)
+		text, _ = os.ReadFile(ClusterFile)
+		_ = yaml.Unmarshal(text, &s)
 		text, _ = os.ReadFile("/etc/hactl/kubelet.yaml")
 	}
 	_ = yaml.Unmarshal(text, &s) // without settings, the defaults apply

@@ -1,6 +1,7 @@
 package joining
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -48,6 +49,7 @@ type Settings struct {
 	CAFile          string              `json:"caFile,omitempty"`
 	CredentialsFile string              `json:"credentialsFile,omitempty"`
 	Proxy           proxy.Config        `json:"proxy,omitzero"`
+	config.Tuning                       // of all nodes
 }
 
 // Images returns where the node gets images.
@@ -57,10 +59,11 @@ func (s Settings) Images() config.Images {
 
 // Machine is a node that cluster.yaml names.
 type Machine struct {
-	Name      string            `json:"name"`
-	Addresses string            `json:"addresses,omitempty"` // as the kubelet's --node-ip
-	Labels    map[string]string `json:"labels,omitempty"`
-	Taints    []string          `json:"taints,omitempty"` // KEY[=VALUE]:EFFECT
+	Name          string            `json:"name"`
+	Addresses     string            `json:"addresses,omitempty"` // as the kubelet's --node-ip
+	Labels        map[string]string `json:"labels,omitempty"`
+	Taints        []string          `json:"taints,omitempty"` // KEY[=VALUE]:EFFECT
+	config.Tuning                   // its own
 }
 
 // The labels of masters. The first one is also the key of their taint.
@@ -76,10 +79,6 @@ var anyKernel = regexp.MustCompile(`proxy-mode\W+(iptables|ipvs)|--config[^-]|KU
 // of the fields for nodes: its administrator prepares them.
 func SettingsOf(c *config.Cluster) *Settings {
 	k, on := c.Kubernetes, func(name string) bool { return c.Addons.ByName(name).Enabled }
-	if c.APIVersion != config.V1 && !c.MastersAreNodes() && len(c.Workers) == 0 && c.Images.IsZero() && c.Proxy.URL == "" && k.ShutdownGracePeriod == 0 &&
-		!c.Addons.Storage.Tended() && !k.DualStack() && !on(config.AddonNetwork) && !on(config.AddonKubeProxy) && c.PodAccess() != config.PodsBalancer && c.Failover() != config.FailoverFence {
-		return nil
-	}
 	s := &Settings{
 		Ranges: k.PodRanges(), Domain: k.ClusterDomain, Pause: images.Pause, Mirror: c.Images.Mirror,
 		Network: on(config.AddonNetwork), Complete: on(config.AddonNetwork) && on(config.AddonKubeProxy) && on(config.AddonDNS),
@@ -88,6 +87,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 	}
 	s.Volumes, s.VolumeAgent = c.Addons.Storage.Path, c.Addons.Storage.Tended()
 	s.ShutdownGrace, s.Graceful = k.ShutdownGracePeriod, k.ShutdownGracePeriod > 0
+	s.Tuning = c.Tuning
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })
@@ -103,18 +103,37 @@ func SettingsOf(c *config.Cluster) *Settings {
 		}
 	}
 	for _, w := range c.Workers {
-		s.Machines = append(s.Machines, Machine{w.Name, w.NodeIP(), maps.Clone(w.Labels), slices.Clone(w.Taints)})
+		s.Machines = append(s.Machines, Machine{w.Name, w.NodeIP(), maps.Clone(w.Labels), slices.Clone(w.Taints), w.Tuning})
+	}
+	if c.APIVersion != config.V1 && !c.MastersAreNodes() && !s.asksForAnything() {
+		return nil
 	}
 	return s
+}
+
+// asksForAnything reports whether s has more than what every cluster has. So a new field cannot be overlooked.
+func (s Settings) asksForAnything() bool {
+	if len(s.Ranges) == 1 {
+		s.Ranges = nil
+	}
+	if s.Proxy.URL == "" {
+		s.Proxy = proxy.Config{}
+	}
+	s.Domain, s.Pause, s.Volumes = "", "", ""
+	mine, _ := json.Marshal(s) // unlike a comparison, this takes an empty map for none
+	plain, _ := json.Marshal(Settings{})
+	return !bytes.Equal(mine, plain)
 }
 
 // MasterMachine returns a master as a node. Only a tainted one is hidden from external load balancers,
 // which would otherwise have no node at all in a cluster of masters.
 func MasterMachine(m config.Master, as config.MasterNodes) Machine {
-	machine := Machine{Name: strings.ToLower(m.Name), Addresses: m.NodeIP(), Labels: map[string]string{ControlPlane: ""}}
+	machine := Machine{Name: strings.ToLower(m.Name), Addresses: m.NodeIP(), Labels: map[string]string{ControlPlane: ""}, Tuning: m.Tuning}
 	if as == config.MastersTainted {
 		machine.Labels[notLoadBalance], machine.Taints = "", []string{ControlPlane + ":NoSchedule"}
 	}
+	maps.Copy(machine.Labels, m.Labels)
+	machine.Taints = append(machine.Taints, m.Taints...)
 	return machine
 }
 
@@ -140,10 +159,19 @@ func (s *Settings) Machine(name string) (Machine, bool) {
 	return Machine{}, false
 }
 
-// For returns the part of s on which one node's own files depend.
+// TuningOf returns the settings of a node's kubelet and kernel. s may be nil.
+func (s *Settings) TuningOf(node string) config.Tuning {
+	if s == nil {
+		return config.Tuning{}
+	}
+	m, _ := s.Machine(node)
+	return s.With(m.Tuning)
+}
+
+// For returns the part of s that a node follows by itself. That leaves out its tuning, which must not reach all nodes at once.
 func (s Settings) For(node string) *Settings {
 	m, named := s.Machine(node)
-	s.Machines, s.NFTables = nil, false
+	s.Machines, s.NFTables, s.Tuning = nil, false, config.Tuning{}
 	if named {
 		s.Machines = []Machine{{Name: m.Name, Addresses: m.Addresses, Taints: m.Taints}}
 	}

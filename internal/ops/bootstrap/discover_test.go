@@ -6,7 +6,7 @@ import (
 	"io/fs"
 	"net/netip"
 	"os"
-	"slices"
+	"reflect"
 	"strings"
 	"sync"
 	"testing"
@@ -123,7 +123,7 @@ func TestASeedWithoutItsDiskTakesTheOldList(t *testing.T) {
 	stays(0)
 	wg.Wait()
 	for _, i := range []int{3, 4} {
-		if c, err := config.Load(ms[i].Layout); err != nil || !slices.Equal(c.Masters, old) {
+		if c, err := config.Load(ms[i].Layout); err != nil || !reflect.DeepEqual(c.Masters, old) {
 			t.Errorf("%s has %+v, %v", ms[i].Name, c, err)
 		}
 	}

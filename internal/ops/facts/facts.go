@@ -45,7 +45,8 @@ type Facts struct {
 	// first, and Emulated only when all of the master's programs are new.
 	Emulation string `json:"emulation,omitempty"`
 	// Room is how many bytes uploads and packages can take before its kubelet evicts pods; nil: no kubelet minds.
-	Room *int64 `json:"room,omitempty"`
+	Room   *int64 `json:"room,omitempty"`
+	Tuning string `json:"tuning,omitempty"` // the digest of the config.Tuning that its node runs with
 }
 
 // Records are the files in the state directory from which the Facts follow.
@@ -92,7 +93,7 @@ func Of(e Evidence) Facts {
 	runs := config.Kubernetes{Version: kube.Version, Emulation: kube.Emulation}
 	f := Facts{
 		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns, Room: e.Room,
-		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer,
+		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer, Tuning: node.Tuning.Digest(),
 		OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
 	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -81,7 +82,7 @@ func clustersFound(seed uint64, lie func(*search)) int {
 			c.Masters = lists[c.Ask[0]]
 		}
 		lists[s.Self.Name] = c.Masters
-		if c.Masters != nil && !slices.ContainsFunc(c.Masters, func(m config.Master) bool { return !slices.Equal(lists[m.Name], c.Masters) }) {
+		if c.Masters != nil && !slices.ContainsFunc(c.Masters, func(m config.Master) bool { return !reflect.DeepEqual(lists[m.Name], c.Masters) }) {
 			clusters[local.InWords(c.Masters)] = true
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -18,6 +19,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -251,6 +253,9 @@ func (r *run) startKubelet(ctx context.Context) (string, error) {
 		return "", err
 	}
 	note, err := r.runKubelet(ctx)
+	if err == nil {
+		err = r.acceptTuning(ctx)
+	}
 	if err != nil {
 		return note, err
 	}
@@ -333,6 +338,7 @@ func (r *run) kubeletText() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	own = kubeletconf.Merge(r.tuning().Kubelet, own)
 	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout)}
 	taints, err := parseTaints(slices.Concat(r.named.Taints, r.record.Taints))
 	if err != nil {
@@ -362,8 +368,8 @@ func (r *run) kubeletText() ([]byte, error) {
 	cluster, _ := decodeSettings(r.base)              // kubeletConfiguration returns the error
 	warn("the ConfigMap "+joining.KubeletConfig, ignoredSettings(r.base))
 	warn(OwnSettings(r.cfg.Layout), ignoredSettings(text))
-	warn("the kubelet's settings", append(overridden(cluster, m, own), lostThresholds(merge(cluster, own))...))
-	warn("the kubelet's settings", lostProtections(merge(cluster, own)))
+	warn("the kubelet's settings", lostProtections(kubeletconf.Merge(cluster, own)))
+	warn("the kubelet's settings", append(overridden(cluster, m, own), kubeletconf.LostThresholds(kubeletconf.Merge(cluster, own))...))
 	return kubeletConfiguration(r.base, m, own)
 }
 
@@ -413,7 +419,8 @@ func (r *run) plan(ctx context.Context) error {
 		note(StepBalancer, "lead pods' connections to %s through the balancer, with an interface and an nftables table named %s", r.settings.Service, podsName)
 	}
 	if r.settings != nil {
-		note(StepMachine, "set %s, now and at every boot", strings.Join(sysctlKeys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), ", "))
+		keys := append(sysctlKeys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), slices.Sorted(maps.Keys(r.tuning().Sysctls))...)
+		note(StepMachine, "set %s, now and at every boot", strings.Join(keys, ", "))
 		if edit, err := r.planRuntime(); err != nil {
 			return err
 		} else if edit != nil && len(edit.Changes) > 0 {

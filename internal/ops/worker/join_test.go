@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	runtime "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -135,6 +136,8 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(rw).Encode(map[string]any{"data": w.data})
 	case strings.HasSuffix(r.URL.Path, "/configmaps/"+joining.KubeletConfig):
 		_ = json.NewEncoder(rw).Encode(map[string]any{"data": map[string]string{joining.KeyKubelet: "maxPods: 110\n"}})
+	case strings.Contains(r.URL.Path, "/leases/") && !w.kubeletFails():
+		_ = json.NewEncoder(rw).Encode(map[string]any{"spec": map[string]any{"renewTime": metav1.NewMicroTime(time.Now().Add(time.Minute))}})
 	case r.URL.Path == "/api/v1/pods":
 		items := []any{}
 		for _, p := range w.pods {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/lenient"
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
@@ -50,7 +50,7 @@ func readOwn(l layout.Layout) (object, error) {
 		err = withPastingMistake(lenient.Text(text), yaml.UnmarshalStrict([]byte(lenient.Text(text)), &own))
 	}
 	if err == nil {
-		_, err = checkFields(own)
+		_, err = kubeletconf.CheckFields(own)
 	}
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "%s: %w", file, err).WithHint("correct it; the fields are those of KubeletConfiguration, such as maxPods: 50")
@@ -99,13 +99,13 @@ func decodeSettings(text []byte) (settings object, err error) {
 func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 	cluster, err := decodeSettings(base)
 	if err == nil {
-		_, err = checkFields(merge(cluster, own)) // own may replace a wrong value
+		_, err = kubeletconf.CheckFields(kubeletconf.Merge(cluster, own)) // own may replace a wrong value
 	}
 	if err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "the cluster's kubelet settings: %w", err).WithHint("kubectl -n kube-system edit configmap kubelet-config")
 	}
-	c := merge(merge(cluster, m.settings()), own)
-	if err := checkThresholds(c); err != nil {
+	c := kubeletconf.Merge(kubeletconf.Merge(cluster, m.settings()), own)
+	if err := kubeletconf.CheckThresholds(c); err != nil {
 		return nil, exitcode.Errorf(exitcode.Usage, "the kubelet would not start: %w", err).
 			WithHint("correct /etc/hactl/kubelet.yaml, or kubectl -n kube-system edit configmap kubelet-config")
 	}
@@ -117,23 +117,6 @@ func kubeletConfiguration(base []byte, m machine, own object) ([]byte, error) {
 		return nil, err
 	}
 	return append([]byte(kubeletMark+", which overwrites it; put your own settings into /etc/hactl/kubelet.yaml.\n"), text...), nil
-}
-
-// merge returns a with b over it: objects are merged, all other values replaced.
-func merge(a, b object) object {
-	out := maps.Clone(a)
-	if out == nil {
-		out = object{}
-	}
-	for name, value := range b {
-		have, both := out[name].(object)
-		if more, ok := value.(object); ok && both {
-			out[name] = merge(have, more)
-			continue
-		}
-		out[name] = value
-	}
-	return out
 }
 
 // taint is a taint of a node.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -25,7 +26,7 @@ func TestEvictionThresholds(t *testing.T) {
 		own, err := decodeSettings([]byte(text))
 		must.Do(t, err)
 		_, err = kubeletConfiguration([]byte("evictionSoftGracePeriod: {memory.available: 1m}"), machine{}, own)
-		if got := fmt.Sprint(lostThresholds(own), err); !strings.Contains(got, want) {
+		if got := fmt.Sprint(kubeletconf.LostThresholds(own), err); !strings.Contains(got, want) {
 			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/linux"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
@@ -89,7 +90,11 @@ func (o OnMaster) Reserved(c *config.Cluster) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	reserved, _ := merge(object{"kubeReserved": reservation()}, own)["kubeReserved"].(object)
+	tuning := c.Tuning
+	if here != nil {
+		tuning = c.TuningOf(here.Node)
+	}
+	reserved, _ := kubeletconf.Merge(object{"kubeReserved": reservation()}, kubeletconf.Merge(tuning.Kubelet, own))["kubeReserved"].(object)
 	memory, err := resource.ParseQuantity(fmt.Sprint(reserved["memory"]))
 	if err != nil {
 		return 0, exitcode.Errorf(exitcode.Usage, "%s: kubeReserved.memory: %w", OwnSettings(o.Layout), err).WithHint("kubeReserved: {memory: 2Gi}")
@@ -149,7 +154,7 @@ func (r *run) becomeNode(ctx context.Context, req converge.NodeRequest) (string,
 	// Only a new master waits for pods: they must not hold up a repair, an upgrade or a change of settings.
 	r.record.Checked = r.record.Checked || req.Wanted.NodeOptional
 	r.registerOnly = r.record.Checked || !r.settings.Network
-	r.restart = req.Wanted.FromBackup
+	r.restart, r.keepsTuning = req.Wanted.FromBackup, req.Wanted.NodeOptional
 	if _, err := asNode(r.cfg.Layout); err != nil {
 		if err := r.issueTicket(ctx); err != nil {
 			return "", err

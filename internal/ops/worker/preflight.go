@@ -1,11 +1,13 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/preflight"
@@ -60,10 +62,16 @@ func (r *run) checkForAddons() (*preflight.Report, error) {
 	return preflight.ForAddons(checks, r.cfg.Ignore), nil
 }
 
+// expectedTuning is for the checks, which may run before the node knows its name or the cluster's settings.
+func (r *run) expectedTuning() config.Tuning {
+	return r.record.Tuning.With(r.settings.TuningOf(cmp.Or(r.record.Node, r.cfg.Name)))
+}
+
 // checks describes the node for package preflight.
 func (r *run) checks() (preflight.WorkerConfig, error) {
 	l, machine := r.cfg.Layout, object{}
 	own, err := readOwn(l)
+	own = kubeletconf.Merge(r.expectedTuning().Kubelet, own)
 	saved, _ := Read(l) // r.record already describes the node that this run makes
 	_, notNode := asNode(l)
 	joined := (saved.Node != "" || notNode == nil) && !saved.Left || journal.ReadSpare(l) != nil // a spare is part of the cluster, too
@@ -80,7 +88,7 @@ func (r *run) checks() (preflight.WorkerConfig, error) {
 	if m := r.cfg.master; m != nil && m.cluster.MastersAreNodes() {
 		c.Master, c.Cluster, machine["kubeReserved"] = m.cluster, m.cluster, reservation()
 	}
-	c.Settings = merge(machine, own)
+	c.Settings = kubeletconf.Merge(machine, own)
 	return c, err
 }
 

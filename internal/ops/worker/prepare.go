@@ -49,6 +49,9 @@ func (r *run) prepare(ctx context.Context) (string, error) {
 		return r.record.write(l)
 	})
 	if err == nil {
+		err = r.tuneKernel(ctx)
+	}
+	if err == nil {
 		err = r.linkPlugins()
 	}
 	if err == nil && r.settings.Network {
@@ -183,7 +186,7 @@ func (r *run) unprepare(ctx context.Context) (string, error) {
 			}
 		}
 	}
-	if err := undoSysctls(l, r.record.Kernel); err != nil {
+	if err := errors.Join(r.untuneKernel(ctx), undoSysctls(l, r.record.Kernel)); err != nil {
 		return "", err
 	}
 	kept, err := containerd.Undo(l, r.record.Containerd)

@@ -3,6 +3,8 @@ package worker
 import (
 	"slices"
 	"time"
+
+	"github.com/hactl/hactl/internal/config/kubeletconf"
 )
 
 // shutdownFields are the kubelet's settings for the shutdown of its machine. It refuses to start with most mixtures of them.
@@ -18,5 +20,5 @@ func withShutdown(settings object, grace time.Duration) object {
 		slices.ContainsFunc(shutdownFields, func(field string) bool { return settings[field] != nil }) {
 		return settings
 	}
-	return merge(settings, object{"shutdownGracePeriod": grace.String(), "shutdownGracePeriodCriticalPods": (grace / 6).Truncate(time.Second).String()})
+	return kubeletconf.Merge(settings, object{"shutdownGracePeriod": grace.String(), "shutdownGracePeriodCriticalPods": (grace / 6).Truncate(time.Second).String()})
 }

@@ -96,12 +96,14 @@ type Record struct {
 
 	// The other fields are only set in a cluster with joining.Settings.
 
-	Settings   *joining.Settings `json:"settings,omitempty"`   // this node's part of them
-	Pending    bool              `json:"pending,omitempty"`    // they have not been applied completely
-	Configured bool              `json:"configured,omitempty"` // it is a node because of mastersAsNodes
-	Checked    bool              `json:"checked,omitempty"`    // bootstrap need not wait for its pods
-	Kernel     sysctls           `json:"kernel,omitempty"`
-	Containerd containerd.Record `json:"containerd,omitzero"`
+	Settings   *joining.Settings      `json:"settings,omitempty"`   // this node's part of them
+	Pending    bool                   `json:"pending,omitempty"`    // they have not been applied completely
+	Configured bool                   `json:"configured,omitempty"` // it is a node because of mastersAsNodes
+	Checked    bool                   `json:"checked,omitempty"`    // bootstrap need not wait for its pods
+	Kernel     sysctls                `json:"kernel,omitempty"`
+	Tuning     config.Tuning          `json:"tuning,omitzero"` // with which the kubelet has run
+	Tuned      map[string]tunedSysctl `json:"tuned,omitempty"` // by their paths
+	Containerd containerd.Record      `json:"containerd,omitzero"`
 }
 
 const recordVersion = 1
@@ -155,12 +157,13 @@ type run struct {
 
 	restart      bool // the kubelet must restart, even if its files are the same
 	registerOnly bool // wait until the node exists, but not until it is ready
+	keepsTuning  bool // a running node keeps that of its record, because nobody would wait for its kubelet
 	nested       bool // the steps are part of one of bootstrap's
 }
 
 func newRun(cfg Config) (*run, error) {
 	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
-	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg}
+	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg, keepsTuning: cfg.NoWait}
 	var err error
 	r.record, err = Read(cfg.Layout)
 	r.known = err == nil

@@ -130,7 +130,7 @@ func (c *copying) obstacle(needed, limit time.Duration, now time.Time) error {
 
 func (c *copying) tooBusy(pause string) error {
 	return fmt.Errorf("%w: a pause of its pods %s, and addons.storage.backup.maxPause is %v; raise that as far as their probes allow, "+
-		"put the volumes on XFS or btrfs, or use the application's own backups", errTooBusy, pause, c.MaxPause)
+		"put the volumes on XFS, or use the application's own backups", errTooBusy, pause, c.MaxPause)
 }
 
 // pause finishes the mirrors while their pods are frozen, and meets the other nodes meanwhile.

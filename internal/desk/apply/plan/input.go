@@ -108,6 +108,7 @@ type Facts struct {
 	OldKubelet bool // the one that runs is no longer the installed one
 	// Uncertified means that its kubelet has no certificate, or one that has expired.
 	Uncertified bool
+	Tuning      string // the digest of the config.Tuning that its node runs with
 
 	Config     *config.Cluster // a master's cluster.yaml; nil: none that can be read
 	DropIns    bool

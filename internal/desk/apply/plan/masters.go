@@ -50,7 +50,7 @@ func (p *planner) changeMasters(c *config.Cluster) {
 		case !f.inControlPlane():
 			t.Action, t.About, joining = JoinMaster, "join the control plane", true
 			starting = append(starting, t)
-		case !p.Refresh && len(p.joined) == 0 && f.Current && f.Unfinished == "" && same(f.Config, c):
+		case !p.Refresh && len(p.joined) == 0 && p.runsWith(t.Machine, c):
 		case !p.hasQuorum() || !f.Running || p.moved(t.Machine):
 			starting = append(starting, t)
 		default:
@@ -77,6 +77,15 @@ func (p *planner) changeMasters(c *config.Cluster) {
 	p.add(start)
 	p.inTurn(1, serving...)
 	p.inTurn(1, upgrades...)
+}
+
+// runsWith reports whether a master has applied all of c.
+func (p *planner) runsWith(name string, c *config.Cluster) bool {
+	f := p.Machines[name]
+	if f.Role == Master && c.MastersAreNodes() && p.retunes(name) { // a repair leaves that out
+		return false
+	}
+	return f.Current && f.Unfinished == "" && same(f.Config, c)
 }
 
 // moved reports whether the file gives a master another address than it has.

@@ -25,6 +25,10 @@ func (p *planner) joinWorkers(replace bool) {
 			t.About = "join again"
 		case p.needsUpgrade(m) || p.Packages.update(Hactl, f, "") != nil:
 			continue
+		case p.retunes(m.Name) && !slices.Contains(p.Rejoin, m.Name):
+			t.About = "apply kubelet and sysctls"
+			p.inTurn(1, t) // so that wrong ones stop at the first node
+			continue
 		case !f.Current || p.Refresh:
 			t.About = "join again"
 		default:
@@ -33,6 +37,11 @@ func (p *planner) joinWorkers(replace bool) {
 		s.Tasks = append(s.Tasks, t)
 	}
 	p.add(s)
+}
+
+// retunes reports whether a node runs with other settings for its kubelet and its kernel than the file has.
+func (p *planner) retunes(name string) bool {
+	return p.Machines[name].Tuning != p.Cluster.TuningOf(name).Digest()
 }
 
 // needsUpgrade reports whether a node gets another kubelet, or was interrupted at that.
@@ -75,6 +84,9 @@ func (p *planner) upgradeNodes() {
 		}
 	}
 	batch := cmp.Or(p.Batch, max(1, len(p.Cluster.Workers)/10))
+	if slices.ContainsFunc(workers, func(t Task) bool { return p.retunes(t.Machine) }) {
+		batch = 1
+	}
 	p.inTurn(batch, drained...)
 	p.inTurn(1, masters...)
 	p.inTurn(batch, workers...)

@@ -1,4 +1,4 @@
-package worker
+package kubeletconf
 
 import (
 	"errors"
@@ -17,10 +17,10 @@ var (
 	allSignals     = slices.Concat(defaultSignals, []string{"containerfs.available", "containerfs.inodesFree", "allocatableMemory.available", "pid.available"})
 )
 
-// lostThresholds warns of the defaults that evictionHard turns off. hactl does not turn them on itself, because a
+// LostThresholds warns of the defaults that evictionHard turns off. hactl does not turn them on itself, because a
 // running node with a full disk would then evict its pods in an upgrade.
-func lostThresholds(settings object) []string {
-	hard, _ := settings["evictionHard"].(object)
+func LostThresholds(settings Settings) []string {
+	hard, _ := settings["evictionHard"].(Settings)
 	lost := slices.DeleteFunc(slices.Clone(defaultSignals), func(signal string) bool { return hard[signal] != nil })
 	if len(hard) == 0 || len(lost) == 0 || settings["mergeDefaultEvictionSettings"] != nil {
 		return nil
@@ -28,12 +28,12 @@ func lostThresholds(settings object) []string {
 	return []string{"evictionHard turns eviction off for " + strings.Join(lost, ", ") + "; add mergeDefaultEvictionSettings: true to keep their defaults, or false if you mean it"}
 }
 
-// checkThresholds returns an error for the thresholds with which the kubelet does not start.
-func checkThresholds(settings object) error {
+// CheckThresholds returns an error for the thresholds with which the kubelet does not start.
+func CheckThresholds(settings Settings) error {
 	var faults []error
-	grace, _ := settings["evictionSoftGracePeriod"].(object)
+	grace, _ := settings["evictionSoftGracePeriod"].(Settings)
 	for _, field := range []string{"evictionHard", "evictionSoft"} {
-		thresholds, _ := settings[field].(object)
+		thresholds, _ := settings[field].(Settings)
 		for _, signal := range slices.Sorted(maps.Keys(thresholds)) {
 			switch value, isSet := thresholds[signal].(string); {
 			case !isSet:
