@@ -156,7 +156,8 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	if asJSON(c) {
 		return writeJSON(e.stdout, result)
 	}
-	return printBootstrap(e, result)
+	printBootstrap(e, result)
+	return nil
 }
 
 // bootstrapConfig reads the flags. ignore names preflight checks whose errors are ignored.
@@ -227,22 +228,19 @@ func hactlBinary() (string, error) {
 	return strings.TrimSuffix(self, " (deleted)"), nil
 }
 
-func printBootstrap(e *env, r *converge.Result) error {
+func printBootstrap(e *env, r *converge.Result) {
 	if r.DryRun {
 		fmt.Fprintln(e.stderr, "dry run: nothing was changed")
-		return nil
+		return
 	}
 	if len(r.Starting) > 0 { // the status would be "degraded", although nothing is wrong
 		fmt.Fprintf(e.stdout, "%s serves; still starting: %s\n", r.Cluster, strings.Join(r.Starting, ", "))
 	} else if r.Report != nil {
-		if err := status.Render(e.stdout, r.Report, status.FormatTable); err != nil {
-			return err
-		}
+		_ = status.Render(e.stdout, r.Report, status.FormatTable) // the command has succeeded, even if its terminal is gone
 	}
 	if r.Spare {
 		fmt.Fprintf(e.stderr, "\n%s is a spare of cluster %s, ready to replace a master that is lost. Try:\n  hactl status\n", r.Master, r.Cluster)
-		return nil
+		return
 	}
 	fmt.Fprintf(e.stderr, "\n%s is a master of cluster %s. Try:\n  export KUBECONFIG=%s\n  hactl status\n", r.Master, r.Cluster, r.Kubeconfig)
-	return nil
 }

@@ -130,7 +130,7 @@ func printRestored(e *env, r *restore.Result, asJSON bool) (err error) {
 	case asJSON:
 		err = writeJSON(e.stdout, r)
 	case r.Start != nil && !r.Unchanged:
-		err = printBootstrap(e, r.Start)
+		printBootstrap(e, r.Start)
 		if len(r.Start.Starting) > 0 && r.Start.Report != nil { // then the status is not printed
 			for _, w := range r.Start.Report.Workloads.Waiting {
 				fmt.Fprintf(e.stdout, "so far, %s\n  try: %s\n", w.Text, w.Hint)

@@ -36,7 +36,7 @@ const hangUpScript = `words=$1; shift; cd "$(mktemp -d)"; mkfifo said
 systemd-run --quiet --scope --slice user-1000.slice --unit session-$$ -p TimeoutStopSec=infinity setsid bash -c \
 	'trap : HUP; trap "kill \$p" TERM; "$@" >said 2>&1 & p=$!; while kill -0 $p 2>/dev/null; do wait $p; code=$?; done; exit $code' bash "$@" &
 sed "/$words/q" said >&2
-kill -HUP -- -$!; systemctl stop --no-block session-$$.scope; wait $!`
+kill -HUP -- -$!; systemctl stop --no-block session-$$.scope; wait $! || { "$1" events | tail >&2; exit 1; }`
 
 // hangUp runs hactl on the hosts at once, and wants it to succeed, although its terminal goes away at the words.
 func (m *masters) hangUp(t *testing.T, hosts []string, words string, args ...string) {
@@ -80,8 +80,8 @@ func (m *masters) wrote(t *testing.T, when, set string, n int) {
 // recreate replaces the pod of a StatefulSet by one on a node, through the API server of m2.
 func (m *masters) recreate(t *testing.T, on string, sets ...string) {
 	t.Helper()
-	m.kubectlOn(t, "m2", "label", "node", "m1", "w1", "--overwrite", "writers=unwelcome")
-	m.kubectlOn(t, "m2", "label", "node", on, "--overwrite", "writers=welcome")
+	m.kubectlOn(t, "m2", "cordon", "m1", "w1")
+	m.kubectlOn(t, "m2", "uncordon", on)
 	m.kubectlOn(t, "m2", "delete", "pod", "-l", "app in ("+strings.Join(sets, ",")+")")
 }
 
@@ -90,7 +90,8 @@ func (m *masters) recreate(t *testing.T, on string, sets ...string) {
 func TestGoingBackStartsNoPodTwice(t *testing.T) {
 	m := nodes.Take(t)
 	m.worker(t)
-	m.kubectlOn(t, "m1", "label", "node", "w1", "writers=welcome")
+	m.kubectlOn(t, "m1", "label", "node", "m1", "w1", "writers=welcome")
+	m.kubectlOn(t, "m1", "cordon", "m1")
 	m.write(t, "m1", "/root/sets.yaml", fmt.Sprintf(lingering, "a")+fmt.Sprintf(lingering, "b")+fmt.Sprintf(lingering, "idle"), 0o600)
 	m.kubectlOn(t, "m1", "apply", "-f", "/root/sets.yaml")
 	wrote := func(when string, a, b int) {
@@ -111,7 +112,6 @@ func TestGoingBackStartsNoPodTwice(t *testing.T) {
 	m.recreate(t, "m1", "b")
 	wrote("after a move", 2, 2)
 	m.hangUp(t, three, "units are stopped", "restore", "--yes", "--skip-test-restore", "--identity", "/root/recovery.key", "/root/backup.age")
-	m.kubectlOn(t, "m1", "label", "node", "m1", "writers=welcome")
 	wrote("after the restore", 3, 2) // only the rollout is taken back
 	m.controlPlaneHealthy(t, three...)
 	if slices.ContainsFunc(m.report(t, "m1").Reasons, func(r status.Reason) bool { return r.Code == status.CodeBackupKey }) {
