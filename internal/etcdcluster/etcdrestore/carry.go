@@ -83,7 +83,11 @@ func (p *Prepared) HoldPods() error {
 	}
 	values := map[string][]byte{}
 	for key, kv := range keys {
-		maps.Copy(values, podhold.Writes(prefix, strings.TrimPrefix(key, prefix), kv.Value))
+		name, isPod := strings.CutPrefix(key, prefix)
+		if isPod && podhold.Unreadable(kv) {
+			return nil
+		}
+		maps.Copy(values, podhold.Writes(prefix, name, kv.Value))
 	}
 	return p.Update(keys, values)
 }

@@ -10,5 +10,5 @@
 // A kubelet starts nothing for a pod whose RuntimeClass it cannot find, and stops nothing either. The API does not
 // let that field change, so both changes are made in etcd. A marker there names each held pod.
 //
-// It does not hold a pod that is encrypted in etcd or not stored as protobuf, nor one that a controller creates later.
+// It holds no pod if any is encrypted in etcd or not stored as protobuf, nor one that a controller creates later.
 package podhold

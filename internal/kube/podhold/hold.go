@@ -3,6 +3,7 @@ package podhold
 import (
 	"strings"
 
+	"go.etcd.io/etcd/api/v3/mvccpb"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -15,14 +16,33 @@ import (
 const Class = "hactl-awaits-other-pod"
 
 // Writes returns the keys and values that hold a pod, given as NAMESPACE/NAME and its value below the key prefix pods.
-// There are none if it needs no hold, or has one.
+// There are none if it needs no hold. A held pod only gets its marker, which it lacks if it was kept from the replaced data.
 func Writes(pods, name string, value []byte) map[string][]byte {
 	p, ok := stored.Pod(value)
-	if !ok || !mustRunOnce(p) || isHeld(p) {
+	if ok && isHeld(p) {
+		return map[string][]byte{layout.KeyHeldPods + name: {}}
+	}
+	if !ok || !mustRunOnce(p) {
 		return nil
 	}
 	held := stored.WithRuntimeClass(value, strings.TrimSuffix(Class+"."+classOf(p), "."))
 	return map[string][]byte{pods + name: held, layout.KeyHeldPods + name: {}}
+}
+
+// Unreadable reports whether a stored pod is encrypted, or is not protobuf. Then no pod must be held: the API servers
+// may store a held pod in that form, too, at its next change, and nobody could release it.
+func Unreadable(kv *mvccpb.KeyValue) bool {
+	_, ok := stored.Pod(kv.Value)
+	return !ok
+}
+
+// OwnClass returns a pod's own RuntimeClass, given the one in its spec; empty: none.
+func OwnClass(class string) string {
+	if !strings.HasPrefix(class+".", Class+".") {
+		return class
+	}
+	_, own, _ := strings.Cut(class, ".")
+	return own
 }
 
 // released returns the value of a held pod with its own RuntimeClass; false: it is not held.
@@ -31,13 +51,12 @@ func released(value []byte) ([]byte, bool) {
 	if !ok || !isHeld(p) {
 		return nil, false
 	}
-	_, own, _ := strings.Cut(classOf(p), ".")
-	return stored.WithRuntimeClass(value, own), true
+	return stored.WithRuntimeClass(value, OwnClass(classOf(p))), true
 }
 
 // mustRunOnce reports whether a kubelet may start p, and another pod may have its volume or its identity.
 func mustRunOnce(p *corev1.Pod) bool {
-	if p.Spec.NodeName == "" || conditions.PodFinished(p) {
+	if p.Spec.NodeName == "" || p.DeletionTimestamp != nil || conditions.PodFinished(p) {
 		return false
 	}
 	owner := metav1.GetControllerOfNoCopy(p)
@@ -46,7 +65,7 @@ func mustRunOnce(p *corev1.Pod) bool {
 	return len(stored.Claims(p)) > 0 || ofStatefulSet || namedByOperator
 }
 
-func isHeld(p *corev1.Pod) bool { return strings.HasPrefix(classOf(p)+".", Class+".") }
+func isHeld(p *corev1.Pod) bool { return OwnClass(classOf(p)) != classOf(p) }
 
 func classOf(p *corev1.Pod) string {
 	if p.Spec.RuntimeClassName == nil {

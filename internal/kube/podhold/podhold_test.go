@@ -42,7 +42,7 @@ func TestWhichPodsAreHeld(t *testing.T) {
 		"named by an operator":        {func(p *corev1.Pod) { ownedBy(p, "example.com/v1", "Broker"); p.Spec.Volumes, p.GenerateName = nil, "" }, Class},
 		"without a node":              {func(p *corev1.Pod) { p.Spec.NodeName = "" }, ""},
 		"finished":                    {func(p *corev1.Pod) { p.Status.Phase = corev1.PodSucceeded }, ""},
-		"held in the backup":          {func(p *corev1.Pod) { p.Spec.RuntimeClassName = new(Class) }, ""},
+		"terminating":                 {func(p *corev1.Pod) { p.DeletionTimestamp = new(metav1.Now()) }, ""},
 	} {
 		p := storedtest.DatabasePod("old")
 		c.change(p)
@@ -164,11 +164,40 @@ func TestTheStoreOverwritesNoChange(t *testing.T) {
 	}
 }
 
+func TestNoPodStaysHeldForEver(t *testing.T) {
+	ctx, client := t.Context(), etcdtest.Shared(t).Client()
+	s, p := Store{KV: client, Pods: pods}, storedtest.DatabasePod("old")
+	put := func(key string, value []byte) { must.Get(client.Put(ctx, key, string(value)))(t) }
+	want := func(when string, held int, class string) {
+		t.Helper()
+		got := must.Get(s.Held(ctx))(t)
+		if now, _ := stored.Pod(must.Get(client.Get(ctx, dbKey))(t).Kvs[0].Value); len(got) != held || classOf(now) != class {
+			t.Fatalf("%s: %d pods are known to be held, and the class is %q", when, len(got), classOf(now))
+		}
+	}
+
+	p.Spec.RuntimeClassName = new(Class + ".kata")
+	put(dbKey, storedtest.Value(t, p))
+	must.Do(t, s.HoldAll(ctx))
+	want("a second restore has kept the pod without its marker", 1, Class+".kata")
+
+	p.DeletionTimestamp = new(metav1.Now())
+	put(dbKey, storedtest.Value(t, p))
+	want("the pod was evicted from a lost node", 0, "kata")
+
+	put(dbKey, storedtest.Value(t, storedtest.DatabasePod("old")))
+	put(pods+"shop/newer", []byte("k8s:enc:aescbc:v1:"))
+	must.Do(t, s.HoldAll(ctx))
+	want("the API servers have begun to encrypt pods", 0, "")
+}
+
 var mutants = mutant.Set{
 	"only the pod's own node counts": mutant.New("kube/podhold/wait.go", "node := c.Nodes[name]", "node := own", "kube/podhold", "TestWhenAHeldPodMayStart"),
 	"a lost node's pods are released": mutant.New("kube/podhold/wait.go", "if !own.Answered {", "if !own.Answered && !own.Lost {",
 		"kube/podhold", "TestWhenAHeldPodMayStart"),
 	"a silent node is empty": mutant.New("kube/podhold/wait.go", "!node.Answered && !node.Lost", "false", "kube/podhold", "TestWhenAHeldPodMayStart"),
+	"a kept pod lacks its marker": mutant.New("kube/podhold/hold.go", "return map[string][]byte{layout.KeyHeldPods + name: {}}", "return nil",
+		"kube/podhold", "TestNoPodStaysHeldForEver"),
 	"a change is overwritten": mutant.New("kube/podhold/store.go", `"=", revision)`, `">", revision*0-1)`,
 		"kube/podhold", "TestTheStoreOverwritesNoChange"),
 }

@@ -3,6 +3,7 @@ package podhold
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -24,6 +25,9 @@ func (s Store) HoldAll(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("list the pods in etcd: %w", err)
 	}
+	if slices.ContainsFunc(all.Kvs, Unreadable) {
+		return nil
+	}
 	for _, kv := range all.Kvs {
 		name := strings.TrimPrefix(string(kv.Key), s.Pods)
 		if Writes(s.Pods, name, kv.Value) == nil {
@@ -42,7 +46,8 @@ func (s Store) HoldAll(ctx context.Context) error {
 	return nil
 }
 
-// Held returns the held pods, and removes the markers of those that are gone.
+// Held returns the held pods. It removes the markers of those that are gone, and releases those that no kubelet will
+// start any more, such as a StatefulSet's pod that stays terminating on a lost node.
 func (s Store) Held(ctx context.Context) (held []*corev1.Pod, _ error) {
 	names, err := s.names(ctx, layout.KeyHeldPods)
 	if err != nil {
@@ -50,11 +55,11 @@ func (s Store) Held(ctx context.Context) (held []*corev1.Pod, _ error) {
 	}
 	for name := range names {
 		err := s.change(ctx, name, func(value []byte) []clientv3.Op {
-			if p, ok := stored.Pod(value); ok && isHeld(p) {
+			if p, ok := stored.Pod(value); ok && isHeld(p) && mustRunOnce(p) {
 				held = append(held, p)
 				return nil
 			}
-			return []clientv3.Op{clientv3.OpDelete(layout.KeyHeldPods + name)}
+			return s.releasing(name, value)
 		})
 		if err != nil {
 			return nil, fmt.Errorf("read the held pod %s: %w", name, err)
@@ -69,16 +74,19 @@ func (s Store) Names(ctx context.Context) (map[string]bool, error) { return s.na
 // Release lets a pod start.
 func (s Store) Release(ctx context.Context, p *corev1.Pod) error {
 	name := p.Namespace + "/" + p.Name
-	err := s.change(ctx, name, func(value []byte) []clientv3.Op {
-		if free, held := released(value); held {
-			return []clientv3.Op{clientv3.OpPut(s.Pods+name, string(free)), clientv3.OpDelete(layout.KeyHeldPods + name)}
-		}
-		return nil
-	})
-	if err != nil {
+	if err := s.change(ctx, name, func(value []byte) []clientv3.Op { return s.releasing(name, value) }); err != nil {
 		return fmt.Errorf("release pod %s: %w", name, err)
 	}
 	return nil
+}
+
+// releasing returns the writes that remove a pod's marker, and its hold if it has one.
+func (s Store) releasing(name string, value []byte) []clientv3.Op {
+	ops := []clientv3.Op{clientv3.OpDelete(layout.KeyHeldPods + name)}
+	if free, held := released(value); held {
+		ops = append(ops, clientv3.OpPut(s.Pods+name, string(free)))
+	}
+	return ops
 }
 
 // change makes the writes that follow from a pod's value, which is nil if it is gone. It overwrites no other change.

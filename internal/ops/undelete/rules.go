@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/podhold"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
 )
@@ -103,6 +104,11 @@ func renew(k stored.Key, o *unstructured.Unstructured, named bool) (note string)
 			unstructured.RemoveNestedField(o.Object, "spec", "nodeName")
 		}
 		unstructured.RemoveNestedField(o.Object, "spec", "ephemeralContainers")
+		class := podhold.OwnClass(text(o, "spec", "runtimeClassName")) // the API refuses a held pod's class
+		unstructured.RemoveNestedField(o.Object, "spec", "runtimeClassName")
+		if class != "" {
+			_ = unstructured.SetNestedField(o.Object, class, "spec", "runtimeClassName") // a pod has a spec
+		}
 	case "jobs":
 		note = renewJob(o, named)
 	case "deployments":
