@@ -37,10 +37,12 @@ func (c change) recreatedPods() map[string][]byte {
 	return values
 }
 
-// fits reports whether the backup has the node and the claims of a present pod. It lacks the pod's own claims of devices.
+// fits reports whether the backup has the node and the claims of a present pod. It lacks the claims that were made for
+// that very pod, of devices and of ephemeral volumes.
 func (c change) fits(p *corev1.Pod) bool {
 	_, hasNode := c.restored[c.prefix+"minions/"+p.Spec.NodeName]
-	return hasNode && len(p.Spec.ResourceClaims) == 0 && c.sameClaims(p)
+	hasEphemeral := slices.ContainsFunc(p.Spec.Volumes, func(v corev1.Volume) bool { return v.Ephemeral != nil })
+	return hasNode && !hasEphemeral && len(p.Spec.ResourceClaims) == 0 && c.sameClaims(p)
 }
 
 // sameClaims reports whether the claims of p are the backup's.

@@ -79,6 +79,7 @@ func TestWhichPodsAndLeadersAreKept(t *testing.T) {
 		"by a rollout":                 {func(p *patroni) { p.pod.Labels["controller-revision-hash"] = "db-2" }, false, records},
 		"by another StatefulSet":       {func(p *patroni) { p.pod.OwnerReferences[0].UID = "other" }, false, records},
 		"with a device":                {func(p *patroni) { p.pod.Spec.ResourceClaims = []corev1.PodResourceClaim{{}} }, false, records},
+		"with an ephemeral volume":     {func(p *patroni) { p.pod.Spec.Volumes[0].Ephemeral = &corev1.EphemeralVolumeSource{} }, false, records},
 		"with another volume":          {func(p *patroni) { p.claim = "other" }, false, ""},
 		"the leader was added since":   {func(p *patroni) { p.leader = "db-1" }, true, ""},
 		"the leader has just resigned": {func(p *patroni) { p.leader = "" }, true, records},
