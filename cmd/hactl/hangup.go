@@ -2,10 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
+	"io"
 	"os"
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/hactl/hactl/internal/units/systemd"
 )
@@ -41,4 +44,26 @@ func interruptible(before context.Context, loginEnds func(context.Context) bool)
 		}
 	}()
 	return ctx
+}
+
+// keyboard is the input of a relayed command, whose end interrupts that command. Only Ctrl-D ends it. Once the terminal
+// is gone, it gives an empty line each second, which declines a question.
+type keyboard struct{ e *env }
+
+func (k keyboard) Read(p []byte) (int, error) {
+	n, err := k.e.stdin.Read(p)
+	typedEnd := errors.Is(err, io.EOF) && k.e.onTerminal()
+	if err == nil || typedEnd {
+		return n, err
+	}
+	time.Sleep(time.Second)
+	return copy(p, "\n"), nil
+}
+
+// lossy drops what its writer refuses, so that a lost terminal does not fail a relayed command.
+type lossy struct{ w io.Writer }
+
+func (l lossy) Write(p []byte) (int, error) {
+	_, _ = l.w.Write(p)
+	return len(p), nil
 }

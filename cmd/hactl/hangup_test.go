@@ -8,7 +8,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/iotest"
 
 	"github.com/urfave/cli/v2"
 
@@ -39,6 +41,22 @@ func TestEveryCommandThatStopsSomethingOutlivesItsTerminal(t *testing.T) {
 		if !slices.Equal(outlives, []string{path}) {
 			t.Errorf("%s: %q", path, outlives)
 		}
+	}
+}
+
+func TestARelayedCommandOutlivesItsTerminal(t *testing.T) {
+	d := newDesk(t, `echo 'Go on?' >&2; read -r first && read -r second && echo "$first,$second."`)
+	t.Setenv(terminalEnv, "stdin")
+	screen, gone := io.Pipe()
+	must.Do(t, screen.Close())
+	var out strings.Builder
+	e := &env{stdin: io.MultiReader(strings.NewReader("yes\n"), iotest.ErrReader(syscall.EIO)), stdout: &out, stderr: gone, getenv: d.getenv}
+	e.outlive = func(ctx context.Context, command string) context.Context {
+		out.WriteString(command + ": ")
+		return ctx
+	}
+	if err := e.run(t.Context(), "backup", "prune", "--context=prod"); out.String() != "backup prune: yes,.\n" || err != nil {
+		t.Errorf("got %q: %v", out.String(), err)
 	}
 }
 

@@ -63,6 +63,13 @@ func relayFromDesk(e *env, path string, command *cli.Command) {
 		if err != nil {
 			return err
 		}
+		// A drill needs the interruption that this process's end causes.
+		if e.outlive != nil && slices.Contains(changing, path) && top != "drill" && !c.Bool("dry-run") {
+			c.Context = e.outlive(c.Context, path)
+			if job.Answers != nil {
+				job.Answers = keyboard{e}
+			}
+		}
 		affected := c.String("on")
 		if top == "maintenance" {
 			affected = c.Args().First()

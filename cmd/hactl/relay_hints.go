@@ -104,7 +104,7 @@ func adaptHint(h *relay.Hints, err error) error {
 // runWithHints runs job, and adapts its messages. reports says that its output is prose, too, and not data.
 func runWithHints(ctx context.Context, e *env, job relay.Job, on *remote.Host, h *relay.Hints, reports bool) error {
 	h.Via = on.Name()
-	stdout, stderr := h.Writer(e.stdout), h.Writer(e.stderr)
+	stdout, stderr := h.Writer(e.stdout), h.Writer(lossy{e.stderr})
 	if job.Stderr = stderr; reports {
 		job.Stdout = stdout
 	}
