@@ -75,7 +75,7 @@ func (o OnMaster) Check(ctx context.Context, c *config.Cluster, ignore []string)
 	if !c.MastersAreNodes() {
 		return nil, nil
 	}
-	o.Ignore, o.master = ignore, &asMaster{cluster: c}
+	o.Ignore, o.master, o.Name = ignore, &asMaster{cluster: c}, masterHere(c)
 	r := &run{cfg: Config(o), kubelet: findKubelet(o.Layout), settings: joining.SettingsOf(c)}
 	return r.check(ctx)
 }
@@ -90,16 +90,24 @@ func (o OnMaster) Reserved(c *config.Cluster) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	tuning := c.Tuning
-	if here != nil {
-		tuning = c.TuningOf(here.Node)
-	}
+	tuning := c.TuningOf(masterHere(c))
 	reserved, _ := kubeletconf.Merge(object{"kubeReserved": reservation()}, kubeletconf.Merge(tuning.Kubelet, own))["kubeReserved"].(object)
 	memory, err := resource.ParseQuantity(fmt.Sprint(reserved["memory"]))
 	if err != nil {
 		return 0, exitcode.Errorf(exitcode.Usage, "%s: kubeReserved.memory: %w", OwnSettings(o.Layout), err).WithHint("kubeReserved: {memory: 2Gi}")
 	}
 	return max(memory.Value(), 1), nil
+}
+
+// masterHere returns the name of the master that has an address of this machine; empty: there is none.
+func masterHere(c *config.Cluster) string {
+	own, _ := ownAddresses() // the join returns the error
+	for _, m := range c.Masters {
+		if slices.ContainsFunc(own, func(a ownAddress) bool { return slices.Contains(parseAddresses(m.Address), a.Addr()) }) {
+			return m.Name
+		}
+	}
+	return ""
 }
 
 // reservation returns what a master's kubelet keeps from pods.

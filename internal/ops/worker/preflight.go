@@ -38,7 +38,7 @@ func Preflight(ctx context.Context, cfg Config, c *config.Cluster) (*preflight.R
 
 // CheckFiles is the part of Check that only reads files, for a machine that is mounted below a root.
 func (o OnMaster) CheckFiles(c *config.Cluster, ignore []string) (*preflight.Report, error) {
-	o.Ignore, o.master = ignore, &asMaster{cluster: c}
+	o.Ignore, o.master, o.Name = ignore, &asMaster{cluster: c}, masterHere(c)
 	return (&run{cfg: Config(o), settings: joining.SettingsOf(c)}).checkForAddons()
 }
 

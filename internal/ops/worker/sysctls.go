@@ -20,7 +20,7 @@ import (
 )
 
 // At boot, the later file wins. So every other file overrides the limit that hactl raises. The sysctls of cluster.yaml
-// override the distribution's files, and yield to the administrator's usual ones, such as 99-sysctl.conf.
+// override most of the distribution's files, and yield to the administrator's usual ones, such as 99-sysctl.conf.
 const (
 	limitsFile      = "/etc/sysctl.d/00-hactl.conf"
 	tunedFile       = "/etc/sysctl.d/90-hactl.conf"
@@ -43,9 +43,8 @@ func (r *run) tuneKernel(ctx context.Context) error {
 	l, wanted := r.cfg.Layout, map[string]string{}
 	for key, value := range r.tuning().Sysctls {
 		path := config.SysctlPath(key)
-		if file := overridingFile(l, path); file != "" {
+		if file := overridingFile(l, path); file != "" && !hasSysctl(l, path, value) {
 			r.Say("warning: %s also sets %s, and overrides cluster.yaml", file, key)
-			continue
 		}
 		wanted[path] = value
 	}
@@ -65,6 +64,10 @@ func (r *run) setSysctls(ctx context.Context, wanted map[string]string) error {
 				_ = exec.CommandContext(ctx, "modprobe", conntrackModule).Run() // or else the setting is missing
 			}
 		}
+		text += path + " = " + wanted[path] + "\n" // also if it is overridden, because the other file may be deleted
+		if overridingFile(l, path) != "" {
+			continue
+		}
 		now, err := readSysctl(l, path)
 		if err != nil {
 			return exitcode.Errorf(exitcode.Usage, "sysctls: this kernel has no such setting: %w", err).WithHint("sysctl -a; correct cluster.yaml")
@@ -72,7 +75,7 @@ func (r *run) setSysctls(ctx context.Context, wanted map[string]string) error {
 		if last, known := r.record.Tuned[path]; known {
 			now = last.Before
 		}
-		next[path], text = tunedSysctl{now, wanted[path]}, text+path+" = "+wanted[path]+"\n"
+		next[path] = tunedSysctl{now, wanted[path]}
 	}
 	for path, last := range r.record.Tuned {
 		if _, stays := next[path]; !stays && hasSysctl(l, path, last.Set) && overridingFile(l, path) == "" {
@@ -116,21 +119,28 @@ func keepFile(path, text string) error {
 	return atomicfile.MkdirWrite(path, []byte(sysctlMark+text), 0o644, 0o755)
 }
 
-// raiseInotify never lowers the limit.
+// raiseInotify never lowers the limit. A limit that is exactly ours may be left from before a leave, and so needs the file, too.
 func raiseInotify(l layout.Layout) error {
 	text, _ := readSysctl(l, inotifyKey)
-	if now, err := strconv.Atoi(text); err != nil || now >= inotifyInstances || overridingFile(l, inotifyKey) != "" {
+	if now, err := strconv.Atoi(text); err != nil || now > inotifyInstances || overridingFile(l, inotifyKey) != "" {
 		return nil //nolint:nilerr // the kernel has no inotify
 	}
 	_ = writeSysctl(l, inotifyKey, strconv.Itoa(inotifyInstances)) // in a container, the limit is the host's
 	return keepFile(l.Under(limitsFile), fmt.Sprintf("-%s = %d\n", inotifyKey, inotifyInstances))
 }
 
-// overridingFile returns a file of the administrator's that sets a sysctl after tunedFile; empty: there is none.
+// overridingFile returns somebody else's file that sets a sysctl after tunedFile; empty: there is none.
 func overridingFile(l layout.Layout, path string) string {
-	files, _ := filepath.Glob(filepath.Join(l.Under("/etc/sysctl.d"), "*.conf")) // the pattern is valid
-	for _, file := range slices.Backward(files) {
-		if file <= l.Under(tunedFile) || file == l.Under(sysctlFile) {
+	byName := map[string]string{} // as in sysctl.d(5), a file hides those of its name in the directories before
+	for _, dir := range []string{"/usr/lib", "/usr/local/lib", "/run", "/etc"} {
+		files, _ := filepath.Glob(filepath.Join(l.Under(dir), "sysctl.d", "*.conf")) // the pattern is valid
+		for _, file := range files {
+			byName[filepath.Base(file)] = file
+		}
+	}
+	for _, name := range slices.Backward(slices.Sorted(maps.Keys(byName))) {
+		file := byName[name]
+		if name <= filepath.Base(tunedFile) || file == l.Under(sysctlFile) {
 			continue
 		}
 		text, _ := os.ReadFile(file) // systemd skips a dangling link, too

@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/eviction"
+	"github.com/hactl/hactl/internal/ops/preflight"
 	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/must"
 )
@@ -105,6 +106,57 @@ func TestTheAdministratorsSysctlsStay(t *testing.T) {
 	w.has(inotify, "99999")
 	if !strings.Contains(w.talk.String(), "99-mine.conf also sets vm.max_map_count") || ondisk.Exists(w.cfg.Layout.Under(limitsFile)) {
 		t.Error(w.talk.String())
+	}
+}
+
+// Somebody who moves a sysctl into cluster.yaml deletes the former file afterwards.
+func TestASysctlOutlastsTheFileThatAlsoSetsIt(t *testing.T) {
+	w := newWhole(t)
+	w.write(mapCount, "262144\n")
+	w.write("/etc/sysctl.d/99-mine.conf", "vm.max_map_count = 262144\n")
+	w.settings.Sysctls = map[string]string{"vm.max_map_count": "262144"}
+	w.publish()
+	must.Do(t, w.join())
+	w.has(tunedFile, "vm/max_map_count = 262144")
+	if strings.Contains(w.talk.String(), "overrides") {
+		t.Error(w.talk.String())
+	}
+}
+
+func TestSysctlsHaveThePrecedenceOfTheBoot(t *testing.T) {
+	w := newWhole(t)
+	const packaged = "/usr/lib/sysctl.d/99-protect-links.conf"
+	w.write(packaged, "fs.protected_fifos = 1\n")
+	w.write("/usr/lib/sysctl.d/50-default.conf", "fs.protected_fifos = 0\n")
+	if got := overridingFile(w.cfg.Layout, "fs/protected_fifos"); got != w.cfg.Layout.Under(packaged) {
+		t.Errorf("a package's later file: %q", got)
+	}
+	w.write("/etc/sysctl.d/99-protect-links.conf", "")
+	if got := overridingFile(w.cfg.Layout, "fs/protected_fifos"); got != "" {
+		t.Errorf("a masked file, and an earlier one: %q", got)
+	}
+}
+
+// The limit stays raised after a leave, or after a join that was killed before it wrote the file.
+func TestARaisedLimitOfInotifyOutlastsTheBoot(t *testing.T) {
+	w := newWhole(t)
+	w.write(inotify, "8192\n")
+	must.Do(t, raiseInotify(w.cfg.Layout))
+	w.has(limitsFile, "8192")
+}
+
+func TestAMastersOwnSettingsCountBeforeItIsANode(t *testing.T) {
+	w, c := newWhole(t), config.DefaultV1()
+	w.write("/etc/resolv.conf", "nameserver 127.0.0.53\n")
+	w.write("/etc/pods.conf", "nameserver 10.0.0.1\n")
+	own := config.Tuning{Kubelet: object{"resolvConf": "/etc/pods.conf", "kubeReserved": object{"memory": "3Gi"}}}
+	c.Masters = []config.Master{{Name: "m1", Address: "192.0.2.11"}, {Name: "m2", Address: "127.0.0.1", Tuning: own}}
+	on := OnMaster{Layout: w.cfg.Layout}
+	if got, err := on.Reserved(c); err != nil || got != 3<<30 {
+		t.Errorf("reserved: %d, %v", got, err)
+	}
+	if report := must.Get(on.CheckFiles(c, nil))(t); report.Findings.Has(preflight.CheckResolver) {
+		t.Errorf("%+v", report.Findings)
 	}
 }
 
