@@ -19,8 +19,12 @@ func (k *checker) fit(c *Cluster) {
 			k.bad("addons."+s[0]+".storage.node", s[1], "the file lists no such machine, so the pod stays Pending until a node of that name joins")
 		}
 	}
-	if c.Addons.DNS.Enabled && !c.MastersAreNodes() && len(c.Workers) > 0 && !slices.ContainsFunc(c.Workers, Worker.takesAnyPod) {
-		k.bad("workers", "", "all have taints, and the masters are no nodes, so the add-ons' Deployments stay Pending; leave one worker without")
+	if c.Addons.DNS.Enabled && len(nodes) > 0 && !slices.ContainsFunc(nodes, machine.takesAnyPod) {
+		k.bad(nodes[0].at+".taints", "", "all nodes have taints, so the add-ons' Deployments stay Pending; leave one node without")
+	}
+	reservesAsWorkers := slices.ContainsFunc(c.Masters, func(m Master) bool { return m.Kubelet["kubeReserved"] == nil })
+	if c.Kubelet["kubeReserved"] != nil && c.MastersAreNodes() && len(c.Workers) > 0 && reservesAsWorkers {
+		k.bad("kubelet.kubeReserved", "", "it also replaces what the masters keep from pods for the control plane; give the masters their own")
 	}
 	for i, m := range c.machines() {
 		switch isHost := m.address == c.FrontDoor.Host; {
@@ -37,9 +41,10 @@ func (k *checker) fit(c *Cluster) {
 	}
 }
 
-// takesAnyPod reports whether pods may run on w that only tolerate what the add-ons do.
-func (w Worker) takesAnyPod() bool {
-	return !slices.ContainsFunc(w.Taints, func(taint string) bool {
-		return !strings.HasSuffix(taint, ":PreferNoSchedule") && !strings.HasPrefix(taint, "CriticalAddonsOnly")
+// takesAnyPod reports whether pods may run on m that only tolerate what the add-ons do.
+func (m machine) takesAnyPod() bool {
+	return !slices.ContainsFunc(m.taints, func(taint string) bool {
+		isTolerated := strings.HasPrefix(taint, "CriticalAddonsOnly") || taint == "node-role.kubernetes.io/control-plane:NoSchedule"
+		return !isTolerated && !strings.HasSuffix(taint, ":PreferNoSchedule")
 	})
 }

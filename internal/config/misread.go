@@ -44,9 +44,9 @@ var (
 
 // isSecretItself reports whether a field that should name a secret's file certainly has the secret instead.
 func isSecretItself(path, value string) bool {
-	isLogin := strings.HasSuffix(path, ".credentialsFile") && strings.Contains(value, ":") && !secret.IsName(value)
+	isLogin := strings.HasSuffix(path, ".credentialsFile") && strings.Contains(value, ":")
 	isSecret := secret.Kind(value) != "" || fileContent.MatchString(value) || isLogin
-	return isSecret && secretField.MatchString(path)
+	return isSecret && !secret.IsName(value) && secretField.MatchString(path)
 }
 
 // mayBeSecret reports whether a fault must not quote its value.

@@ -125,7 +125,10 @@ func TestASecretInPlaceOfItsFileIsNeverShown(t *testing.T) {
 			}
 		}
 	}
-	for path, name := range map[string]string{"ssh.key": "${HOME}/.ssh/id_ed25519", "images.credentialsFile": "secrets/auth", "token.file": "/srv/a:b"} {
+	for path, name := range map[string]string{
+		"ssh.key": "${HOME}/.ssh/id_ed25519", "images.credentialsFile": "secrets/auth", "token.file": "/srv/a:b",
+		"apiServer.tokenAuthFile": "/srv" + strings.Repeat("/directory", 10) + "/tokens.csv",
+	} {
 		d, c := withDropIn(setting(path, strconv.Quote(name)))
 		if text := string(must.Get(Marshal(c))(t)); len(d.doubts) > 0 || !strings.Contains(text, name) {
 			t.Errorf("%s: %s is not kept: %v", path, name, d.doubts)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net/netip"
 	"reflect"
 	"regexp"
 	"slices"
@@ -71,20 +72,31 @@ const (
 	neededByHactl  = "hactl depends on its default"
 )
 
+const staticPodPath = "/etc/kubernetes/manifests"
+
 // neededSysctls are the values that pods need, or that the kubelet sets at each start.
 var neededSysctls = map[string]string{
-	"net/ipv4/ip_forward": "1", "net/bridge/bridge-nf-call-iptables": "1",
+	"net/ipv4/ip_forward": "1", "net/ipv4/conf/all/forwarding": "1", "net/bridge/bridge-nf-call-iptables": "1",
 	"vm/overcommit_memory": "1", "vm/panic_on_oom": "0", "kernel/panic": "10", "kernel/panic_on_oops": "1",
 	"kernel/keys/root_maxkeys": "1000000", "kernel/keys/root_maxbytes": "25000000",
+}
+
+// neededSysctl returns the value that a sysctl must have on c's nodes; empty: any.
+func (c *Cluster) neededSysctl(path string) string {
+	isForIPv6 := path == "net/ipv6/conf/all/forwarding" || path == "net/bridge/bridge-nf-call-ip6tables"
+	if isForIPv6 && slices.ContainsFunc(c.Kubernetes.ServiceRanges(), func(p netip.Prefix) bool { return p.Addr().Is6() }) {
+		return "1"
+	}
+	return neededSysctls[path]
 }
 
 var sysctlName = regexp.MustCompile(`^(abi|debug|dev|fs|kernel|net|sunrpc|user|vm)([./][\w-]+)+$`)
 
 func (k *checker) tuning(c *Cluster) {
-	commonIsValid := k.tuningAt("", c.Tuning, c.Tuning)
+	commonIsValid := k.tuningAt(c, "", c.Tuning, c.Tuning)
 	for _, m := range c.machines() {
 		if commonIsValid && m.Digest() != "" {
-			k.tuningAt(m.at+".", m.Tuning, c.With(m.Tuning))
+			k.tuningAt(c, m.at+".", m.Tuning, c.With(m.Tuning))
 		}
 	}
 	for i, m := range c.Masters {
@@ -94,11 +106,14 @@ func (k *checker) tuning(c *Cluster) {
 		if asNode := len(m.Labels)+len(m.Taints) > 0 || m.Digest() != ""; asNode && !c.MastersAreNodes() {
 			k.bad(at, m.Name, "only a node has labels, taints, kubelet and sysctls: set mastersAsNodes to tainted or schedulable")
 		}
+		if dir, set := c.With(m.Tuning).Kubelet["staticPodPath"]; set && dir != staticPodPath && c.StaticPods() {
+			k.bad(at, m.Name, "with supervisor: kubelet, another kubelet.staticPodPath than %s stops its control plane; set that for workers only", staticPodPath)
+		}
 	}
 }
 
 // tuningAt checks the settings that are written at a path, and those that are in effect with them.
-func (k *checker) tuningAt(at string, written, effective Tuning) (valid bool) {
+func (k *checker) tuningAt(c *Cluster, at string, written, effective Tuning) (valid bool) {
 	var faults []string
 	unknown, err := kubeletconf.CheckFields(written.Kubelet)
 	if err == nil {
@@ -116,7 +131,7 @@ func (k *checker) tuningAt(at string, written, effective Tuning) (valid bool) {
 		k.bad(at+"kubelet", "", "%s", fault)
 	}
 	for _, key := range slices.Sorted(maps.Keys(written.Sysctls)) {
-		switch path, value, needed := at+"sysctls."+key, written.Sysctls[key], neededSysctls[SysctlPath(key)]; {
+		switch path, value, needed := at+"sysctls."+key, written.Sysctls[key], c.neededSysctl(SysctlPath(key)); {
 		case !sysctlName.MatchString(key):
 			k.bad(path, "", "must be a name as sysctl -a prints it, such as vm.max_map_count")
 		case value == "" || strings.ContainsFunc(value, func(r rune) bool { return r < ' ' && r != '\t' }):

@@ -33,22 +33,28 @@ func TestAMachinesSettingsOverrideTheClusters(t *testing.T) {
 }
 
 func TestWrongSettingsOfNodesAreRefused(t *testing.T) {
+	const ipv6 = "kubernetes: {serviceCIDR: '10.96.0.0/16,fd00:1::/112', clusterCIDR: '10.244.0.0/16,fd00:2::/56'}\n"
 	for change, want := range map[[2]string]string{
-		{"maxPods: 200", "maxpods: 200"}:                             "write maxPods",
-		{"maxPods: 200", "maxPods: -1"}:                              "maxPods is -1: want 0 or more",
-		{"maxPods: 200", "maxPods: 050"}:                             "want a whole number",
-		{"maxPods: 200", "maxPods: "}:                                "leave the field out",
-		{"maxPods: 200", "cpuManagerPolicy: Static"}:                 "want one of none, static",
-		{"maxPods: 200", "imageGCHighThresholdPercent: 70"}:          "more than imageGCLowThresholdPercent",
-		{"maxPods: 200", "authorization: {mode: AlwaysAllow}"}:       "it protects the node",
-		{"maxPods: 200", "readOnlyPort: 0"}:                          "<nil>",
-		{"maxPods: 50", "evictionSoft: {memory.available: 1Gi}"}:     "workers[0].kubelet",
-		{"memory: 1Gi", "memory: 1GB"}:                               "want an amount",
-		{"vm.max_map_count: 9", "vm/../x: 9"}:                        "as sysctl -a prints it",
-		{"vm.max_map_count: 9", `vm.max_map_count: "9\nkernel.x=1"`}: "one line",
-		{"vm.max_map_count: 9", "net.ipv4.ip_forward: 0"}:            "must be 1",
-		{"db:NoSchedule", "db"}:                                      "masters[0].taints[0]",
-		{"name: prod", "name: prod\nmastersAsNodes: none"}:           "only a node has labels",
+		{"maxPods: 200", "maxpods: 200"}:                                     "write maxPods",
+		{"maxPods: 200", "maxPods: -1"}:                                      "maxPods is -1: want 0 or more",
+		{"maxPods: 200", "maxPods: 050"}:                                     "want a whole number",
+		{"maxPods: 200", "maxPods: "}:                                        "leave the field out",
+		{"maxPods: 200", "cpuManagerPolicy: Static"}:                         "want one of none, static",
+		{"maxPods: 200", "imageGCHighThresholdPercent: 70"}:                  "more than imageGCLowThresholdPercent",
+		{"maxPods: 200", "authorization: {mode: AlwaysAllow}"}:               "it protects the node",
+		{"maxPods: 200", "readOnlyPort: 0"}:                                  "<nil>",
+		{"maxPods: 50", "evictionSoft: {memory.available: 1Gi}"}:             "workers[0].kubelet",
+		{"memory: 1Gi", "memory: 1GB"}:                                       "want an amount",
+		{"vm.max_map_count: 9", "vm/../x: 9"}:                                "as sysctl -a prints it",
+		{"vm.max_map_count: 9", `vm.max_map_count: "9\nkernel.x=1"`}:         "one line",
+		{"vm.max_map_count: 9", "net.ipv4.ip_forward: 0"}:                    "must be 1",
+		{"vm.max_map_count: 9", "net.ipv4.conf.all.forwarding: 0"}:           "must be 1",
+		{"vm.max_map_count: 9", "net.ipv6.conf.all.forwarding: 0"}:           "<nil>",
+		{"sysctls: {", ipv6 + "sysctls: {net.ipv6.conf.all.forwarding: 0, "}: "must be 1",
+		{"kubelet: {", "supervisor: kubelet\nkubelet: {staticPodPath: '', "}: "stops its control plane",
+		{"kubelet: {", "kubelet: {staticPodPath: '', "}:                      "<nil>",
+		{"db:NoSchedule", "db"}:                                              "masters[0].taints[0]",
+		{"name: prod", "name: prod\nmastersAsNodes: none"}:                   "only a node has labels",
 	} {
 		if _, err := Parse("cluster.yaml", []byte(strings.Replace(tunedFile, change[0], change[1], 1))); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %q", change[1], err, want)

@@ -15,6 +15,7 @@ import (
 type machine struct {
 	at, name, address, second string
 	node                      bool
+	taints                    []string
 	Tuning
 }
 
@@ -22,10 +23,10 @@ type machine struct {
 func (c *Cluster) machines() []machine {
 	var all []machine
 	for i, m := range c.Masters {
-		all = append(all, machine{fmt.Sprintf("masters[%d]", i), m.Name, m.Address, m.SecondAddress, c.MastersAreNodes(), m.Tuning})
+		all = append(all, machine{fmt.Sprintf("masters[%d]", i), m.Name, m.Address, m.SecondAddress, c.MastersAreNodes(), m.Taints, m.Tuning})
 	}
 	for i, w := range c.Workers {
-		all = append(all, machine{fmt.Sprintf("workers[%d]", i), w.Name, w.Address, w.SecondAddress, true, w.Tuning})
+		all = append(all, machine{fmt.Sprintf("workers[%d]", i), w.Name, w.Address, w.SecondAddress, true, w.Taints, w.Tuning})
 	}
 	return all
 }
