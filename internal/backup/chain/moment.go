@@ -30,9 +30,10 @@ func (m Moment) String() string {
 	return "the latest change"
 }
 
-// UnixHint says what to type if the revision may be meant as a Unix time; otherwise it is empty.
+// UnixHint says what to type if the revision may be meant as a Unix time; otherwise it is empty. A time far in the
+// future is not meant: each restore adds a billion to the revisions, so real ones look like such times.
 func (m Moment) UnixHint() string {
-	if t, ok := lenient.Unix(m.Revision); ok {
+	if t, ok := lenient.Unix(m.Revision); ok && t.Before(time.Now().AddDate(1, 0, 0)) {
 		return fmt.Sprintf("a number is a revision; for %s, write @%d", When(t), m.Revision)
 	}
 	return ""

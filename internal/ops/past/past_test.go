@@ -269,9 +269,10 @@ func TestGet(t *testing.T) {
 
 // beforeDeletion describes what BeforeDeletion finds.
 // Without a cluster to ask, only the number's size tells that it is no revision.
+// A cluster that was restored four times has revisions above four billion.
 func TestAUnixTimeIsNoRevision(t *testing.T) {
 	sel := stored.Selector{Type: "cm", Name: "settings", Namespace: "shop"}
-	for revision, refused := range map[int64]bool{7: false, minute(3).Unix(): true, minute(3).UnixMilli(): true} {
+	for revision, refused := range map[int64]bool{7: false, 4_000_000_007: false, minute(3).Unix(): true, minute(3).UnixMilli(): true} {
 		a, _ := shop.archive(t, part{compacted: 2, revision: 3, chainEnd: 6})
 		_, _, err := a.Get(t.Context(), sel, chain.Moment{Revision: revision}, false)
 		if (err != nil) != refused || strings.HasSuffix(exitcode.HintOf(err), fmt.Sprint("write @", revision)) != refused {
