@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/test/bucket"
+	"github.com/hactl/hactl/test/hosts"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -27,7 +28,25 @@ func (c *continuousBackup) configure(s site) {
 		c.s3.Equip(s.t, h)
 	}
 	setting := strings.Replace(c.s3.Setting(), "to: [", `continuous: true, daily: 8, to: ["dir:///var/backups/hactl", `, 1)
-	s.must("desk", atDesk("sed -i '/^etcd:/,/^$/d' cluster.yaml; cat >>cluster.yaml <<'END'\n"+setting+"END\n"))
+	s.must("desk", atDesk("sed -i '/^etcd:/,/^$/c "+setting+"' cluster.yaml"))
+}
+
+func (c *continuousBackup) isRunning(s site) {
+	s.says("desk", atDesk("hactl status || true"), "continuous backup: the loss of all masters would now cost")
+}
+
+// restoreToLatest returns the manual's command for the desk, with the bucket's keys.
+func (c *continuousBackup) restoreToLatest(s site) string {
+	keys := fmt.Sprintf("export '%s'\n", strings.Join(c.s3.Environment(s.t, s.Host(5)), "' '"))
+	return keys + strings.Replace(block(s.t, "docs/disaster.md", "--to latest"), "s3://bucket/prefix", "'"+bucket.Place+"'", 1)
+}
+
+func (s site) powerOffAtOnce(machines []*hosts.Host) {
+	var cuts errgroup.Group
+	for _, h := range machines {
+		cuts.Go(func() error { return h.PowerOff(s.t.Context()) })
+	}
+	s.ok(cuts.Wait())
 }
 
 // writer notes each write that was acknowledged, with the time. It goes on after one that was not.
@@ -39,23 +58,18 @@ done`
 // lossUnderAWriter takes the power from all masters at once, and restores them from the bucket. What the bucket
 // held must be back, without gaps. It prints how much is gone.
 func (c *continuousBackup) lossUnderAWriter(s site) {
-	s.says("desk", atDesk("hactl status || true"), "continuous backup: the loss of all masters would now cost")
+	c.isRunning(s)
 	s.write(s.named("desk"), "/root/writer", []byte(atDesk(writer)), 0o600)
 	s.must("desk", atDesk("kubectl create namespace writer; : >acknowledged; systemd-run --unit writer sh /root/writer"))
 	// It has to write for longer than the goal, or the figure would always meet it.
 	s.says("desk", `awk 'NR == 1 {first = $2} END {if ($2 - first > 7000) print "enough"}' /root/acknowledged`, "enough")
 	latest := s.must("desk", "tail -1 /root/acknowledged | cut -d' ' -f1")
 	history := s.says("m1", "hactl backup history -n writer --from '"+bucket.Place+"'", "configmap/"+latest)
-	var cuts errgroup.Group
-	for _, h := range c.masters {
-		cuts.Go(func() error { return h.PowerOff(s.t.Context()) })
-	}
-	s.ok(cuts.Wait())
+	s.powerOffAtOnce(c.masters)
 	s.must("desk", "systemctl stop writer || true")
 	c.totalLoss(s)
 
-	restore := block(s.t, "docs/disaster.md", "--to latest")
-	c.manual.applyRestore = fmt.Sprintf("export '%s'\n", strings.Join(c.s3.Environment(s.t, s.Host(5)), "' '")) + strings.Replace(restore, "s3://bucket/prefix", "'"+bucket.Place+"'", 1)
+	c.manual.applyRestore = c.restoreToLatest(s)
 	c.applyRestore(s)
 	s.healthy("m1")
 

@@ -20,7 +20,7 @@ import (
 	"github.com/hactl/hactl/test/whole"
 )
 
-// database is the README's cluster with docs/postgres.md, and a client that never stops.
+// database is the README's cluster with docs/postgres.md, and a client.
 type database struct {
 	*journey
 	client   postgres.Client
@@ -32,18 +32,11 @@ func TestADatabaseLosesNoCommit(t *testing.T) {
 	now, next := allPackages(t), packages(t, nextRelease(t), "hactl")
 	output(t, now, nil, "sh", "-c", `cp hactl-kube_*.deb hactl-node_*.deb "$0"`, next)
 	j, s := setOutWith(t, now, hosts.Config{Binds: []hosts.Bind{{Source: next, Target: "/srv/next"}}})
-	d := &database{journey: j}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(s.Host(1).Exec(context.WithoutCancel(t.Context()), "sh", "-c", whole.LogsScript(kubectl, "db", "cnpg-system")))
-		}
-	})
+	d := newDatabase(j, s)
 	if !s.walk([]step{{"the README's file", j.readme}, {"the hosts' keys", site.trust}, {"a database", d.create}}) {
 		return
 	}
-	var client sync.WaitGroup
-	t.Cleanup(client.Wait)
-	client.Go(func() { d.client.Run(t.Context()) })
+	defer d.commit(t.Context())()
 	s.walk([]step{
 		{"a backup", d.backUp},
 		{"all machines reboot in turn", d.survives(func(s site) { s.must("desk", atDesk("hactl reboot --all --yes")) })},
@@ -68,6 +61,24 @@ func TestADatabaseLosesNoCommit(t *testing.T) {
 			}
 		}},
 	})
+}
+
+// newDatabase logs what the database's pods have said, if the test fails.
+func newDatabase(j *journey, s site) *database {
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.t.Log(s.Host(1).Exec(context.WithoutCancel(s.t.Context()), "sh", "-c", whole.LogsScript(kubectl, "db", "cnpg-system")))
+		}
+	})
+	return &database{journey: j}
+}
+
+// commit runs the client until stop is called.
+func (d *database) commit(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var client sync.WaitGroup
+	client.Go(func() { d.client.Run(ctx) })
+	return func() { cancel(); client.Wait() }
 }
 
 // create follows the page, without its download.
@@ -140,16 +151,26 @@ func (d *database) cutOffPrimary(s site) *hosts.Host {
 	return h
 }
 
-// powerCut also shows that the operator has not waited for Kubernetes: hactl has marked the old primary.
 func (d *database) powerCut(s site) {
-	h := d.cutOffPrimary(s)
+	h, _ := d.failOver(s)
+	s.bringBack(h)
+}
+
+// failOver cuts the primary's power, and waits for commits. It also shows that the operator has not waited for Kubernetes:
+// hactl has marked the old primary.
+func (d *database) failOver(s site) (h, other *hosts.Host) {
+	h = d.cutOffPrimary(s)
 	s.ok(h.PowerOff(s.t.Context()))
-	other := d.masters[0]
+	other = d.masters[0]
 	if other == h {
 		other = d.masters[1]
 	}
 	s.says(other.Name(), kubectl+"-n db get pods -o yaml --field-selector spec.nodeName="+h.Name(), "reason: NodeSilent")
 	d.resumes(s, time.Now())
+	return h, other
+}
+
+func (s site) bringBack(h *hosts.Host) {
 	s.ok(s.Heal(s.t.Context()))
 	s.ok(h.PowerOn(s.t.Context()))
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -92,20 +93,58 @@ func (c *Client) Pause(since time.Time) (longest time.Duration, err error) {
 
 // Lost returns how many of the acknowledged rows the primary lacks, and how many there are in all.
 func (c *Client) Lost(ctx context.Context) (lost, all int, err error) {
-	c.mu.Lock()
-	numbers := make([]int64, len(c.acknowledged))
-	for i, r := range c.acknowledged {
-		numbers[i] = r.number
+	rows, missing, err := c.missing(ctx)
+	return len(missing), len(rows), err
+}
+
+// Rewind forgets the rows that a restore has taken back, and returns how many it has kept and forgotten. Run must have ended.
+// It fails unless the primary has the acknowledged rows up to some point, without gaps, and with all that were acknowledged before the instant.
+func (c *Client) Rewind(ctx context.Context, instant time.Time) (kept, forgotten int, err error) {
+	rows, missing, err := c.missing(ctx)
+	if err == nil {
+		kept, err = prefix(rows, missing, instant)
 	}
-	c.mu.Unlock()
-	s, err := c.connect(ctx, c.Nodes[0], readWithin)
 	if err != nil {
 		return 0, 0, err
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.acknowledged = rows[:kept]
+	return kept, len(missing), nil
+}
+
+// prefix returns how many rows precede the missing ones, which must be the last rows, and none from before the instant.
+func prefix(rows []row, missing []int64, instant time.Time) (int, error) {
+	first := slices.IndexFunc(rows, func(r row) bool { return slices.Contains(missing, r.number) })
+	switch {
+	case first < 0:
+		return len(rows), nil
+	case first+len(missing) < len(rows):
+		return 0, fmt.Errorf("there is a gap: row %d of %d is missing, but %d later ones are not", first+1, len(rows), len(rows)-first-len(missing))
+	case rows[first].noted.Before(instant):
+		early := instant.Sub(rows[first].noted)
+		return 0, fmt.Errorf("the last %d of %d rows are missing, the first of which was acknowledged %v before the copies", len(missing), len(rows), early)
+	}
+	return first, nil
+}
+
+// missing returns the acknowledged rows, and the numbers of those that the primary lacks.
+func (c *Client) missing(ctx context.Context) (rows []row, missing []int64, err error) {
+	c.mu.Lock()
+	rows = slices.Clone(c.acknowledged)
+	c.mu.Unlock()
+	numbers := make([]int64, len(rows))
+	for i, r := range rows {
+		numbers[i] = r.number
+	}
+	s, err := c.connect(ctx, c.Nodes[0], readWithin)
+	if err != nil {
+		return nil, nil, err
+	}
 	defer s.close()
-	var found int
-	err = s.conn.QueryRowContext(ctx, "select count(*) from commits where number = any($1)", pq.Array(numbers)).Scan(&found)
-	return len(numbers) - found, len(numbers), err
+	const query = "select array(select unnest($1::bigint[]) except select number from commits)"
+	err = s.conn.QueryRowContext(ctx, query, pq.Array(numbers)).Scan(pq.Array(&missing))
+	return rows, missing, err
 }
 
 // DeleteOne deletes the first row, to show that Lost would notice.
