@@ -121,3 +121,21 @@ func TestAClientThatHasWaitedTooLongGetsNoAnswer(t *testing.T) {
 		t.Errorf("the answer: %q, %v", name, err)
 	}
 }
+
+// No request can carry this token, so every check fails, although the server works.
+func TestAServerIsReachedIfOnlyItsChecksBreak(t *testing.T) {
+	t.Parallel()
+	ca, s := three(t)
+	check := seldom(ca)
+	check.Token = func() string { return "two\nlines" }
+	r := newRig(t, ca, Config{Source: sourceOf(s[0]), Check: check})
+	eventually(t, "the first probe", func() bool { return r.backend("a").Probe.Failures > 0 })
+	m := r.member("a")
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	later := time.Now().Add(time.Hour)
+	r.observe(m, m.last, later)
+	if r.starts(m, later) {
+		t.Errorf("its clients still wait after an hour of: %s", m.last.Why)
+	}
+}

@@ -12,6 +12,7 @@ type Phase int
 // The phases, in their order.
 const (
 	Unknown    Phase = iota // the process has not answered yet
+	Breaking                // the checks end with an error other than a refusal: it has just died, or only the checks do not work
 	Forbidding              // it answers 403: it has not read the RBAC rules, or it never admits the checks
 	Loading                 // it fills its caches
 	Finishing               // it runs its post-start hooks
@@ -36,8 +37,8 @@ type Startup struct {
 // Observe handles the answer to a probe, and the phase that the answer shows.
 func (s *Startup) Observe(a Answer, p Phase, now time.Time) {
 	switch {
-	case a == Gone:
-		unfinished := s.phase != Unknown && s.phase != Started
+	case a == Gone && p != Breaking:
+		unfinished := s.phase > Breaking && s.phase < Started
 		*s = Startup{witnessed: true, failed: s.failed || unfinished}
 	case a == OK, p == Started:
 		*s = Startup{phase: Started}

@@ -288,6 +288,6 @@ func failure(err error) Result {
 	case errors.Is(err, syscall.EADDRNOTAVAIL): // existing connections work
 		return Result{Answer: pool.NotReady, Why: "this machine has no source port left for it: end connections, or widen net.ipv4.ip_local_port_range"}
 	default:
-		return Result{Answer: pool.Gone, Why: err.Error()}
+		return Result{Answer: pool.Gone, Why: err.Error(), Phase: pool.Breaking}
 	}
 }
