@@ -66,8 +66,10 @@ func Keep(in Input) (Report, error) {
 		}
 	}
 	first := in.Renderings[0]
-	if slices.ContainsFunc(in.Renderings, func(r []*unstructured.Unstructured) bool { return len(r) != len(first) }) {
-		return Report{}, errors.New("the chart has other objects each time it is rendered")
+	for _, other := range in.Renderings[1:] {
+		if !align(first, other) {
+			return Report{}, errors.New("the chart has other objects each time it is rendered")
+		}
 	}
 	previous := make([]*unstructured.Unstructured, len(first))
 	for i, o := range first {
@@ -104,6 +106,35 @@ func Keep(in Input) (Report, error) {
 		}
 	}
 	return k.report, nil
+}
+
+// align puts the objects of another rendering into the order of the first, because Helm lists a map in any order. An
+// object whose name is generated is paired with the first of its kind whose name begins most alike.
+func align(first, other []*unstructured.Unstructured) (ok bool) {
+	left, pairs := slices.Clone(other), make([]*unstructured.Unstructured, len(first))
+	for _, exact := range []bool{true, false} {
+		for i, o := range first {
+			best, longest := -1, -1
+			for j, candidate := range left {
+				if pairs[i] != nil || candidate.GroupVersionKind() != o.GroupVersionKind() {
+					continue
+				}
+				names := []string{namespace(o) + "/" + o.GetName(), namespace(candidate) + "/" + candidate.GetName()}
+				if exact != alike(names) {
+					continue
+				}
+				if common := len(around(names).fixed[0]); common > longest {
+					best, longest = j, common
+				}
+			}
+			if best >= 0 {
+				pairs[i] = left[best]
+				left = slices.Delete(left, best, best+1)
+			}
+		}
+	}
+	copy(other, pairs)
+	return len(left) == 0 && len(other) == len(first)
 }
 
 func (k *keeper) replaces(f *field) {

@@ -11,6 +11,7 @@ import (
 	"math/big"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -327,5 +328,33 @@ func TestAChangeOfAnUnorderedListArrives(t *testing.T) {
 	got := r.apply(strings.ReplaceAll(chart, "leaver", "joiner"))
 	if strings.Contains(got, "leaver") || fmt.Sprint(r.report.Kept) != "[Secret db: data.password]" {
 		t.Errorf("%s%+v", got, r.report)
+	}
+}
+
+func TestObjectsInAnyOrderKeepTheirValues(t *testing.T) {
+	const named, generated = "{apiVersion: v1, kind: Secret, metadata: {name: %[1]s}, stringData: {who: %[1]s, word: '{{alnum 12}}'}}",
+		"{apiVersion: v1, kind: ConfigMap, metadata: {name: '%[1]s-{{alnum 8}}'}, data: {who: %[1]s}}"
+	r := newRelease(t, 1)
+	shuffled := func() (all []*unstructured.Unstructured) {
+		for _, name := range []string{"ada", "bob", "cyd", "dan"} {
+			all = slices.Concat(all, r.render(fmt.Sprintf(named, name)), r.render(fmt.Sprintf(generated, name)))
+		}
+		r.random.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
+		return all
+	}
+	var first []string
+	for range 5 {
+		in := Input{Renderings: [][]*unstructured.Unstructured{shuffled(), shuffled(), shuffled()}, Previous: r.stored}
+		must.Get(Keep(in))(t)
+		var texts []string
+		for _, o := range in.Renderings[0] {
+			texts = append(texts, fmt.Sprint(o.Object))
+		}
+		if slices.Sort(texts); first == nil {
+			first = texts
+		}
+		if r.stored = in.Renderings[0]; !slices.Equal(texts, first) {
+			t.Fatalf("%q\nhave become\n%q", first, texts)
+		}
 	}
 }
