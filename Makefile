@@ -124,7 +124,7 @@ ATTACKS := ^Test(Attacks|Liars|OneByteThenStall)$$
 .PHONY: faults
 faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
-	$(GO) test -tags faults -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream
+	$(GO) test -tags faults -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream ./internal/desk/helm
 	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutantsAreCaught$$' ./internal/lb ./internal/vip
 	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
@@ -154,7 +154,7 @@ faults-mutants: bin/faults-random ## versions of hactl that lose writes or answe
 faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
 	@deploy/vagrant/lxc/packages nftables
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... # most of them wait
+	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... # most of them wait ./internal/desk/helm
 	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 
 # By one command, which runs several at once: each waits most of the time. The attacks on the balancer are left to
@@ -162,7 +162,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus restic
-	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring ./internal/desk/helm
 	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
 .PHONY: browser

@@ -63,7 +63,8 @@ func applyCommand(e *env) *cli.Command {
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			envBool("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
 			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, a Helm release, or an add-on from hactl addon apply (repeatable)"},
-			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes (repeatable)"},
+			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes; " +
+				"a Helm release only creates those that it lacks (repeatable)"},
 			envBool("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
 			envBool("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
 			envString("kube-release-url", "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"),
@@ -127,6 +128,7 @@ func runApply(c *cli.Context, e *env) error {
 		if cfg.Addons, err = readAddons(c, cluster, filepath.Dir(file)); err != nil {
 			return err
 		}
+		warnOfFields(e, apply.AddonWarnings(cluster, filepath.Dir(file)))
 		cfg.Addons.Incomplete = isCopy(e.machine, file, cluster)
 	}
 	cfg.Addons.Timeout = addonTimeout

@@ -113,7 +113,9 @@ func configValidate(c *cli.Context, e *env) error {
 	}
 	if v.Cluster != nil && len(files) > 0 {
 		faults := apply.CheckAddons(v.Cluster, filepath.Dir(v.File))
-		config.Locate(faults, l, files...)
+		warnings := apply.AddonWarnings(v.Cluster, filepath.Dir(v.File))
+		config.Locate(slices.Concat(faults, warnings), l, files...)
+		v.Warnings = append(v.Warnings, warnings...)
 		if member { // its copy of the file needs no manifests beside it
 			v.Warnings = append(v.Warnings, faults...)
 		} else {

@@ -23,15 +23,8 @@ func (p *pass) awaitUndelete(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
-	const kept = "it was deleted, and its data is kept: bring it back with hactl undelete %s, or start empty with hactl volume discard %s"
-	for _, claim := range held {
-		switch {
-		case claim.UID == "": // the volume is reserved for the next claim of this name
-		case stageOf(it.Ref) == namespaces && it.Name == claim.Namespace:
-			return fmt.Errorf(kept, "namespace/"+it.Name, it.Name)
-		case it.Ref == addons.Ref{Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name}:
-			return fmt.Errorf(kept, "-n "+it.Namespace+" pvc/"+it.Name, it.Namespace+"/"+it.Name)
-		}
+	if err := StartsEmpty(it.Ref, held); err != nil {
+		return err
 	}
 	if !slices.ContainsFunc(held, func(claim *corev1.ObjectReference) bool { return claim.Namespace == it.Namespace }) {
 		return nil
@@ -43,7 +36,22 @@ func (p *pass) awaitUndelete(ctx context.Context, it *item) error {
 	return err
 }
 
-// heldClaims returns the claims, present or deleted, to whose volumes keepDeleted applies. It reads them once in a pass.
+// StartsEmpty returns an error, with the ways on, if a missing object is one of the held claims or their namespace.
+func StartsEmpty(missing addons.Ref, held []*corev1.ObjectReference) error {
+	const kept = "it was deleted, and its data is kept: bring it back with hactl undelete %s, or start empty with hactl volume discard %s"
+	for _, claim := range held {
+		switch {
+		case claim.UID == "": // the volume is reserved for the next claim of this name
+		case stageOf(missing) == namespaces && missing.Name == claim.Namespace:
+			return fmt.Errorf(kept, "namespace/"+missing.Name, missing.Name)
+		case missing == addons.Ref{Kind: "PersistentVolumeClaim", Namespace: claim.Namespace, Name: claim.Name}:
+			return fmt.Errorf(kept, "-n "+claim.Namespace+" pvc/"+claim.Name, claim.Namespace+"/"+claim.Name)
+		}
+	}
+	return nil
+}
+
+// heldClaims reads them once in a pass.
 func (p *pass) heldClaims(ctx context.Context) ([]*corev1.ObjectReference, error) {
 	if p.held != nil {
 		return p.held, nil
@@ -52,8 +60,15 @@ func (p *pass) heldClaims(ctx context.Context) ([]*corev1.ObjectReference, error
 	if err := p.kube.List(ctx, all); err != nil {
 		return nil, err
 	}
+	var err error
+	p.held, err = HeldClaims(all.Items)
+	return p.held, err
+}
+
+// HeldClaims returns the claims, present or deleted, of those PersistentVolumes to which keepDeleted applies.
+func HeldClaims(all []unstructured.Unstructured) ([]*corev1.ObjectReference, error) {
 	held := []*corev1.ObjectReference{}
-	for _, o := range all.Items {
+	for _, o := range all {
 		var v volumes.Volume
 		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &v); err != nil {
 			return nil, err
@@ -62,6 +77,5 @@ func (p *pass) heldClaims(ctx context.Context) ([]*corev1.ObjectReference, error
 			held = append(held, v.Spec.ClaimRef)
 		}
 	}
-	p.held = held
 	return held, nil
 }

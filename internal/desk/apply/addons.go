@@ -128,6 +128,9 @@ func (r *run) reviewAddon(ctx context.Context, o *ownAddon) (*addon.Reply, error
 	reply, err := r.syncAddon(ctx, addon.Review, o.Request)
 	if o.chart != nil && err == nil && reply.Differs {
 		reply.Notes = append(reply.Notes, "add-on "+o.Name+onlyRendered)
+		for _, warning := range o.warnings {
+			reply.Notes = append(reply.Notes, plain.Text("helm warns of add-on "+o.Name+": "+warning))
+		}
 	}
 	return reply, o.pointToHelm(err)
 }

@@ -88,6 +88,8 @@ func (w *workplace) apply(flags ...string) (*Result, error) {
 		cfg.Addons.TakeOver = []string{"mine"}
 	} else if set("--recreate") {
 		cfg.Addons.Recreate = []string{"mine"}
+	} else if set("--recreate=app") {
+		cfg.Addons.Recreate = []string{"app"}
 	}
 	r := running(cfg, status.Healthy)
 	defer r.releases.close()

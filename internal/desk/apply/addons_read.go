@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -39,6 +40,7 @@ type ownAddon struct {
 	addon.Request
 	release   *helm.Spec     // with helm:
 	chart     *renderedChart // with chart:, as it was last rendered
+	warnings  []string       // helm's, about that rendering
 	defines   []string       // the APIs of its CRDs
 	first     []string       // those in a chart's crds, which Helm would install before it renders the rest
 	creations []addon.Change // what it does in a new cluster
@@ -75,6 +77,16 @@ func CheckAddons(c *config.Cluster, dir string) (faults []*config.FieldError) {
 	return faults
 }
 
+// AddonWarnings names the entries whose chart may be another one than the user expects.
+func AddonWarnings(c *config.Cluster, dir string) (warnings []*config.FieldError) {
+	for _, entry := range c.Addons.Own {
+		if doubt := doubtOfChart(cmp.Or(entry.Helm, entry.Chart), entry.Version, dir); doubt != "" {
+			warnings = append(warnings, &config.FieldError{Path: "addons." + entry.Name, Err: errors.New(doubt)})
+		}
+	}
+	return warnings
+}
+
 func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 	o := &ownAddon{Request: addon.Request{Name: entry.Name, Namespace: entry.Namespace}}
 	if entry.Chart == "" && entry.Helm == "" {
@@ -96,10 +108,12 @@ func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 		}
 	}
 	if entry.Helm != "" {
-		o.release = &helm.Spec{ID: releaseOf(entry), Chart: chart, Version: entry.Version, Values: values}
+		o.release = &helm.Spec{
+			ID: releaseOf(entry), Entry: entry.Name, Chart: chart, Version: entry.Version, Values: values, NoWait: !entry.Waits(), CRDs: entry.CRDs,
+		}
 		return o, nil
 	}
-	o.chart = &renderedChart{Name: entry.Name, Namespace: entry.Namespace, Chart: chart, Version: entry.Version, Values: values}
+	o.chart = &renderedChart{Name: entry.ReleaseName(), Namespace: entry.Namespace, Chart: chart, Version: entry.Version, Values: values}
 	o.Passwords = o.chart.Passwords()
 	return o, nil
 }
@@ -149,7 +163,7 @@ func (a Addons) renderOne(ctx context.Context, o *ownAddon, version string, apis
 	if o.Renderings != nil && reflect.DeepEqual(release, *o.chart) {
 		return nil
 	}
-	if o.Renderings, err = release.Render(ctx); err == nil {
+	if o.Renderings, o.warnings, err = release.Render(ctx); err == nil {
 		err = o.check()
 	}
 	if err != nil {

@@ -3,6 +3,8 @@ package apply
 import (
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +15,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/test/must"
 )
 
 func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
@@ -71,6 +74,30 @@ func TestAddonsAreReadBeforeAnyLogin(t *testing.T) {
 		_, err := ReadAddons(clusterOf(t, oneMaster+"addons: {a: "+entry+"}"), "testdata/addons")
 		if !strings.Contains(fmt.Sprint(err), want) || err != nil && exitcode.Of(err) != exitcode.Usage {
 			t.Errorf("%s: %v; want %s", entry, err, want)
+		}
+	}
+}
+
+func TestAChartThatMayChangeIsNamed(t *testing.T) {
+	dir := t.TempDir()
+	must.Do(t, os.CopyFS(filepath.Join(dir, "charts"), os.DirFS("testdata/addons")))
+	for entry, want := range map[string]string{
+		"{helm: repo/db, version: '>=2.0.0'}":         "version >=2.0.0 is a range",
+		"{chart: 'oci://r.test/db', version: '1.2'}":  "is a range",
+		"{helm: repo/db, version: '1.2.3||2.0.0'}":    "is a range",
+		"{helm: repo/db, version: '*'}":               "is a range",
+		"{helm: charts/db, version: 1.0.0}":           "write ./charts/db",
+		"{helm: charts/shop, version: 1.0.0}":         "",
+		"{helm: charts/db}":                           "",
+		"{helm: repo/db, version: v1.2.3-rc.1+b7}":    "",
+		"{helm: 'oci://r.test/db:1.2.3'}":             "",
+		"{helm: 'https://r.test/a.tgz', version: ^1}": "",
+		"{files: [charts/shop]}":                      "",
+	} {
+		c := clusterOf(t, oneMaster+"addons: {a: "+entry+"}")
+		got := AddonWarnings(c, dir)
+		if faults := CheckAddons(c, dir); len(faults) > 0 || (len(got) == 0) != (want == "") || !strings.Contains(fmt.Sprint(got), want) {
+			t.Errorf("%s: %v %v; want %q", entry, faults, got, want)
 		}
 	}
 }

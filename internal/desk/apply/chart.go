@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons/manifest"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/desk/helm"
 )
 
@@ -22,6 +24,7 @@ var (
 	downloadURL     = regexp.MustCompile(`\?|/\d+(/|$)|/download`)
 	chartArchive    = regexp.MustCompile(`(?:-v?(\d+\.\d+\.\d+)[^/]*)?\.(?:tgz|tar\.gz)\b`)
 	exactVersion    = regexp.MustCompile(`^v?\d+\.\d+\.\d+\S*$`)
+	singleVersion   = regexp.MustCompile(`^=? *v?\d+\.\d+\.\d+(?:[-+_][\w.+-]*)?$`)
 	versionOrRange  = regexp.MustCompile(`^[v=<>~^! ]*[\dxX*]`)
 	// constraint matches at least all that helm can look up in a repository or a registry.
 	constraint = regexp.MustCompile(`^` + operator + `*` + oneVersion + `(?:` + operator + `+` + oneVersion + `)*` + operator + `*$`)
@@ -34,18 +37,44 @@ const (
 	oneVersion = `v?[\dxX*]+(?:\.[\dxX*]+){0,2}(?:[-+_][\w.+-]*)?`
 )
 
-// findChart returns helm's argument for a chart: its path on this machine, or what helm downloads. Errors begin with field.
+// findChart returns helm's argument for a chart: its absolute path on this machine, or what helm downloads. Errors begin with field.
 func findChart(field, chart, version, dir string) (string, error) {
 	path := localPath(chart, dir)
 	switch info, err := os.Stat(path); {
-	case err == nil:
-		return path, checkLocalChart(field, path, version, info.IsDir())
+	case err == nil && !isMereNamesake(chart, version, path):
+		absolute, err := filepath.Abs(path)
+		return absolute, cmp.Or(err, checkLocalChart(field, path, version, info.IsDir()))
 	case chartPath.MatchString(chart):
 		return "", fmt.Errorf("%s: %w", field, err)
 	case version == "" && !strings.Contains(chart, ":"):
 		return "", fmt.Errorf("%s: %w; to download a chart, write REPO/NAME or oci://REGISTRY/NAME, and set version", field, err)
 	}
 	return chart, checkRemoteChart(field, chart, version)
+}
+
+// looksRemote reports whether an entry has the form of a repository's chart.
+func looksRemote(chart, version string) bool {
+	return version != "" && chartInRepo.MatchString(chart) && !chartPath.MatchString(chart)
+}
+
+// isMereNamesake reports whether a path has the name of a repository's chart, but is no chart: it may have its values.
+func isMereNamesake(chart, version, path string) bool {
+	return looksRemote(chart, version) && !ondisk.Exists(filepath.Join(path, "Chart.yaml"))
+}
+
+// doubtOfChart returns why an entry may not get the same chart each time, or on each machine; empty: it does.
+func doubtOfChart(chart, version, dir string) string {
+	found, err := findChart("", chart, version, dir)
+	oci := chartInRegistry.FindStringSubmatch(chart)
+	switch isLocal := filepath.IsAbs(found); {
+	case chart == "" || err != nil:
+	case isLocal && looksRemote(chart, version):
+		return fmt.Sprintf("%s is a directory beside this file, so no repository is asked: write ./%[1]s, or move the directory", chart)
+	case isLocal, oci != nil && oci[1]+oci[2] != "", oci == nil && strings.Contains(chart, "://"): // helm looks up no version
+	case !singleVersion.MatchString(version):
+		return fmt.Sprintf("version %s is a range, so any run may get another chart: write one version, such as 1.2.3", version)
+	}
+	return ""
 }
 
 func checkLocalChart(field, path, version string, isDir bool) error {

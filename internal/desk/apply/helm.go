@@ -5,6 +5,8 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -19,41 +21,49 @@ import (
 // renderedChart is a chart with all that its rendering depends on. The user's own helm renders it, without access to a cluster.
 type renderedChart struct {
 	Name, Namespace string
-	Chart, Version  string   // a path; or what helm downloads, and its version
+	Chart, Version  string   // an absolute path; or what helm downloads, and its version
 	Values          []string // files
 	Kubernetes      string   // the cluster's version
 	APIs            []string // the cluster's, as GROUP/VERSION and GROUP/VERSION/KIND
 }
 
 // Render returns the manifests with the chart's CRDs and without its tests: once if a second rendering is the same,
-// and otherwise three times, which shows what the chart generates.
-func (r renderedChart) Render(ctx context.Context) (renderings [][]manifest.Source, err error) {
-	for range 3 {
-		out, err := r.template(ctx)
+// and otherwise three times, which shows what the chart generates. It also returns helm's warnings.
+func (r renderedChart) Render(ctx context.Context) (renderings [][]manifest.Source, warnings []string, err error) {
+	path := r.Chart
+	if !filepath.IsAbs(path) {
+		dir, err := os.MkdirTemp("", "hactl-chart-")
 		if err != nil {
-			return nil, err
+			return nil, nil, err
+		}
+		defer os.RemoveAll(dir)
+		if path, err = helm.Archive(ctx, r.Chart, r.Version, dir); err != nil {
+			return nil, nil, err
+		}
+	}
+	for range 3 {
+		var out []byte
+		if out, warnings, err = r.template(ctx, path); err != nil {
+			return nil, nil, err
 		}
 		renderings = append(renderings, helmSources(out, r.Chart))
 		if len(renderings) == 2 && reflect.DeepEqual(renderings[0], renderings[1]) {
-			return renderings[:1], nil
+			return renderings[:1], warnings, nil
 		}
 		if len(renderings) == 1 { // so that a time in whole seconds differs, too
 			sleep.For(ctx, time.Until(time.Now().Truncate(time.Second).Add(time.Second)))
 		}
 	}
-	return renderings, nil
+	return renderings, warnings, nil
 }
 
-func (r renderedChart) template(ctx context.Context) ([]byte, error) {
+func (r renderedChart) template(ctx context.Context, path string) (out []byte, warnings []string, err error) {
 	args := []string{"template", "--include-crds", "--skip-tests", "--namespace=" + cmp.Or(r.Namespace, "default"), "--kube-version=" + r.Kubernetes}
 	for _, api := range r.APIs {
 		args = append(args, "--api-versions="+api)
 	}
 	args = append(args, helm.ValuesFlags(r.Values)...)
-	if r.Version != "" {
-		args = append(args, "--version="+r.Version)
-	}
-	return helm.Run(ctx, nil, append(args, "--", r.Name, r.Chart)...)
+	return helm.Run(ctx, nil, append(args, "--", r.Name, path)...)
 }
 
 const (
@@ -67,7 +77,7 @@ var limitsOfRendering = [][2]string{
 	{"nil pointer evaluating", "lookup finds nothing"},
 	{"is defined differently", "an object cannot also be a hook"},
 	{"is also defined", "an object cannot also be a hook"},
-	{"it belongs to add-on", "two charts cannot share a CRD, whereas Helm skips one that exists"},
+	{"it belongs to add-on", "two charts cannot share a CRD, whereas a release skips one that exists"},
 	{"is its CRD missing", "a chart also sees APIs that Kubernetes has removed"},
 	{"each time it is rendered", "hactl must tell generated values from others"},
 	{"which value it had", "hactl must tell generated values from others"},

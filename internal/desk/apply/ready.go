@@ -16,7 +16,7 @@ func (r *run) finish(ctx context.Context) error {
 	}
 	q := addon.Request{Name: "all", All: true, Restored: r.Backup != nil}
 	for _, entry := range r.Cluster.Addons.Own {
-		if entry.Helm != "" {
+		if entry.Helm != "" && entry.Waits() {
 			q.Releases = append(q.Releases, releaseOf(entry).String())
 		}
 	}
@@ -27,7 +27,7 @@ func (r *run) finish(ctx context.Context) error {
 	case err != nil || reply.Unready == nil:
 		r.note("the hactl on %s is too old to wait for the built-in add-ons", r.leadName())
 	default:
-		r.result.Notes, r.result.Unready = append(r.result.Notes, reply.Notes...), *reply.Unready
+		r.result.Notes, r.result.Unready = append(r.result.Notes, reply.Notes...), r.result.Unready+*reply.Unready
 	}
 	if r.result.Changed || r.result.Health != status.Healthy {
 		r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))

@@ -47,8 +47,13 @@ func (s *releases) close() {
 func (r *run) helm(ctx context.Context) *helm.Client {
 	if r.releases.client == nil {
 		r.releases.client = &helm.Client{
-			Kubectl: r.kubectlWith, Timeout: r.Addons.Timeout, UsersKubeconfig: cmp.Or(r.Kubeconfigs...),
+			Kubectl: r.kubectlWith, Timeout: r.Addons.Timeout, UsersKubeconfig: cmp.Or(r.Kubeconfigs...), Kubernetes: r.plan.Kubernetes,
 			Kubeconfig: sync.OnceValues(func() (string, error) { return r.connectHelm(ctx) }),
+			Warn: func(text string) {
+				if !slices.Contains(r.result.Notes, plain.Text(text)) {
+					r.note("%s", text)
+				}
+			},
 		}
 	}
 	return r.releases.client
@@ -77,7 +82,7 @@ func (r *run) kubectlWith(ctx context.Context, stdin []byte, args ...string) ([]
 	}
 	out, err := remote.Output(ctx, r.lead().host, c)
 	if err != nil {
-		return nil, fmt.Errorf("kubectl %s on %s: %w", args[0], r.leadName(), err)
+		return out, fmt.Errorf("kubectl %s on %s: %w", args[0], r.leadName(), err)
 	}
 	return out, nil
 }
@@ -109,17 +114,41 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 		return err
 	}
 	r.awaitBuiltInAPIs(ctx)
-	p, replaces, err := r.planRelease(ctx, o)
+	found, replaces, err := r.planRelease(ctx, o)
+	if err == nil && len(found.CRDs.Changes) > 0 {
+		if err = r.changeCRDs(ctx, o.Name, found.CRDs); err == nil && !r.DryRun {
+			found, replaces, err = r.planRelease(ctx, o)
+		}
+	}
 	switch {
 	case err != nil && r.DryRun && r.result.Changed && exitcode.Of(err) != exitcode.Refused && ctx.Err() == nil:
 		r.note("release %s may depend on the changes before it; without them: %v", o.release.ID, err)
 		return nil
 	case err != nil:
 		return fmt.Errorf("addons.%s: %w", o.Name, err)
-	case p == nil:
+	case found.Plan != nil:
+		return r.changeRelease(ctx, found.Plan, replaces)
+	}
+	for _, flaw := range found.Flaws {
+		r.note("%s", flaw)
+		r.result.Unready++
+	}
+	return nil
+}
+
+// changeCRDs shows the change of a chart's CRDs, asks if objects would lose fields, and carries it out.
+func (r *run) changeCRDs(ctx context.Context, name string, crds *helm.CRDs) error {
+	r.show(&addon.Reply{Result: addon.Result{Name: name, DryRun: true, Changes: crds.Changes}, Differs: true})
+	if r.DryRun {
 		return nil
 	}
-	return r.changeRelease(ctx, p, replaces)
+	if crds.Lossy {
+		if yes, err := r.Confirm("Update the CRDs of add-on " + name + ", although their objects lose fields?"); err != nil || !yes {
+			return cmp.Or[error](err, exitcode.Errorf(exitcode.Refused, "the update of the CRDs was not confirmed").WithHint("crds: create, which keeps the cluster's"))
+		}
+	}
+	r.result.Changed, r.result.Addons[len(r.result.Addons)-1].DryRun = true, false
+	return r.helm(ctx).WriteCRDs(ctx, crds)
 }
 
 // awaitBuiltInAPIs lets a chart see the CRDs of built-in add-ons that this run has enabled. Their pods may need the release.
@@ -136,25 +165,22 @@ func (r *run) awaitBuiltInAPIs(ctx context.Context) {
 }
 
 // planRelease also reports whether the release replaces an add-on that the masters keep applied.
-func (r *run) planRelease(ctx context.Context, o *ownAddon) (p *helm.Plan, replaces bool, err error) {
+func (r *run) planRelease(ctx context.Context, o *ownAddon) (found helm.Findings, replaces bool, err error) {
 	existing, err := r.listAddons(ctx)
 	if err != nil {
-		return nil, false, err
+		return found, false, err
 	}
-	takeOver := slices.Contains(r.Addons.TakeOver, o.Name)
+	o.release.TakeOver, o.release.Recreate = slices.Contains(r.Addons.TakeOver, o.Name), slices.Contains(r.Addons.Recreate, o.Name)
 	replaces = slices.ContainsFunc(existing, func(a addon.Info) bool { return a.Name == o.Name })
-	switch {
-	case slices.Contains(r.Addons.Recreate, o.Name):
-		return nil, false, exitcode.Errorf(exitcode.Usage, "--recreate is not for a Helm release").WithHint("delete the object with kubectl, and apply without that flag")
-	case replaces && !takeOver:
-		return nil, false, exitcode.Errorf(exitcode.Refused, "the cluster has an add-on %s that is no Helm release", o.Name).
+	if replaces && !o.release.TakeOver {
+		return found, false, exitcode.Errorf(exitcode.Refused, "the cluster has an add-on %s that is no Helm release", o.Name).
 			WithHint("--take-over %s --dry-run, which shows whether its passwords would stay", o.Name)
 	}
-	p, err = r.helm(ctx).PlanUpgrade(ctx, o.release, takeOver)
-	if err == nil && p == nil && replaces {
+	found, err = r.helm(ctx).PlanUpgrade(ctx, o.release)
+	if err == nil && found.Plan == nil && replaces {
 		err = exitcode.Errorf(exitcode.Refused, "the cluster has both a release and an add-on %s", o.Name).WithHint("hactl addon rm %s --prune none", o.Name)
 	}
-	return p, replaces, err
+	return found, replaces, err
 }
 
 // changeRelease shows a plan, asks about its risks, and carries it out.
@@ -166,7 +192,7 @@ func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon boo
 	if r.DryRun {
 		return nil
 	}
-	id := helm.ID{Namespace: p.Release.Namespace, Name: p.Name}
+	id := helm.ID{Namespace: p.Release.Namespace, Name: p.Release.Name}
 	if len(p.Release.Risks) > 0 {
 		yes, err := r.Confirm(fmt.Sprintf("Go on with the %s of release %s?", p.Release.Action, id))
 		if err != nil || !yes {
@@ -186,6 +212,8 @@ func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon boo
 	case err != nil:
 	case p.Release.Action == helm.Uninstall:
 		fmt.Fprintf(r.Progress, "release %s is uninstalled\n", id)
+	case !p.Waits():
+		fmt.Fprintf(r.Progress, "release %s is deployed (revision %d)\n", id, p.Release.Revision)
 	default:
 		fmt.Fprintf(r.Progress, "release %s is ready (revision %d)\n", id, p.Release.Revision)
 	}
@@ -194,7 +222,7 @@ func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon boo
 
 func (r *run) showRelease(p *helm.Plan) {
 	say := func(text string) { fmt.Fprintf(r.Progress, "add-on %s  %s\n", p.Name, plain.Text(text)) }
-	say(strings.TrimSuffix(fmt.Sprintf("%s release %s/%s: %s", p.Release.Action, p.Release.Namespace, p.Name, p.Release.Chart), ": "))
+	say(strings.TrimSuffix(fmt.Sprintf("%s release %s/%s: %s", p.Release.Action, p.Release.Namespace, p.Release.Name, p.Release.Chart), ": "))
 	r.show(&addon.Reply{Result: p.Result, Differs: true})
 	for _, remark := range p.Remarks {
 		say(remark)
@@ -241,5 +269,5 @@ func (r *run) pruneReleases(ctx context.Context) error {
 }
 
 func releaseOf(entry config.OwnAddon) helm.ID {
-	return helm.ID{Namespace: cmp.Or(entry.Namespace, "default"), Name: entry.Name}
+	return helm.ID{Namespace: cmp.Or(entry.Namespace, "default"), Name: entry.ReleaseName()}
 }

@@ -73,6 +73,11 @@ func (w *workplace) releases(t *testing.T) {
 			w.failAndInterrupt()
 			w.takeOverAndPrune()
 			w.failFromTheStart()
+			for _, story := range []func(*workplace){
+				(*workplace).sharedObjects, (*workplace).hooksAndFailures, (*workplace).keptData, (*workplace).namesAndRepositories,
+			} {
+				story(w.withEmptyChart())
+			}
 		})
 	}
 }

@@ -26,34 +26,50 @@ type Client struct {
 	// Kubeconfig returns the file for helm, in a temporary directory.
 	Kubeconfig      func() (string, error)
 	UsersKubeconfig string        // for the commands in hints
+	Kubernetes      string        // the cluster's version
 	Timeout         time.Duration // for each hook, and for the objects to be ready
+	// Warn gets helm's warnings and others that hold up nothing, perhaps several times.
+	Warn func(text string)
 }
 
-// Do carries out a plan, and waits until the release is ready, or gone.
+// Do carries out a plan, and waits until the release is gone or, unless it has NoWait, ready.
 func (c Client) Do(ctx context.Context, p *Plan) error {
-	if p.Release.Action != Uninstall {
-		marker := fmt.Appendf(nil, `{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": %q}}`, p.id.marker())
-		_, err := c.Kubectl(ctx, marker, "apply", inKubeSystem, "--server-side", "--validate=false", "--filename=-")
-		if err != nil {
+	for _, step := range p.before {
+		if err := step(ctx); err != nil {
 			return err
 		}
 	}
-	_, err := c.helm(ctx, p.id, append(p.args, "--wait", "--timeout="+c.Timeout.String())...)
-	if err != nil {
-		code := exitcode.Failed
-		if timedOut.MatchString(err.Error()) {
-			code = exitcode.TimedOut
-		}
-		failure := exitcode.Errorf(code, "the %s of release %s is not complete: %w", p.Release.Action, p.id, err)
-		if p.Release.Action == Upgrade && fieldConflict.MatchString(err.Error()) { // a rollback could meet it, too
-			return failure.WithHint("put the current values of those fields into your files, and apply again; or, to overwrite them, apply with --take-over %s", p.id.Name)
-		}
-		return failure.WithHint("%s; correct the cause, and apply again%s", c.command("kubectl events", p.id), p.wayBack)
+	if _, err := c.helm(ctx, p.id, append(p.args, "--timeout="+c.Timeout.String())...); err != nil && !recordsGone.MatchString(err.Error()) {
+		return c.failure(p, err)
 	}
-	if p.Release.Action == Uninstall {
-		_, err = c.Kubectl(ctx, nil, "delete", inKubeSystem, "configmap", p.id.marker())
+	for _, step := range p.after {
+		if err := step(ctx); err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
+}
+
+// failure adds the way on to helm's error.
+func (c Client) failure(p *Plan, err error) error {
+	said, code := err.Error(), exitcode.Failed
+	if timedOut.MatchString(said) {
+		code = exitcode.TimedOut
+	}
+	failure := exitcode.Errorf(code, "the %s of release %s is not complete: %w", p.Release.Action, p.id, err)
+	ways := []string{c.command("kubectl events", p.id), "correct the cause, and apply again"}
+	switch {
+	case p.Release.Action == Upgrade && fieldConflict.MatchString(said): // a rollback could meet it, too
+		return failure.WithHint("put the current values of those fields into your files, and apply again; or, to overwrite them, apply with --take-over %s", p.Name)
+	case code == exitcode.TimedOut && !inHook.MatchString(said):
+		ways = append(ways, p.withoutWaiting)
+	case immutable.MatchString(said):
+		ways = append(ways, "to change an immutable field, delete its object with kubectl first")
+	default:
+		ways = append(ways, p.outdated...)
+	}
+	ways = slices.DeleteFunc(append(ways, p.wayBack), func(way string) bool { return way == "" })
+	return failure.WithHint("%s", strings.Join(ways, "; "))
 }
 
 // command completes one that the user is to type.
@@ -69,7 +85,11 @@ func (c Client) helm(ctx context.Context, id ID, args ...string) ([]byte, error)
 	if err != nil {
 		return nil, err
 	}
-	return Run(ctx, []string{"KUBECONFIG=" + file, "KUBECACHEDIR=" + filepath.Dir(file), "HELM_NAMESPACE=" + id.Namespace}, args...)
+	out, warnings, err := Run(ctx, []string{"KUBECONFIG=" + file, "KUBECACHEDIR=" + filepath.Dir(file), "HELM_NAMESPACE=" + id.Namespace}, args...)
+	for _, warning := range warnings {
+		c.Warn(fmt.Sprintf("helm warns of release %s: %s", id, warning))
+	}
+	return out, err
 }
 
 var (
@@ -77,10 +97,30 @@ var (
 	quotedObject = regexp.MustCompile(`Invalid value: \\?"(\{|map\[).*[}\]]\\?"`) // a refused patch, which may be a Secret's
 	// fieldConflict is the API server's answer if Helm 4 would change a field that kubectl or a controller has set.
 	fieldConflict = regexp.MustCompile(`Apply failed with \d+ conflict`)
+	inHook        = regexp.MustCompile(`failed (pre|post)-install|-upgrade hooks failed`)
+	immutable     = regexp.MustCompile(`is immutable|updates to statefulset spec|cannot change roleRef`)
+	// recordsGone ends an uninstall that has deleted the release's own namespace.
+	recordsGone = regexp.MustCompile(`completed with 1 error\(s\): uninstall: Failed to purge the release: .*not found`)
+
+	// warningLine matches a warning of Helm 3, of Helm 4, or of the API server, and leaves out the time and the like.
+	warningLine = regexp.MustCompile(`(?im)^(?:level=warn msg=|.*?(?:warnings\.go:\d+\] (?:"warning: )?|warning: ))(.*)`)
+	// quotedValue matches the end of a warning about the values' types.
+	quotedValue = regexp.MustCompile(`(table.*?) \(.*`)
 )
 
-// Run returns helm's output. It adds env to the user's variables, less those that choose a cluster or print values.
-func Run(ctx context.Context, env []string, args ...string) ([]byte, error) {
+func warningsIn(stderr string) (all []string) {
+	for _, m := range warningLine.FindAllStringSubmatch(stderr, -1) {
+		text := quotedValue.ReplaceAllString(m[1], "$1")
+		if strings.Contains(m[0], ` msg="`) || strings.Contains(m[0], `] "`) { // a logger has quoted it
+			text = strings.NewReplacer(`\"`, `"`, `"`, "").Replace(text)
+		}
+		all = append(all, text)
+	}
+	return all
+}
+
+// Run returns helm's output and warnings. It adds env to the user's variables, less those that choose a cluster or print values.
+func Run(ctx context.Context, env []string, args ...string) (out []byte, warnings []string, err error) {
 	cmd := exec.CommandContext(ctx, "helm", args...)
 	cmd.Env = append(slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "HELM_KUBE") || strings.HasPrefix(v, "HELM_DEBUG=")
@@ -89,19 +129,19 @@ func Run(ctx context.Context, env []string, args ...string) ([]byte, error) {
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, 20*time.Second
 	var stderr bytes.Buffer // whole, or a cut would hide a quoted object from the pattern
 	cmd.Stderr = &stderr
-	out, err := cmd.Output()
+	out, err = cmd.Output()
 	switch exit, failed := errors.AsType[*exec.ExitError](err); {
 	case err != nil && ctx.Err() != nil:
-		return nil, context.Cause(ctx)
+		return nil, nil, context.Cause(ctx)
 	case errors.Is(err, exec.ErrNotFound):
-		return nil, exitcode.Errorf(exitcode.Usage, "a chart needs helm on this machine").WithHint("install Helm 3 or 4, so that helm is in PATH")
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "a chart needs helm on this machine").WithHint("install Helm 3 or 4, so that helm is in PATH")
 	case failed && bytes.Contains(stderr.Bytes(), []byte("Error: unknown flag")):
-		return nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).WithHint("install Helm 3.19 or later")
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).WithHint("install Helm 3.19 or later")
 	case failed:
 		said := quotedObject.ReplaceAllString(string(bytes.TrimSpace(stderr.Bytes())), "Invalid value")
-		return nil, exitcode.Errorf(exitcode.Usage, "helm %s has failed:\n%s", args[0], cmp.Or(said, exit.Error()))
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "helm %s has failed:\n%s", args[0], cmp.Or(said, exit.Error()))
 	}
-	return out, err
+	return out, warningsIn(stderr.String()), err
 }
 
 // ValuesFlags returns helm's flags for files of values. It reads each as CSV.

@@ -8,19 +8,26 @@ import (
 	"reflect"
 	"slices"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/yaml"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/addons/applier"
-	"github.com/hactl/hactl/internal/ops/addon"
 )
 
 // objects are those of a release. A Ref has a namespace only if it is not the release's.
 type objects map[addons.Ref]*unstructured.Unstructured
 
 func parse(text []byte, namespace string) (objects, error) {
+	docs, err := documents(text)
+	if err != nil {
+		return nil, err
+	}
+	return objectsIn(docs, namespace)
+}
+
+func objectsIn(docs []map[string]any, namespace string) (_ objects, err error) {
 	all := objects{}
 	var add func(runtime.Object) error
 	add = func(item runtime.Object) error {
@@ -39,7 +46,6 @@ func parse(text []byte, namespace string) (objects, error) {
 		all[ref] = o
 		return nil
 	}
-	docs, err := documents(text)
 	for _, doc := range docs {
 		err = cmp.Or(err, add(&unstructured.Unstructured{Object: doc}))
 	}
@@ -72,34 +78,9 @@ func changedKeys(before, after *unstructured.Unstructured) []string {
 	return slices.Sorted(maps.Keys(next))
 }
 
-// compare adds the changes from one set of objects to another.
-func (p *Plan) compare(before, after objects) {
-	both := objects{}
-	maps.Copy(both, before)
-	maps.Copy(both, after)
-	for _, ref := range both.refs() {
-		old, next := before[ref], after[ref]
-		if reflect.DeepEqual(old, next) {
-			continue
-		}
-		c := addon.Change{Ref: ref, Action: applier.Delete, Diff: addon.Unified(masked(old, nil), masked(next, changedKeys(old, next)))}
-		switch {
-		case old == nil:
-			c.Action = applier.Create
-		case next != nil:
-			c.Action = applier.Update
-		case old.GetAnnotations()["helm.sh/resource-policy"] == "keep":
-			c.Action, c.Reason, c.Diff = applier.Keep, "helm.sh/resource-policy", ""
-		case holdsData(old):
-			p.risk("%s is deleted, with its data", ref)
-		}
-		p.Changes = append(p.Changes, c)
-	}
-}
-
 func holdsData(o *unstructured.Unstructured) bool {
 	claims, _, _ := unstructured.NestedString(o.Object, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
-	return claims == "Delete" || slices.Contains([]string{"Namespace", "CustomResourceDefinition", "PersistentVolume", "PersistentVolumeClaim"}, o.GetKind())
+	return claims == "Delete" || slices.Contains([]string{"Namespace", crdKind, "PersistentVolume", "PersistentVolumeClaim"}, o.GetKind())
 }
 
 // masked returns an object as YAML, without the values of a Secret.
@@ -107,7 +88,8 @@ func masked(o *unstructured.Unstructured, changed []string) string {
 	if o == nil {
 		return ""
 	}
-	fields := maps.Clone(o.Object)
+	fields := runtime.DeepCopyJSON(o.Object)
+	unstructured.RemoveNestedField(fields, "metadata", "annotations", corev1.LastAppliedConfigAnnotation) // it repeats the values
 	if data := secretData(o); data != nil {
 		for key := range data {
 			data[key] = "***"
@@ -119,6 +101,12 @@ func masked(o *unstructured.Unstructured, changed []string) string {
 	}
 	text, _ := yaml.Marshal(fields) // it came from JSON
 	return string(text)
+}
+
+// shaped returns a live object with only the fields that the wanted one has.
+func shaped(live, wanted *unstructured.Unstructured) *unstructured.Unstructured {
+	fields, _ := within(live.Object, wanted.Object).(map[string]any)
+	return &unstructured.Unstructured{Object: fields}
 }
 
 // within returns a live value without the fields that the wanted one lacks, such as defaults.
@@ -149,9 +137,18 @@ func otherOwner(o *unstructured.Unstructured, id ID) string {
 	if name := o.GetLabels()[addons.Label]; name != "" {
 		return "add-on " + name
 	}
-	notes := o.GetAnnotations()
-	if owner := (ID{notes["meta.helm.sh/release-namespace"], notes["meta.helm.sh/release-name"]}); owner.Name != "" && owner != id {
+	if owner := ownerOf(o); owner.Name != "" && owner != id {
 		return "release " + owner.String()
 	}
 	return ""
+}
+
+// The annotations by which helm knows a release's objects.
+const (
+	ownerNamespace = "meta.helm.sh/release-namespace"
+	ownerName      = "meta.helm.sh/release-name"
+)
+
+func ownerOf(o *unstructured.Unstructured) ID {
+	return ID{o.GetAnnotations()[ownerNamespace], o.GetAnnotations()[ownerName]}
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -57,7 +58,7 @@ func TestWhoseReleaseItIs(t *testing.T) {
 		listed                    bool
 	}{
 		{marker, "superseded", "deployed" + ours, "", true},
-		{"", "superseded", "deployed" + ours, "--take-over db", false},
+		{"", "superseded", "deployed" + ours, "--take-over db, with all its values in your files: helm get values db -o yaml -n shop", false},
 		{"configmap/hactl-helm.other.db\n", "superseded", "deployed" + ours, "--take-over db", false},
 		{marker, "superseded" + ours, "deployed", "--take-over db", false},
 		{marker, "deployed", "pending-upgrade" + ours, "helm rollback db 9 -n shop --kubeconfig prod.yaml", true},
@@ -73,63 +74,76 @@ func TestWhoseReleaseItIs(t *testing.T) {
 			}
 			return nil, nil
 		}}
-		p, err := client.PlanUpgrade(t.Context(), &Spec{ID: ID{"shop", "db"}, digest: "d"}, false)
+		client.Warn = func(string) {}
+		found, err := client.PlanUpgrade(t.Context(), &Spec{ID: ID{"shop", "db"}, Entry: "db", digest: "d"})
 		own, _ := client.List(t.Context(), nil)
-		if p != nil || (err == nil) != (c.hint == "") || !strings.Contains(exitcode.HintOf(err), c.hint) || (len(own) == 1) != c.listed {
+		if found.Plan != nil || (err == nil) != (c.hint == "") || !strings.Contains(exitcode.HintOf(err), c.hint) || (len(own) == 1) != c.listed {
 			t.Errorf("%+v: %v, %s; listed: %v", c, err, exitcode.HintOf(err), own)
 		}
 	}
 }
 
-func TestAPlanHidesSecretsAndNamesLostData(t *testing.T) {
-	before, errBefore := parse([]byte(`kind: List
-items:
-- {kind: Secret, metadata: {name: a, namespace: shop}, data: {same: dGVh}, stringData: {word: tea}}
-- {kind: PersistentVolumeClaim, metadata: {name: lost}}
-- {kind: PersistentVolumeClaim, metadata: {name: kept, annotations: {helm.sh/resource-policy: keep}}}`), "shop")
-	after, errAfter := parse([]byte(`{kind: Secret, metadata: {name: a}, stringData: {same: tea, word: teapot}}`), "shop")
-	p := (&Spec{}).Outline()
-	p.compare(before, after)
-	if err := errors.Join(errBefore, errAfter); err != nil || len(p.Changes) != 3 || fmt.Sprint(p.Release.Risks) != "[PersistentVolumeClaim lost is deleted, with its data]" {
-		t.Fatal(err, p.Changes, p.Release.Risks)
-	}
-	if diff := p.Changes[2].Diff; strings.Contains(diff, "tea") || strings.Contains(diff, "dGVh") || strings.Count(diff, "changed") != 1 {
-		t.Error(diff)
-	}
-}
-
 func TestAnotherStorageDriverIsRefused(t *testing.T) {
 	t.Setenv("HELM_DRIVER", "configmap")
-	if _, err := (Client{}).PlanUninstall(t.Context(), ID{}); exitcode.Of(err) != exitcode.Refused {
+	if _, err := (Client{}).helm(t.Context(), ID{}); exitcode.Of(err) != exitcode.Refused {
 		t.Error(err)
 	}
 }
 
-func TestATakeOverEndsAConflictOverFields(t *testing.T) {
-	const script = `#!/bin/sh
-case "$*" in
-version*) echo v4.2.0 ;;
-*--output=json* | *--server-side=false*) echo {} ;;
-*) echo 'Error: UPGRADE FAILED: Apply failed with 1 conflict: conflict with "kubectl" using apps/v1: .spec.replicas' >&2; exit 1 ;;
-esac
-`
+func TestHelmsWarningsComeWithoutValues(t *testing.T) {
+	const stderr = `WARNING: This chart is deprecated
+level=WARN msg="this chart is deprecated"
+W0104 16:00:00.1 12 warnings.go:70] unknown field "spec.a"
+I0104 16:00:00.1 12 warnings.go:110] "Warning: unknown field \"spec.b\""
+coalesce.go:298: warning: destination for db.auth is a table. Ignoring non-table value (tea
+pot)
+level=INFO msg="warning: cannot overwrite table with non table for db.auth (map[password:tea])"
+Pulled: example.com/db:1`
+	want := []string{
+		"This chart is deprecated", "this chart is deprecated", `unknown field "spec.a"`, `unknown field "spec.b"`,
+		"destination for db.auth is a table. Ignoring non-table value", "cannot overwrite table with non table for db.auth",
+	}
+	if got := warningsIn(stderr); !slices.Equal(got, want) {
+		t.Errorf("%q", got)
+	}
+}
+
+func archiveOf(files ...string) string {
+	var b bytes.Buffer
+	zipped := gzip.NewWriter(&b)
+	archive := tar.NewWriter(zipped)
+	for file := range slices.Chunk(files, 2) {
+		archive.WriteHeader(&tar.Header{Name: file[0], Size: int64(len(file[1]))})
+		archive.Write([]byte(file[1]))
+	}
+	archive.Close()
+	zipped.Close()
+	return b.String()
+}
+
+func TestCRDsAreFoundWithoutTemplates(t *testing.T) {
+	for crd, want := range map[string]bool{"b/crds/templates/c.yaml": true, "b/templates/crds/c.yaml": false, "b/files/crds/c.yaml": false} {
+		sub := archiveOf("b/templates/t.yaml", "{{ fail }}", crd, "")
+		rest, hasCRDs, err := withoutTemplates([]byte(archiveOf("a/templates/t.yaml", "{{ fail }}", "a/charts/b-1.tgz", sub)))
+		must.Do(t, err)
+		var names []string
+		must.Do(t, eachFile(rest, func(_ string, sub []byte) error {
+			return eachFile(sub, func(name string, _ []byte) error { names = append(names, name); return nil })
+		}))
+		if hasCRDs != want || slices.Contains(names, "b/templates/t.yaml") || slices.Contains(names, "b/crds/templates/c.yaml") != want {
+			t.Errorf("%s: %v, %q", crd, hasCRDs, names)
+		}
+	}
+}
+
+func TestTheWorkingDirectoryHasNoSayInTheChart(t *testing.T) {
 	dir := t.TempDir()
-	must.Do(t, os.WriteFile(filepath.Join(dir, "helm"), []byte(script), 0o700))
+	t.Chdir(dir)
 	t.Setenv("PATH", dir)
-	client := Client{
-		Kubeconfig: func() (string, error) { return filepath.Join(dir, "kubeconfig"), nil },
-		Kubectl:    func(context.Context, []byte, ...string) ([]byte, error) { return nil, nil },
-	}
-	upgrade := func(takeOver bool) error {
-		s := &Spec{ID: ID{"shop", "db"}}
-		p := s.Outline()
-		must.Do(t, client.upgrade(t.Context(), p, s, history{last: 1, good: 1}, takeOver))
-		return client.Do(t.Context(), p)
-	}
-	if err := upgrade(false); !strings.HasSuffix(exitcode.HintOf(err), "--take-over db") {
-		t.Errorf("%v; %s", err, exitcode.HintOf(err))
-	}
-	if err := upgrade(true); err != nil {
-		t.Error(err)
+	must.Do(t, os.MkdirAll("repo/db", 0o700))
+	must.Do(t, os.WriteFile("helm", []byte("#!/bin/sh\n: >charts/$1"), 0o700))
+	must.Do(t, os.Mkdir("charts", 0o700))
+	if got := must.Get(Archive(t.Context(), "repo/db", "1.0.0", "charts"))(t); got != "charts/pull" {
+		t.Error(got)
 	}
 }

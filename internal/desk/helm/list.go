@@ -2,6 +2,7 @@ package helm
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -28,9 +29,16 @@ func (id ID) String() string { return id.Namespace + "/" + id.Name }
 // marker names the ConfigMap which says that hactl has installed the release, or taken it over.
 func (id ID) marker() string { return markerPrefix + id.Namespace + "." + id.Name }
 
+// record names the Secret in which helm stores a revision.
+func (id ID) record(number int) string {
+	return fmt.Sprintf("sh.helm.release.v1.%s.v%d", id.Name, number)
+}
+
 // history is what the labels of a release's Secrets say.
 type history struct {
 	last, good     int    // revisions; good is the last that was deployed; 0: there is none
+	deployed       int    // the revision with which helm compares an upgrade; 0: it takes the last
+	failed         []int  // the revisions that have failed or were interrupted
 	status, digest string // of the last
 	origin         int    // the revision of hactl's from which the last descends
 }
@@ -45,12 +53,32 @@ func (c Client) history(ctx context.Context, id ID) (h history, err error) {
 		if l["status"] == "deployed" || l["status"] == "superseded" {
 			h.good = max(h.good, revision)
 		}
+		if l["status"] == "deployed" {
+			h.deployed = max(h.deployed, revision)
+		} else if l["status"] == "failed" || strings.HasPrefix(l["status"], "pending-") {
+			h.failed = append(h.failed, revision)
+		}
 		if revision > h.last {
 			h.last, h.status, h.digest = revision, l["status"], l[digestLabel]
 			h.origin, _ = strconv.Atoi(l[revisionLabel])
 		}
 	}
 	return h, err
+}
+
+func (c Client) mark(id ID) func(context.Context) error {
+	marker := objects{}
+	marker.add("v1", "ConfigMap", "", id.marker())
+	return func(ctx context.Context) error {
+		return c.write(ctx, id, marker, "apply", inKubeSystem, "--server-side")
+	}
+}
+
+func (c Client) unmark(id ID) func(context.Context) error {
+	return func(ctx context.Context) error {
+		_, err := c.Kubectl(ctx, nil, "delete", inKubeSystem, "configmap", id.marker())
+		return err
+	}
 }
 
 func (c Client) marked(ctx context.Context) (all []ID, err error) {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"path/filepath"
 	"reflect"
@@ -14,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/ops/addon"
 )
 
@@ -29,15 +29,19 @@ type Plan struct {
 	addon.Result
 	Remarks []string // what else the user should know
 
-	id      ID
-	adopts  bool // it takes over an application that is installed
-	args    []string
-	wayBack string // ends the hint after a failure
+	id            ID
+	adopts        bool // it takes over an application that is installed
+	args          []string
+	before, after []func(context.Context) error // helm's work
+
+	// For the hint after a failure.
+	outdated                []string
+	withoutWaiting, wayBack string
 }
 
-func newPlan(id ID, r addon.Release) *Plan {
-	r.Namespace = id.Namespace
-	return &Plan{id: id, Result: addon.Result{Name: id.Name, DryRun: true, Changes: []addon.Change{}, Release: &r}}
+func newPlan(entry string, id ID, r addon.Release) *Plan {
+	r.Namespace, r.Name = id.Namespace, id.Name
+	return &Plan{id: id, Result: addon.Result{Name: entry, DryRun: true, Changes: []addon.Change{}, Release: &r}}
 }
 
 func (p *Plan) remark(format string, args ...any) {
@@ -56,89 +60,156 @@ func (p *Plan) Replaces() {
 	}
 }
 
+// Waits reports whether the release is ready once the plan is carried out.
+func (p *Plan) Waits() bool { return slices.Contains(p.args, "--wait") }
+
 // Outline returns what is known of a fetched release's installation without a cluster.
 func (s *Spec) Outline() *Plan {
-	return newPlan(s.ID, addon.Release{Action: Install, Chart: strings.TrimSuffix(filepath.Base(s.archive), ".tgz"), Revision: 1})
+	return newPlan(s.Entry, s.ID, addon.Release{Action: Install, Chart: strings.TrimSuffix(filepath.Base(s.archive), ".tgz"), Revision: 1})
 }
 
-// revision is a release as helm prints it.
-type revision struct {
-	Manifest string
-	Config   map[string]any
-	Hooks    []struct {
-		Kind, Name, Manifest string
-		Events               []string
-	}
-	objects objects
+// Findings are what PlanUpgrade has found out.
+type Findings struct {
+	CRDs  *CRDs    // once they are changed, the release needs another plan
+	Plan  *Plan    // nil: the release is up to date
+	Flaws []string // of a release that is up to date
 }
 
-func (c Client) read(ctx context.Context, id ID, args ...string) (r revision, err error) {
-	out, err := c.helm(ctx, id, append(args, "--output=json")...)
-	if err == nil {
-		err = json.Unmarshal(out, &r)
-	}
-	if err == nil {
-		r.objects, err = parse([]byte(r.Manifest), id.Namespace)
-	}
-	return r, err
-}
-
-func (c Client) stored(ctx context.Context, id ID, number int) (revision, error) {
-	return c.read(ctx, id, "status", id.Name, fmt.Sprint("--revision=", number))
-}
-
-// hooks names those that run before or after an event.
-func (r revision) hooks(event string) (names []string) {
-	for _, h := range r.Hooks {
-		if slices.Contains(h.Events, "pre-"+event) || slices.Contains(h.Events, "post-"+event) {
-			names = append(names, h.Kind+" "+h.Name)
-		}
-	}
-	return names
-}
-
-// PlanUpgrade returns what installs or upgrades a fetched release; nil if it is up to date.
-func (c Client) PlanUpgrade(ctx context.Context, s *Spec, takeOver bool) (*Plan, error) {
+// PlanUpgrade finds out what installs or upgrades a fetched release.
+func (c Client) PlanUpgrade(ctx context.Context, s *Spec) (f Findings, err error) {
 	h, err := c.history(ctx, s.ID)
 	if err != nil {
-		return nil, err
+		return f, err
 	}
 	marked, err := c.marked(ctx)
 	if err != nil {
-		return nil, err
+		return f, err
 	}
 	own := h.digest != "" && slices.Contains(marked, s.ID)
-	if err := c.obstacle(s.ID, h, own || takeOver); err != nil {
-		return nil, err
+	if err := c.obstacle(s, h, own || s.TakeOver); err != nil {
+		return f, err
 	}
+	f.CRDs, err = c.planCRDs(ctx, s)
 	if own && h.status == "deployed" && h.digest == s.digest && c.isAsMade(ctx, s.ID, h) {
-		return nil, nil
+		if err == nil {
+			f.Flaws, err = c.flaws(ctx, s, h)
+		}
+		if !s.Recreate && err != nil && ctx.Err() == nil { // that holds up no other change
+			c.Warn(fmt.Sprintf("the objects of release %s were not checked: %v", s.ID, err))
+			err = nil
+		}
+		if !s.Recreate || len(f.Flaws) == 0 {
+			_, warnings := f.CRDs.warnings(nil)
+			for _, warning := range warnings {
+				c.Warn(warning)
+			}
+			return f, err
+		}
+		f.Flaws = nil
 	}
+	if err == nil {
+		f.Plan, err = c.plan(ctx, s, h, f.CRDs)
+	}
+	return f, err
+}
+
+func (c Client) plan(ctx context.Context, s *Spec, h history, crds *CRDs) (*Plan, error) {
 	p := s.Outline()
 	p.Release.Revision = h.last + 1
-	p.args = append(ValuesFlags(s.Values), fmt.Sprintf("--labels=%s=%s,%s=%d", digestLabel, s.digest, revisionLabel, h.last+1), "--wait-for-jobs")
-	if takeOver {
+	p.args = []string{Install, s.Name, s.archive, "--replace", "--skip-crds"}
+	if h.exists() {
+		p.Release.Action, p.args = Upgrade, []string{Upgrade, s.Name, s.archive, "--reset-values"}
+	}
+	if h.status == "failed" { // only their records say what failed revisions have left behind
+		p.args = append(p.args, "--history-max=0")
+	}
+	p.args = append(p.args, fmt.Sprintf("--labels=%s=%s,%s=%d", digestLabel, s.digest, revisionLabel, h.last+1))
+	p.args = append(p.args, ValuesFlags(s.Values)...)
+	if s.TakeOver {
 		p.args = append(p.args, "--take-ownership")
 	}
-	if h.exists() {
-		return p, c.upgrade(ctx, p, s, h, takeOver)
+	next, err := c.read(ctx, s.ID, append(p.args, "--dry-run=server")...)
+	if err != nil {
+		return p.withoutDryRun(s, crds, err)
 	}
-	return p, c.install(ctx, p, s, takeOver)
+	used, unused := crds.warnings(next.objects)
+	p.Release.Risks, p.Remarks, p.outdated = slices.Clone(used), unused, used
+	p.before = append(p.before, c.mark(s.ID))
+	r := &review{next: next, hooks: next.hooksAt(p.Release.Action)}
+	if h.exists() {
+		r.current, r.others, err = c.revisions(ctx, s.ID, cmp.Or(h.deployed, h.last), h.failed)
+	}
+	if err == nil {
+		err = c.look(ctx, s.ID, r)
+	}
+	if err == nil {
+		err = c.awaitUndelete(ctx, s.ID, r)
+	}
+	if err != nil {
+		return nil, err
+	}
+	p.addWrites(r, s.TakeOver)
+	if h.exists() {
+		err = c.upgrade(ctx, p, s, h, r)
+	} else {
+		err = c.install(ctx, p, s, r)
+	}
+	p.addHooks(r)
+	if !s.NoWait {
+		p.wait(r.hooks)
+	}
+	return p, err
+}
+
+// withoutDryRun explains why helm's dry run has failed. If the CRDs may be the cause, it returns a plan that only says so.
+func (p *Plan) withoutDryRun(s *Spec, crds *CRDs, err error) (*Plan, error) {
+	lacksKind := strings.Contains(err.Error(), "no matches for kind")
+	switch _, outdated := crds.warnings(nil); {
+	case strings.Contains(err.Error(), "invalid ownership metadata"):
+		return nil, exitcode.Errorf(exitcode.Refused, "%w", err).
+			WithHint("--take-over %s --dry-run, if the release is to have that object; otherwise turn it off in the chart's values", s.Entry)
+	case exitcode.Of(err) != exitcode.Usage, exitcode.HintOf(err) != "":
+		return nil, err
+	case len(crds.Changes) > 0:
+		p.remark("its objects cannot be shown, because a dry run does not install the chart's CRDs")
+		if !lacksKind {
+			p.remark("without them it fails, which may be a mistake in the values: %v", err)
+		}
+		p.before = append(p.before, func(context.Context) error { return err }) // nothing is done unseen
+		return p, nil
+	case lacksKind && s.CRDs == config.SkipCRDs:
+		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("take crds: skip out of addons.%s, or list an add-on with that CRD before it", s.Entry)
+	case len(outdated) > 0:
+		return nil, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("%s", strings.Join(outdated, "; "))
+	}
+	return nil, err
+}
+
+// wait has helm wait for the objects, which it does before it runs the later hooks.
+func (p *Plan) wait(hooks []hook) {
+	p.args = append(p.args, "--wait", "--wait-for-jobs")
+	p.withoutWaiting = "if the pods or claims only get ready later, set wait: false in addons." + p.Name
+	later := slices.DeleteFunc(slices.Clone(hooks), func(h hook) bool { return !slices.Contains(h.Events, "post-"+p.Release.Action) })
+	if len(later) > 0 {
+		p.withoutWaiting += ", because the hook " + some(later) + " has not run while helm waited for them"
+	}
 }
 
 // obstacle returns why hactl must leave a release alone.
-func (c Client) obstacle(id ID, h history, allowed bool) error {
+func (c Client) obstacle(s *Spec, h history, allowed bool) error {
 	var way string
+	id := s.ID
 	switch pending := strings.HasPrefix(h.status, "pending-"); {
 	case h.exists() && !allowed:
 		return exitcode.Errorf(exitcode.Refused, "the cluster has a release %s that hactl has not installed", id).
-			WithHint("another name in cluster.yaml; or --take-over %s, with all its values in your files: %s", id.Name, c.command("helm get values "+id.Name, id))
+			WithHint("release: NAME in cluster.yaml, for a second one; or --take-over %s, with all its values in your files: %s",
+				s.Entry, c.command("helm get values "+id.Name+" -o yaml", id))
 	case h.status == "uninstalling":
 		way = "helm uninstall " + id.Name
 	case pending && h.good > 0:
 		way = fmt.Sprintf("helm rollback %s %d", id.Name, h.good)
 	case pending: // unlike helm uninstall, this keeps the objects, which may have been taken over
-		way = fmt.Sprintf("kubectl delete secret sh.helm.release.v1.%s.v%d", id.Name, h.last)
+		way = "kubectl delete secret " + id.record(h.last)
 	default:
 		return nil
 	}
@@ -157,79 +228,65 @@ func (c Client) isAsMade(ctx context.Context, id ID, h history) bool {
 }
 
 // sharedKinds are those whose objects may exist before their application does.
-var sharedKinds = []string{"CustomResourceDefinition", "Namespace", "ServiceAccount", "ClusterRole", "PriorityClass"}
+var sharedKinds = []string{crdKind, "Namespace", "ServiceAccount", "ClusterRole", "PriorityClass"}
 
-func (c Client) install(ctx context.Context, p *Plan, s *Spec, takeOver bool) error {
-	p.args = append([]string{"install", s.Name, s.archive, "--create-namespace", "--replace"}, p.args...)
-	next, err := c.read(ctx, s.ID, append(p.args, "--dry-run=server")...)
-	switch {
-	case err != nil && strings.Contains(err.Error(), "invalid ownership metadata"):
-		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("--take-over %s --dry-run, if the release is to have that object", s.Name)
-	case exitcode.Of(err) == exitcode.Usage && s.hasCRDs && !takeOver && !strings.Contains(err.Error(), "specifications of the schema"):
-		p.remark("its objects cannot be shown, because a dry run does not install the chart's CRDs")
-		if !strings.Contains(err.Error(), "no matches for kind") {
-			p.remark("without them it fails, which may be a mistake in the values: %v", err)
-		}
-		return nil
-	case err != nil:
-		return err
+func (c Client) install(ctx context.Context, p *Plan, s *Spec, r *review) error {
+	if r.live[namespaceRef(s.ID)] == nil {
+		c.addNamespace(p, r)
 	}
-	before := objects{}
-	if takeOver {
-		before, err = c.takeOver(ctx, p, next)
-		if err != nil {
-			return err
-		}
+	taken := slices.DeleteFunc(r.next.objects.refs(), func(ref addons.Ref) bool { return r.live[ref] == nil })
+	if s.TakeOver {
+		p.checkUpgradeHooks(r)
 	}
-	p.compare(before, next.objects)
-	if len(before) == 0 {
-		p.runs(next.hooks(Install))
+	if !s.TakeOver || len(taken) == 0 {
 		return nil
 	}
 	if slices.ContainsFunc(p.Changes, func(c addon.Change) bool { return c.Action == applier.Update }) {
 		p.risk("objects that are taken over change as shown above")
 	}
-	p.adopts = slices.ContainsFunc(before.refs(), func(ref addons.Ref) bool { return !slices.Contains(sharedKinds, ref.Kind) })
+	p.adopts = slices.ContainsFunc(taken, func(ref addons.Ref) bool { return !slices.Contains(sharedKinds, ref.Kind) })
 	if p.adopts {
-		for _, hook := range next.hooks(Install) { // it would seed a database again, or replace a Secret
-			p.remark("skip the hook %s, because the application is installed already", hook)
+		for _, h := range r.hooks { // it would seed a database again, or replace a Secret
+			p.remark("skip the hook %s, because the application is installed already", h)
 		}
-		p.args = append(p.args, "--no-hooks")
-	} else {
-		p.runs(next.hooks(Install))
+		p.args, r.hooks = append(p.args, "--no-hooks"), nil
 	}
 	return p.overwriteFields(ctx)
 }
 
+// addNamespace has the release's namespace created. With --create-namespace, Helm 4 would strip one that has appeared
+// meanwhile, and Helm 3 would fail if the chart has it, too.
+func (c Client) addNamespace(p *Plan, r *review) {
+	ref, created := namespaceRef(p.id), objects{}
+	created.add("v1", ref.Kind, "", ref.Name)
+	if r.next.objects[ref] == nil {
+		created[ref].SetLabels(map[string]string{"name": ref.Name}) // as helm does
+		p.change(ref, applier.Create, "", nil, created[ref])
+	} else {
+		created[ref].SetLabels(map[string]string{"app.kubernetes.io/managed-by": "Helm"})
+		created[ref].SetAnnotations(map[string]string{ownerNamespace: p.id.Namespace, ownerName: p.id.Name})
+	}
+	p.before = append(p.before, func(ctx context.Context) error { return c.write(ctx, p.id, created, "create") })
+}
+
 // overwriteFields makes Helm 4 patch objects as Helm 3 does, whoever manages their fields. Later upgrades inherit that.
 func (p *Plan) overwriteFields(ctx context.Context) error {
-	version, err := Run(ctx, nil, "version", "--short")
+	version, _, err := Run(ctx, nil, "version", "--short")
 	if !bytes.HasPrefix(version, []byte("v3.")) {
 		p.args = append(p.args, "--server-side=false")
 	}
 	return err
 }
 
-func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, takeOver bool) error {
-	p.Release.Action, p.args = Upgrade, append([]string{"upgrade", s.Name, s.archive, "--reset-values"}, p.args...)
-	current, err := c.stored(ctx, s.ID, cmp.Or(h.good, h.last))
-	if err != nil {
+func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, r *review) error {
+	if err := c.addDeletions(p, r); err != nil {
 		return err
 	}
-	next, err := c.read(ctx, s.ID, append(p.args, "--dry-run=server")...)
-	if err != nil {
-		return err
-	}
-	if takeOver {
-		_, err = c.takeOver(ctx, p, next)
-		err = cmp.Or(err, p.overwriteFields(ctx))
-	}
-	p.compare(current.objects, next.objects)
-	p.runs(next.hooks(Upgrade))
-	err = cmp.Or(err, c.refuseOthersObjects(ctx, p, current.objects))
 	if h.digest == "" && len(p.Changes) > 0 {
 		p.risk("your files replace all of the release's values, with the changes above")
 	}
+	c.addLeftovers(p, r)
+	c.addUndoing(p, r, h.deployed, cmp.Or(r.others[h.last].ApplyMethod, r.current.ApplyMethod) == "ssa" && !s.TakeOver)
 	if h.status == "failed" {
 		p.remark("revision %d has failed, or was interrupted", h.last)
 	}
@@ -237,33 +294,41 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, takeOv
 		p.risk("this replaces revision %d, which somebody has made with helm rollback or helm upgrade", h.last)
 	}
 	if h.good > 0 {
-		p.wayBack = "; or go back: " + c.command(fmt.Sprintf("helm rollback %s %d", s.Name, h.good), s.ID)
-		return err
+		p.wayBack = "or go back: " + c.command(fmt.Sprintf("helm rollback %s %d", s.Name, h.good), s.ID)
 	}
-	for _, hook := range next.hooks(Install) {
-		if !takeOver && !slices.Contains(next.hooks(Upgrade), hook) { // a take-over skips it on purpose
-			p.risk("the install hook %s may not have run, and no upgrade runs it; to delete the release with its data, and begin again: %s", hook, c.command("helm uninstall "+s.Name, s.ID))
+	for _, skipped := range r.next.hooksAt(Install) {
+		if h.good == 0 && !s.TakeOver && !skipped.runsAt(Upgrade) { // a take-over skips it on purpose
+			p.risk("the install hook %s may not have run, and no upgrade runs it; to delete the release with its data, and begin again: %s",
+				skipped, c.command("helm uninstall "+s.Name, s.ID))
 		}
 	}
-	return err
+	if s.TakeOver {
+		return p.overwriteFields(ctx)
+	}
+	return nil
 }
 
 // PlanUninstall returns what uninstalls a release that List has returned.
 func (c Client) PlanUninstall(ctx context.Context, id ID) (*Plan, error) {
-	last, err := c.stored(ctx, id, 0)
+	h, err := c.history(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	p := newPlan(id, addon.Release{Action: Uninstall})
-	p.args = []string{"uninstall", id.Name}
-	p.compare(last.objects, nil)
-	p.runs(last.hooks("delete"))
-	p.risk("the release's history is deleted, and so are the passwords in its Secrets")
-	return p, c.refuseOthersObjects(ctx, p, last.objects)
-}
-
-func (p *Plan) runs(hooks []string) {
-	for _, hook := range hooks {
-		p.remark("run the hook %s", hook)
+	r := &review{}
+	if r.current, r.others, err = c.revisions(ctx, id, h.last, append(h.failed, h.deployed)); err != nil { // helm only knows the last
+		return nil, err
 	}
+	r.hooks = r.current.hooksAt("delete")
+	if err := c.look(ctx, id, r); err != nil {
+		return nil, err
+	}
+	p := newPlan(id.Name, id, addon.Release{Action: Uninstall})
+	p.args = []string{Uninstall, id.Name, "--wait"}
+	p.wayBack = "or forget the release, and keep its objects: " + c.forget(id)
+	err = c.addDeletions(p, r)
+	c.addLeftovers(p, r)
+	p.addHooks(r)
+	p.risk("the release's history is deleted, and so are the passwords in its Secrets")
+	p.after = append(p.after, c.unmark(id))
+	return p, err
 }

@@ -30,6 +30,7 @@ type Result struct {
 // Release is what happens to a Helm release.
 type Release struct {
 	Namespace string   `json:"namespace"`
+	Name      string   `json:"name"`
 	Action    string   `json:"action"` // install, upgrade or uninstall
 	Chart     string   `json:"chart,omitempty"`
 	Revision  int      `json:"revision,omitempty"`
