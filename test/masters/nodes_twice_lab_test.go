@@ -34,9 +34,9 @@ spec:
 // printed the words $1, its pipe closes, its process group gets SIGHUP, and systemd ends the session, as logind may.
 const hangUpScript = `words=$1; shift; cd "$(mktemp -d)"; mkfifo said
 systemd-run --quiet --scope --slice user-1000.slice --unit session-$$ -p TimeoutStopSec=infinity setsid bash -c \
-	'trap : HUP; trap "kill \$p" TERM; "$@" >said 2>&1 & p=$!; while kill -0 $p 2>/dev/null; do wait $p; code=$?; done; exit $code' bash "$@" &
-sed "/$words/q" said >&2
-kill -HUP -- -$!; systemctl stop --no-block session-$$.scope; wait $! || { "$1" events | tail >&2; exit 1; }`
+	'trap : HUP; trap "kill \$p" TERM; "$@" >said 2>&1 & p=$!; while kill -0 $p 2>/dev/null; do wait $p; done; wait $p' bash "$@" &
+sed "/$words/q1" said >&2 || { kill -HUP -- -$!; systemctl stop --no-block session-$$.scope; }
+wait $! || { "$1" events | tail >&2; exit 1; }`
 
 // hangUp runs hactl on the hosts at once, and wants it to succeed, although its terminal goes away at the words.
 func (m *masters) hangUp(t *testing.T, hosts []string, words string, args ...string) {
