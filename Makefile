@@ -182,7 +182,7 @@ alerts: build kube ## a real Prometheus sees each alert fire for its fault, and 
 
 .PHONY: charts
 charts: build kube ## add-ons in cluster.yaml, with Helm 3 and 4 and a dev cluster (a few minutes; micromamba); HACTL_CILIUM_CHART=DIR also tries that recipe
-	$(GO) test -tags e2e -count=1 -run '^TestAddonsOfTheFile$$' ./internal/desk/apply
+	$(GO) test -tags e2e -count=1 -timeout 30m -run '^TestAddonsOfTheFile$$' ./internal/desk/apply
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for 20 s; FUZZTIME=5m for more
