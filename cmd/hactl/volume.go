@@ -143,7 +143,7 @@ func printVolumes(c *cli.Context, e *env, all []volume.Info) error {
 	for _, v := range all {
 		copied, deleted := "-", "-"
 		if !v.Copied.IsZero() {
-			copied = fmt.Sprintf("%s ago, paused %.2fs", plain.About(time.Since(v.Copied)), v.Paused)
+			copied = fmt.Sprintf("%s ago, paused %.2fs", time.Since(v.Copied).Round(time.Second), v.Paused)
 		}
 		if !v.Deleted.IsZero() {
 			deleted = plain.About(time.Since(v.Deleted)) + " ago, " + etcdBytes(v.Bytes)
