@@ -55,11 +55,11 @@ func (p *patroni) values(t *testing.T) map[string]string {
 	add("minions", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}})
 	add("minions", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w2"}})
 	add(claims, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data-db-0", UID: p.claim}})
-	add("services/endpoints", &corev1.Endpoints{ObjectMeta: record("db", p.leader)})
-	add("services/endpoints", &corev1.Endpoints{ObjectMeta: note("db-sync")})
-	add("services/endpoints", &corev1.Endpoints{ObjectMeta: note("db-external"), Subsets: []corev1.EndpointSubset{{}}})
-	add("services/endpoints", &corev1.Endpoints{ObjectMeta: record("db-2", "unknown")})
-	add("services/endpoints", &corev1.Endpoints{ObjectMeta: note("db-2-sync")})
+	add("services/endpoints", &endpoints{ObjectMeta: record("db", p.leader)})
+	add("services/endpoints", &endpoints{ObjectMeta: note("db-sync")})
+	add("services/endpoints", &endpoints{ObjectMeta: note("db-external"), Subsets: make([]endpointSubset, 1)})
+	add("services/endpoints", &endpoints{ObjectMeta: record("db-2", "unknown")})
+	add("services/endpoints", &endpoints{ObjectMeta: note("db-2-sync")})
 	add("configmaps", &corev1.ConfigMap{ObjectMeta: record("pg-leader", p.leader)})
 	add("configmaps", &corev1.ConfigMap{ObjectMeta: note("pg-config")})
 	add("configmaps", &corev1.ConfigMap{ObjectMeta: note("pg-scripts"), Data: map[string]string{"a": "b"}})
@@ -164,3 +164,9 @@ func TestOnlyACopyOfTheRecoveryKeyCountsAsSaved(t *testing.T) {
 		}
 	}
 }
+
+//nolint:staticcheck // Patroni still uses them
+type (
+	endpoints      = corev1.Endpoints
+	endpointSubset = corev1.EndpointSubset
+)
