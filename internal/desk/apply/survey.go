@@ -57,7 +57,8 @@ func parseSurvey(out []byte) (f plan.Facts, err error) {
 		Imported: strings.Fields(said["imported"]), CA: decode(said["ca"]), Kubeadm: said["kubeadm"],
 
 		Role: plan.Role(own.Role), Cluster: own.Cluster, Name: own.Name, Left: own.Left, Unfinished: own.Unfinished, Adopting: own.Adopting,
-		Running: own.Running, Current: own.Current, Config: own.ParseConfig(), DropIns: own.DropIns, Emulated: own.Emulated, Tuning: own.Tuning,
+		Running: own.Running, Current: own.Current, Config: own.ParseConfig(), DropIns: own.DropIns, Emulated: own.Emulated,
+		Tuning: own.Tuning, CannotTune: !own.Tunes,
 	}
 	f.Uncertified = has("node-certificate") && !lasts(decode(said["node-certificate"]))
 	version := func(key string) string { return strings.TrimPrefix(said[key], "Kubernetes ") }

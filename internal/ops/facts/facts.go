@@ -47,6 +47,7 @@ type Facts struct {
 	// Room is how many bytes uploads and packages can take before its kubelet evicts pods; nil: no kubelet minds.
 	Room   *int64 `json:"room,omitempty"`
 	Tuning string `json:"tuning,omitempty"` // the digest of the config.Tuning that its node runs with
+	Tunes  bool   `json:"tunes,omitempty"`  // its hactl knows config.Tuning
 }
 
 // Records are the files in the state directory from which the Facts follow.
@@ -58,6 +59,7 @@ type Evidence struct {
 	Adopting bool
 	Changed  bool // hactl or a file with settings is newer than the last bootstrap or join
 	Room     *int64
+	Tunes    bool // false if a script has gathered it for an earlier release
 
 	// These are a master's.
 	Config           []byte
@@ -93,7 +95,7 @@ func Of(e Evidence) Facts {
 	runs := config.Kubernetes{Version: kube.Version, Emulation: kube.Emulation}
 	f := Facts{
 		Kind: kind, Adopting: e.Adopting, Running: e.Running, Config: e.Config, DropIns: e.DropIns, Room: e.Room,
-		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer, Tuning: node.Tuning.Digest(),
+		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer, Tuning: node.Tuning.Digest(), Tunes: e.Tunes,
 		OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
 	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)

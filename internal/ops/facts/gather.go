@@ -22,7 +22,7 @@ import (
 // Gather examines this machine, and changes nothing. A record that it cannot read is an error, because the machine
 // would look empty.
 func Gather(ctx context.Context, l layout.Layout, units worker.Units) (e Evidence, err error) {
-	e.Records = map[string][]byte{}
+	e.Records, e.Tunes = map[string][]byte{}, true
 	for _, name := range Records {
 		if text, err := os.ReadFile(filepath.Join(l.State(), name)); err == nil {
 			e.Records[name] = text

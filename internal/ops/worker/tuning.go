@@ -76,7 +76,8 @@ func (r *run) takeTuningBack(ctx context.Context, cause error) error {
 		outcome = "the former settings could not be put back: " + err.Error()
 	}
 	return exitcode.Errorf(exitcode.Failed, "the kubelet has not come back with the new kubelet and sysctls of cluster.yaml (%w); %s", cause, outcome).
-		WithHint("journalctl -u kubelet; correct cluster.yaml, and run the same command again")
+		WithHint("journalctl -u kubelet; correct cluster.yaml, and run the same command again. " +
+			"For another cpuManagerPolicy or memoryManagerPolicy, first drain the node, and remove /var/lib/kubelet/*_manager_state")
 }
 
 // awaitKubelet waits until the running kubelet has proved itself. The node's condition does not tell: it stays ready for a while without one.

@@ -109,6 +109,7 @@ type Facts struct {
 	// Uncertified means that its kubelet has no certificate, or one that has expired.
 	Uncertified bool
 	Tuning      string // the digest of the config.Tuning that its node runs with
+	CannotTune  bool   // its hactl is too old for that
 
 	Config     *config.Cluster // a master's cluster.yaml; nil: none that can be read
 	DropIns    bool

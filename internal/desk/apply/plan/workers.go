@@ -25,7 +25,10 @@ func (p *planner) joinWorkers(replace bool) {
 			t.About = "join again"
 		case p.needsUpgrade(m) || p.Packages.update(Hactl, f, "") != nil:
 			continue
-		case p.retunes(m.Name) && !slices.Contains(p.Rejoin, m.Name):
+		case p.retunes(m.Name) && f.CannotTune && p.Cluster.TuningOf(m.Name).Digest() != "":
+			p.refuse(m.Name, "--packages DIR with a newer hactl", "its hactl is too old for kubelet and sysctls")
+			continue
+		case p.retunes(m.Name) && !f.CannotTune && !slices.Contains(p.Rejoin, m.Name):
 			t.About = "apply kubelet and sysctls"
 			p.inTurn(1, t) // so that wrong ones stop at the first node
 			continue
