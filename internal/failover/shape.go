@@ -80,6 +80,9 @@ func placedByOwnReplicas(p *corev1.Pod) bool {
 // avoided returns the selectors of the pods that can keep a pod off a node.
 func avoided(p *corev1.Pod) (all []labels.Selector) {
 	add := func(s *metav1.LabelSelector) {
+		if s == nil { // it matches no pod
+			return
+		}
 		selector, err := metav1.LabelSelectorAsSelector(s)
 		if err != nil {
 			selector = labels.Everything()

@@ -39,6 +39,7 @@ func TestShapes(t *testing.T) {
 
 		avoids(webPods):  "",
 		spreads(webPods): "",
+		spreads("null"):  "",
 		"topologySpreadConstraints: [{whenUnsatisfiable: ScheduleAnyway, labelSelector: " + dbPods + "}]": "",
 		"tolerations: [{key: gpu, operator: Exists}, {operator: Exists, effect: NoExecute}]":              "",
 

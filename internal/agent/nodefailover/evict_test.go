@@ -56,6 +56,23 @@ func TestARefusalEndsAPodsTurn(t *testing.T) {
 	c.after(time.Minute, silent(60), evicted)
 }
 
+// A quota may have room for only some replacements. If these are not ready, they must go, and not the old pods.
+func TestAReplacementIsExpendableBeforeARefusedPodReturns(t *testing.T) {
+	c := released(t)
+	c.startOnN2()
+	c.with(func() {
+		c.others = append(c.others, podOf("older", "ReplicaSet")) // a write to this pod would conflict
+		c.failures = []object{{"type": "ReplicaFailure", "status": "True", "lastTransitionTime": c.time}}
+		c.before = func(r *http.Request) bool { return strings.HasSuffix(r.URL.Path, "/pods/new") } // a webhook is down
+	})
+	c.after(time.Minute, silent(120), evicted)
+	c.with(func() { c.before = nil })
+	c.after(time.Minute, silent(180), "evict web:unready db:unready only")
+	if got := c.others[0].Annotations; !strings.HasPrefix(got[corev1.PodDeletionCost], "-") {
+		t.Errorf("the replacement has %v", got)
+	}
+}
+
 func TestNothingIsReleasedWhileTooManyNodesAreSilent(t *testing.T) {
 	c := newCluster(t, "evict")
 	c.pods[0].Spec.NodeSelector = map[string]string{"only": "n1"}

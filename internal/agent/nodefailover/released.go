@@ -28,19 +28,31 @@ func (in *incident) conclude(ctx context.Context, p *corev1.Pod, marked time.Tim
 		return nil, err
 	case set == nil: // a rollout has ended it
 		return remove(in.api, p), nil
-	case failover.Refused(set, in.now()):
-		return update(in.api, p, failover.GiveUp(p, marked)), nil
 	}
 	pods, err := replicas(ctx, in.api, set)
 	switch {
 	case err != nil:
 		return nil, err
+	case failover.Refused(set, in.now()):
+		return giveUp(in.api, p, pods, marked), nil
 	case failover.Replaced(set, pods, silent, in.now()):
 		return remove(in.api, p), nil
 	case metav1.GetControllerOfNoCopy(p) == nil && deploymentOf(set) != nil: // 0.5.0 has released it
 		return update(in.api, p, failover.Release(p, *deploymentOf(set))), nil
 	}
 	return nil, nil
+}
+
+// giveUp gives a pod back to a ReplicaSet that has these pods. A quota may have admitted some replacements, and those
+// that are not ready must go before the old pods.
+func giveUp(api *apiclient.Client, p *corev1.Pod, pods []corev1.Pod, marked time.Time) write {
+	replacements := slices.DeleteFunc(pods, func(other corev1.Pod) bool { return !other.CreationTimestamp.After(marked) })
+	return func(ctx context.Context) error {
+		if err := makeExpendable(ctx, api, replacements); err != nil {
+			return err
+		}
+		return update(api, p, failover.GiveUp(p, marked))(ctx)
+	}
 }
 
 // readopt gives the released pods of the nodes that are back to their ReplicaSets.
@@ -80,11 +92,14 @@ func rejoin(ctx context.Context, api *apiclient.Client, returning []corev1.Pod) 
 		return err
 	}
 	// A returning pod that is surplus itself gets a new version here. Its readoption conflicts once, and the next attempt succeeds.
-	err = each(failover.Surplus(set, slices.Concat(returning, pods)), func(p *corev1.Pod) error { return update(api, p, failover.Expendable(p))(ctx) })
-	if err != nil {
+	if err := makeExpendable(ctx, api, failover.Surplus(set, slices.Concat(returning, pods))); err != nil {
 		return err
 	}
 	return each(returning, func(p *corev1.Pod) error { return update(api, p, failover.Readopt(p))(ctx) })
+}
+
+func makeExpendable(ctx context.Context, api *apiclient.Client, pods []corev1.Pod) error {
+	return each(pods, func(p *corev1.Pod) error { return update(api, p, failover.Expendable(p))(ctx) })
 }
 
 // replicaSet returns nil if the pod has none.
