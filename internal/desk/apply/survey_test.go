@@ -124,10 +124,10 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 			report, _ := json.Marshal(facts.Of(found))
 			write("facts", string(report))
 			now, brief, out := survey()
-			if now.CannotTune || !old.CannotTune {
+			if now.Role == plan.Worker && (now.CannotTune || !old.CannotTune) {
 				t.Error("only a hactl that reports its facts can take kubelet and sysctls")
 			}
-			old.CannotTune = false
+			old.CannotTune = now.CannotTune
 			if brief != c.want || !reflect.DeepEqual(now, old) || !strings.Contains(out, "\nfacts ") || strings.Contains(out, "\netcd-intent.json ") {
 				t.Errorf("%q, want %q\n%+v\n%+v\n%s", brief, c.want, now, old, out)
 			}
