@@ -65,7 +65,10 @@ func (w *workplace) sharedObjects() {
 	w.entry("crds: skip")
 	w.fails(exitcode.Usage, "take crds: skip out")
 	w.entry("")
-	w.changes(true)
+	r, err := w.apply()
+	if w.check(err); len(r.Addons) != 1 || r.Addons[0].Release == nil {
+		w.Fatalf("the result has not one entry for the release: %+v", r.Addons)
+	}
 	w.wantIn(w.said, "create CustomResourceDefinition routes.", "create Xroute a", "chart is deprecated")
 	w.wantField("crd/unuseds."+group, ".metadata.name", "")
 	w.types("cp -r chart old && rm old/templates/*")

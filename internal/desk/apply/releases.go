@@ -114,6 +114,7 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 		return err
 	}
 	r.awaitBuiltInAPIs(ctx)
+	defer r.result.joinAddons(len(r.result.Addons))
 	found, replaces, err := r.planRelease(ctx, o)
 	if err == nil && len(found.CRDs.Changes) > 0 {
 		if err = r.changeCRDs(ctx, o.Name, found.CRDs); err == nil && !r.DryRun {
@@ -134,6 +135,14 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 		r.result.Unready++
 	}
 	return nil
+}
+
+// joinAddons makes one entry of the change of a chart's CRDs, which has the given index, and that of its release.
+func (r *Result) joinAddons(first int) {
+	if both := r.Addons[first:]; len(both) == 2 {
+		both[1].Changes = slices.Concat(both[0].Changes, both[1].Changes)
+		r.Addons = slices.Delete(r.Addons, first, first+1)
+	}
 }
 
 // changeCRDs shows the change of a chart's CRDs, asks if objects would lose fields, and carries it out.

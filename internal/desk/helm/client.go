@@ -105,12 +105,17 @@ var (
 	// warningLine matches a warning of Helm 3, of Helm 4, or of the API server, and leaves out the time and the like.
 	warningLine = regexp.MustCompile(`(?im)^(?:level=warn msg=|.*?(?:warnings\.go:\d+\] (?:"warning: )?|warning: ))(.*)`)
 	// quotedValue matches the end of a warning about the values' types.
-	quotedValue = regexp.MustCompile(`(table.*?) \(.*`)
+	quotedValue = regexp.MustCompile(`(?m)(with non table for .*?|Ignoring non-table value) \((?s:.*?)\)("?)$`)
 )
 
+// withoutValues returns what helm has said, less the values that it quotes.
+func withoutValues(stderr string) string {
+	return quotedObject.ReplaceAllString(quotedValue.ReplaceAllString(stderr, "$1$2"), "Invalid value")
+}
+
 func warningsIn(stderr string) (all []string) {
-	for _, m := range warningLine.FindAllStringSubmatch(stderr, -1) {
-		text := quotedValue.ReplaceAllString(m[1], "$1")
+	for _, m := range warningLine.FindAllStringSubmatch(withoutValues(stderr), -1) {
+		text := m[1]
 		if strings.Contains(m[0], ` msg="`) || strings.Contains(m[0], `] "`) { // a logger has quoted it
 			text = strings.NewReplacer(`\"`, `"`, `"`, "").Replace(text)
 		}
@@ -138,7 +143,7 @@ func Run(ctx context.Context, env []string, args ...string) (out []byte, warning
 	case failed && bytes.Contains(stderr.Bytes(), []byte("Error: unknown flag")):
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).WithHint("install Helm 3.19 or later")
 	case failed:
-		said := quotedObject.ReplaceAllString(string(bytes.TrimSpace(stderr.Bytes())), "Invalid value")
+		said := withoutValues(strings.TrimSpace(stderr.String()))
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "helm %s has failed:\n%s", args[0], cmp.Or(said, exit.Error()))
 	}
 	return out, warningsIn(stderr.String()), err

@@ -28,11 +28,36 @@ type CRDs struct {
 
 	id             ID
 	create, update objects
-	outdated       map[schema.GroupKind]string // a warning for each that lacks some of the chart's fields, and stays
+	outdated       map[schema.GroupKind]outdatedCRD
+}
+
+// outdatedCRD is a CRD that stays, although it lacks some of the chart's fields.
+type outdatedCRD struct {
+	warning string
+	lacking []string // see fieldsOnlyIn
+}
+
+// drops reports whether an object sets a field that the CRD lacks.
+func (c outdatedCRD) drops(o *unstructured.Unstructured) bool {
+	byVersion := map[string]any{o.GroupVersionKind().Version: o.Object}
+	return slices.ContainsFunc(c.lacking, func(field string) bool { return sets(byVersion, strings.Split(field, ".")) })
+}
+
+// sets reports whether a value has something at the path of a schema's field.
+func sets(value any, path []string) bool {
+	if len(path) == 0 {
+		return value != nil
+	}
+	byKey, keys, _ := parts(value)
+	_, isList := value.([]any)
+	return slices.ContainsFunc(keys, func(key string) bool {
+		matches := key == path[0] || isList || path[0] == "additionalProperties"
+		return matches && sets(byKey[key], path[1:])
+	})
 }
 
 func (c Client) planCRDs(ctx context.Context, s *Spec) (*CRDs, error) {
-	p := &CRDs{id: s.ID, create: objects{}, update: objects{}, outdated: map[schema.GroupKind]string{}}
+	p := &CRDs{id: s.ID, create: objects{}, update: objects{}, outdated: map[schema.GroupKind]outdatedCRD{}}
 	if s.onlyCRDs == "" || s.CRDs == config.SkipCRDs {
 		return p, nil
 	}
@@ -80,20 +105,24 @@ func (p *CRDs) add(s *Spec, ref addons.Ref, live, wanted *unstructured.Unstructu
 		group, _, _ := unstructured.NestedString(wanted.Object, "spec", "group")
 		kind, _, _ := unstructured.NestedString(wanted.Object, "spec", "names", "kind")
 		const warning = "%s is older than the chart's, and lacks %s: %s; or, to leave it without a word, set crds: skip"
-		p.outdated[schema.GroupKind{Group: group, Kind: kind}] = fmt.Sprintf(warning, ref, some(lacking), way)
+		p.outdated[schema.GroupKind{Group: group, Kind: kind}] = outdatedCRD{fmt.Sprintf(warning, ref, some(lacking), way), lacking}
 	}
 }
 
-// warnings returns those about outdated CRDs, apart for the kinds of which the release has objects.
+// warnings returns those about outdated CRDs, apart for the CRDs that would drop fields of the release's objects.
 func (p *CRDs) warnings(release objects) (used, unused []string) {
 	rest := maps.Clone(p.outdated)
 	for _, ref := range release.refs() {
-		if kind := (schema.GroupKind{Group: ref.Group, Kind: ref.Kind}); rest[kind] != "" {
-			used = append(used, rest[kind])
+		if kind := (schema.GroupKind{Group: ref.Group, Kind: ref.Kind}); rest[kind].drops(release[ref]) {
+			used = append(used, rest[kind].warning)
 			delete(rest, kind)
 		}
 	}
-	return used, slices.Sorted(maps.Values(rest))
+	for _, crd := range rest {
+		unused = append(unused, crd.warning)
+	}
+	slices.Sort(unused)
+	return used, unused
 }
 
 // WriteCRDs carries out their change, and waits until the API server serves them.

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -63,10 +64,12 @@ func secretData(o *unstructured.Unstructured) map[string]any {
 	}
 	all := map[string]any{}
 	data, _ := o.Object["data"].(map[string]any)
-	maps.Copy(all, data)
+	for key, value := range data { // null is an empty value, and base64 may be wrapped
+		all[key] = strings.Join(strings.Fields(fmt.Sprint(cmp.Or(value, ""))), "")
+	}
 	plain, _ := o.Object["stringData"].(map[string]any)
 	for key, value := range plain {
-		all[key] = base64.StdEncoding.EncodeToString(fmt.Append(nil, value))
+		all[key] = base64.StdEncoding.EncodeToString(fmt.Append(nil, cmp.Or(value, "")))
 	}
 	return all
 }

@@ -15,12 +15,19 @@ import (
 // leftovers returns the release's live objects that only other revisions have, so that helm never deletes them.
 func (r *review) leftovers(id ID) objects {
 	left := maps.Clone(r.live)
+	known := map[*unstructured.Unstructured]bool{} // not by Ref: a revision may give a namespace to an object that has none
+	for _, ref := range slices.Concat(r.current.objects.refs(), r.next.objects.refs()) {
+		known[r.live[ref]] = true
+	}
 	maps.DeleteFunc(left, func(ref addons.Ref, live *unstructured.Unstructured) bool {
-		isForgotten := len(r.versions(ref)) > 0 && r.current.objects[ref] == nil && r.next.objects[ref] == nil
-		isOwn := ownerOf(live) == id && otherOwner(live, id) == ""
-		return !isForgotten || !isOwn || live.GetAnnotations()[resourcePolicy] != "" || live.GetDeletionTimestamp() != nil
+		return len(r.versions(ref)) == 0 || known[live] || !isDisposable(live, id)
 	})
 	return left
+}
+
+func isDisposable(live *unstructured.Unstructured, id ID) bool {
+	isOwn := ownerOf(live) == id && otherOwner(live, id) == ""
+	return isOwn && live.GetAnnotations()[resourcePolicy] == "" && live.GetDeletionTimestamp() == nil
 }
 
 // addLeftovers has them deleted after helm's work, as helm would do with the objects of a revision that it knows.
@@ -30,12 +37,14 @@ func (c Client) addLeftovers(p *Plan, r *review) {
 		p.change(ref, applier.Delete, "left behind by a failure", r.versions(ref)[0], nil)
 		p.checkLoss(r, ref)
 	}
-	if len(left) > 0 {
-		p.after = append(p.after, func(ctx context.Context) error {
-			_, err := c.Kubectl(ctx, left.names(p.id.Namespace), "delete", "--filename=-", "--ignore-not-found", "--wait=false")
-			return err
-		})
-	}
+	p.after = append(p.after, func(ctx context.Context) error {
+		live, err := c.live(ctx, p.id, left) // by now, a hook or somebody else may have the name
+		maps.DeleteFunc(live, func(_ addons.Ref, o *unstructured.Unstructured) bool { return !isDisposable(o, p.id) })
+		if err == nil && len(live) > 0 {
+			_, err = c.Kubectl(ctx, live.names(p.id.Namespace), "delete", "--filename=-", "--ignore-not-found", "--wait=false")
+		}
+		return err
+	})
 }
 
 // restored returns those live objects that differ without the changes of the revisions that have failed since the deployed one.

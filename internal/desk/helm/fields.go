@@ -116,7 +116,8 @@ func undone(key string, live, failed, good, next any) any {
 	old, _, _ := parts(good)
 	want, wantedKeys, nextIsNamed := parts(next)
 	_, isMapping := live.(map[string]any)
-	isAdded := isMapping && next == nil && key != "labels" && key != "annotations" // with its defaults, as a probe or a container is
+	isShared := slices.Contains([]string{"labels", "annotations", "data", "binaryData"}, key) // others add their own keys
+	isAdded := isMapping && next == nil && !isShared                                          // with its defaults, as a probe or a container is
 	hasParts := len(keys) > 0 && liveIsNamed && failedIsNamed && nextIsNamed
 	if isAdded || !hasParts {
 		if reflect.DeepEqual(good, next) && covers(live, failed) {

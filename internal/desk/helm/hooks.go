@@ -4,6 +4,9 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+
+	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 )
 
@@ -41,9 +44,10 @@ func (p *Plan) addHooks(r *review) {
 				p.change(ref, applier.Recreate, "a hook", shaped(live, wanted), wanted)
 				p.checkLoss(r, ref)
 			}
-			p.checkOverwrite(ref, live, wanted, nil)
+			known := r.hookSecrets(ref, wanted)
+			p.checkOverwrite(ref, live, wanted, known)
 			lost := secretData(live)
-			maps.DeleteFunc(lost, func(key string, _ any) bool { return secretData(wanted)[key] != nil })
+			maps.DeleteFunc(lost, func(key string, _ any) bool { return secretData(wanted)[key] != nil || hasValue(known, live, key) })
 			if len(lost) > 0 {
 				p.risk("%s loses %s", ref, some(slices.Sorted(maps.Keys(lost))))
 			}
@@ -52,6 +56,24 @@ func (p *Plan) addHooks(r *review) {
 			}
 		}
 	}
+}
+
+// hookSecrets returns a Secret as the hooks of the release's revisions have it; nothing if the chart generates its values.
+func (r *review) hookSecrets(ref addons.Ref, wanted *unstructured.Unstructured) (known []*unstructured.Unstructured) {
+	isSame := func(h hook) bool {
+		return h.objects[ref] != nil && maps.Equal(secretData(h.objects[ref]), secretData(wanted))
+	}
+	if ref.Kind != "Secret" || !slices.ContainsFunc(r.again.Hooks, isSame) {
+		return nil
+	}
+	for _, earlier := range append(slices.Collect(maps.Values(r.others)), r.current) {
+		for _, h := range earlier.Hooks {
+			if o := h.objects[ref]; o != nil {
+				known = append(known, o)
+			}
+		}
+	}
+	return known
 }
 
 // checkUpgradeHooks names the passwords in use that the hooks of later upgrades would replace.

@@ -28,6 +28,17 @@ func (r *review) missing() objects {
 	return all
 }
 
+// checkRepair names the passwords that the chart generates anew, although the user only wants missing objects back.
+func (p *Plan) checkRepair(r *review) {
+	for _, ref := range r.next.objects.refs() {
+		for _, key := range changedKeys(r.current.objects[ref], r.next.objects[ref]) {
+			if live := r.live[ref]; live == nil || hasValue(r.versions(ref), live, key) { // checkOverwrite names the others
+				p.risk("%s gets another %s; to keep the one in use, set it in the values", ref, key)
+			}
+		}
+	}
+}
+
 // awaitUndelete refuses to create what would start the application anew while its data is kept.
 func (c Client) awaitUndelete(ctx context.Context, id ID, r *review) error {
 	missing, namespace := r.missing(), r.live[namespaceRef(id)]

@@ -19,6 +19,8 @@ var mutants = mutant.Set{
 	"helm creates the namespace":        mutate("plan.go", `"--replace", `, `"--replace", "--create-namespace", `, "TestWhatHelmOverwrites"),
 	"hooks replace nothing":             mutate("hooks.go", "p.checkLoss(r, ref)", "", "TestWhatHooksReplace"),
 	"a stranger's object is a leftover": mutate("failed.go", "ownerOf(live) == id && ", "", "TestWhatAFailureHasLeft"),
+	"a leftover is not read again":      mutate("failed.go", "!isDisposable(o, p.id)", "false", "TestWhatAFailureHasLeft"),
+	"a hook generates no password":      mutate("hooks.go", "!slices.ContainsFunc(r.again.Hooks, isSame)", "isSame(hook{})", "TestWhatHooksReplace"),
 	"others' changes are undone":        mutate("fields.go", " && covers(live, failed)", "", "TestOnlyAFailedRevisionsChangesAreUndone"),
 	"kept data holds up nothing":        mutate("plan.go", "err = c.awaitUndelete(ctx, s.ID, r)", "", "TestNoReleaseStartsEmptyBesideItsData"),
 	"helm writes the CRDs":              mutate("plan.go", `, "--skip-crds"`, "", "TestAChartsCRDs"),

@@ -139,6 +139,9 @@ func (c Client) plan(ctx context.Context, s *Spec, h history, crds *CRDs) (*Plan
 	if h.exists() {
 		r.current, r.others, err = c.revisions(ctx, s.ID, cmp.Or(h.deployed, h.last), h.failed)
 	}
+	if err == nil && slices.ContainsFunc(r.hooks, func(h hook) bool { return h.Kind == "Secret" }) {
+		r.again, err = c.read(ctx, s.ID, append(p.args, "--dry-run=server")...)
+	}
 	if err == nil {
 		err = c.look(ctx, s.ID, r)
 	}
@@ -224,6 +227,7 @@ func (c Client) isAsMade(ctx context.Context, id ID, h history) bool {
 	}
 	origin, errOrigin := c.stored(ctx, id, h.origin) // Helm forgets old revisions
 	last, errLast := c.stored(ctx, id, h.last)
+	origin.ApplyMethod = last.ApplyMethod // another version of Helm may have rolled back
 	return errOrigin == nil && errLast == nil && reflect.DeepEqual(origin, last)
 }
 
@@ -284,6 +288,9 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, r *rev
 	}
 	if h.digest == "" && len(p.Changes) > 0 {
 		p.risk("your files replace all of the release's values, with the changes above")
+	}
+	if s.Recreate && h.status == "deployed" && h.digest == s.digest {
+		p.checkRepair(r)
 	}
 	c.addLeftovers(p, r)
 	c.addUndoing(p, r, h.deployed, cmp.Or(r.others[h.last].ApplyMethod, r.current.ApplyMethod) == "ssa" && !s.TakeOver)

@@ -25,6 +25,7 @@ type review struct {
 	current, next revision         // what helm compares
 	others        map[int]revision // by their numbers: those that may have left objects behind, which helm forgets
 	hooks         []hook           // those that run
+	again         revision         // next as it is rendered a second time, if a hook is a Secret
 
 	live   objects              // from look; also the release's namespace
 	claims map[types.UID]string // from look; see claimOwners
@@ -73,24 +74,33 @@ func (p *Plan) addWrites(r *review, takeOver bool) {
 		if !reflect.DeepEqual(before, wanted) {
 			p.change(ref, applier.Update, "", before, wanted)
 		}
+		p.checkOwner(ref, live, takeOver || !covers(live.Object, wanted.Object))
 		if takeOver {
-			p.checkOwner(ref, live)
 			versions = nil
 		}
 		p.checkOverwrite(ref, live, wanted, versions)
 	}
 }
 
-func (p *Plan) checkOwner(ref addons.Ref, live *unstructured.Unstructured) {
-	if owner := otherOwner(live, p.id); owner != "" && owner != "add-on "+p.Name {
-		p.risk("%s belongs to %s, which may change or delete it", ref, owner)
+func (p *Plan) checkOwner(ref addons.Ref, live *unstructured.Unstructured, asks bool) {
+	say := p.remark
+	if asks {
+		say = p.risk
 	}
+	if owner := otherOwner(live, p.id); owner != "" && owner != "add-on "+p.Name {
+		say("%s belongs to %s, which may change or delete it", ref, owner)
+	}
+}
+
+// hasValue reports whether one of a Secret's known versions has its live value for a key.
+func hasValue(known []*unstructured.Unstructured, live *unstructured.Unstructured, key string) bool {
+	return slices.ContainsFunc(known, func(o *unstructured.Unstructured) bool { return secretData(o)[key] == secretData(live)[key] })
 }
 
 // checkOverwrite names what a live object loses, as far as a comparison with its known versions does not show that.
 func (p *Plan) checkOverwrite(ref addons.Ref, live, wanted *unstructured.Unstructured, known []*unstructured.Unstructured) {
 	for _, key := range changedKeys(live, wanted) {
-		if !slices.ContainsFunc(known, func(o *unstructured.Unstructured) bool { return secretData(o)[key] == secretData(live)[key] }) {
+		if !hasValue(known, live, key) {
 			p.risk("%s gets another %s; to keep the one in use, set it in the values", ref, key)
 		}
 	}

@@ -1,6 +1,7 @@
 package helm
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -67,6 +68,12 @@ func TestWhatHelmOverwrites(t *testing.T) {
 	const another = "risks: [Secret login gets another word; to keep"
 	tea, pot := secret("", "word: tea, same: cup"), secret("", "word: pot, same: cup")
 	applied := secret("kubectl.kubernetes.io/last-applied-configuration: tea", "word: tea")
+	loose := object("Secret", "login", "", `data: {none: null, wrapped: "dG\nVh\n"}, stringData: {unset: null}`)
+	stored := object("Secret", "login", "", "data: {none: '', wrapped: dGVh, unset: ''}")
+	shared := func(annotations, value string) string {
+		return object("ConfigMap", "shared", annotations, "data: {a: "+value+"}")
+	}
+	const others = "[ConfigMap shared belongs to release other/db"
 	sized := func(cpu string) string {
 		return object("Pod", "db", "", "spec: {containers: [{name: db, cpu: '"+cpu+"'}]}")
 	}
@@ -75,8 +82,15 @@ func TestWhatHelmOverwrites(t *testing.T) {
 			world{revisions: deployed(tea), live: tea, next: pot},
 			[]string{"+  word: '*** (changed)'", noRisk, "!tea", "!dGVh", "!pot", "!same: '*** (changed)'"},
 		},
-		"a password that was changed by hand":   {world{revisions: deployed(tea), live: pot, next: tea}, []string{another}},
-		"a password that an uninstall has kept": {world{live: secret(ours+", "+keep, "word: tea"), next: pot}, []string{"update Secret login", another}},
+		"a password that was changed by hand":    {world{revisions: deployed(tea), live: pot, next: tea}, []string{another}},
+		"a password that an uninstall has kept":  {world{live: secret(ours+", "+keep, "word: tea"), next: pot}, []string{"update Secret login", another}},
+		"values that are stored in another form": {world{revisions: deployed(loose), live: stored, next: loose}, []string{noRisk}},
+		"another release's object": {
+			world{revisions: deployed(shared("", "x")), live: shared(theirs, "z"), next: shared("", "x")}, []string{"risks: " + others},
+		},
+		"which stays as it is": {
+			world{revisions: deployed(shared("", "x")), live: shared(theirs, "x"), next: shared("", "x")}, []string{"remarks: " + others, noRisk},
+		},
 		"a take-over": {
 			world{live: applied, next: secret("kubectl.kubernetes.io/last-applied-configuration: pot", "word: pot"), spec: Spec{TakeOver: true}},
 			[]string{another, "--no-hooks", "!tea"},
@@ -99,7 +113,16 @@ func TestWhatHelmOverwrites(t *testing.T) {
 func TestWhatHooksReplace(t *testing.T) {
 	job := object("Job", "migrate", early, "")
 	upgrade := func(live, next string) world { return world{revisions: deployed(), live: live, next: next} }
+	tea, pot := secret(early, "word: tea, old: cup"), secret(early, "word: pot")
 	cases{
+		"a password from the values": {world{revisions: deployed(tea), live: tea, next: pot}, []string{"recreate Secret login", noRisk}},
+		"a generated password": {
+			world{revisions: deployed(tea), live: tea, next: pot, again: secret(early, "word: mug")}, []string{"risks: [Secret login gets another word"},
+		},
+		"a password that was changed by hand": {
+			world{revisions: deployed(pot), live: tea, next: pot}, []string{"risks: [Secret login gets another word", "loses old"},
+		},
+
 		"a claim":            {upgrade(claim(early), claim(early)), []string{"recreate PersistentVolumeClaim data a hook", "is deleted, with its data"}},
 		"a password":         {upgrade(secret(early, "word: tea"), secret(early, "word: pot")), []string{"risks: [Secret login gets another word", "!tea"}},
 		"a controller's key": {upgrade(secret(early, "key: tea"), secret(early, "")), []string{"risks: [Secret login loses key]"}},
@@ -128,6 +151,17 @@ func TestWhatAFailureHasLeft(t *testing.T) {
 		"another release's": {world{revisions: added, live: service(theirs)}, []string{"!delete"}},
 		"kept":              {world{revisions: added, live: service(ours + ", " + keep)}, []string{"!delete"}},
 		"a second failure":  {world{revisions: added, live: service(ours), fails: "no"}, []string{"exit 1", "!kubectl delete"}},
+		"taken meanwhile":   {world{revisions: added, live: service(ours), later: service(theirs)}, []string{"helm upgrade", "exit 0", "!kubectl delete"}},
+		"now a hook": {
+			world{revisions: added, live: service(ours), next: service(early), later: service(early)}, []string{"helm upgrade", "exit 0", "!kubectl delete"},
+		},
+		"wanted, but without a needless namespace": {
+			world{
+				revisions: []string{"deployed ", "failed " + object("PersistentVolume", "v, namespace: other", "", "")},
+				live:      object("PersistentVolume", "v", ours, ""), next: object("PersistentVolume", "v", "", ""),
+			},
+			[]string{"exit 0", "!delete"},
+		},
 		"interrupted after helm": {
 			world{revisions: []string{"superseded ", "failed " + service(""), "deployed "}, live: service(ours), spec: Spec{digest: "old"}},
 			[]string{"has left Service console behind; to delete it: kubectl delete service console -n shop", "!helm upgrade"},
@@ -154,6 +188,7 @@ func TestOnlyAFailedRevisionsChangesAreUndone(t *testing.T) {
 		{"{args: [x, z]}", "{args: [x, z]}", "{args: [x]}", "{args: [x]}", "{args: [x]}"},
 		{"{b: 1, probe: {port: 1, default: 3}}", "{probe: {port: 1}}", "{}", "{}", "{b: 1}"},
 		{"{labels: {a: x, theirs: z}}", "{labels: {a: x}}", "{}", "{}", "{labels: {theirs: z}}"},
+		{"{data: {a: x, theirs: z}}", "{data: {a: x}}", "{}", "{}", "{data: {theirs: z}}"},
 		{"{c: [{name: b, default: 1}]}", "{c: [{name: b}]}", "{c: [{name: a}]}", "{c: [{name: a}]}", "{c: [{name: a}]}"},
 		{"{b: 1, cpu: 500m}", "{cpu: 0.5}", "{}", "{}", "{b: 1}"},
 	} {
@@ -195,6 +230,10 @@ func TestAMissingObjectIsNamed(t *testing.T) {
 		"missing":           {upToDate("", false), []string{"lacks Deployment web; to create what is missing, apply with --recreate entry]", "!helm upgrade"}},
 		"repaired":          {upToDate("", true), []string{"create Deployment web", "helm upgrade"}},
 		"nothing to repair": {upToDate(web, true), []string{"flaws: []", "!helm upgrade"}},
+		"a generated password": {
+			world{revisions: deployed(secret("", "word: tea")), next: secret("", "word: pot"), spec: Spec{digest: "old", Recreate: true}},
+			[]string{"risks: [Secret login gets another word"},
+		},
 	}.run(t)
 }
 
@@ -203,7 +242,7 @@ func TestAChartsCRDs(t *testing.T) {
 		return object(crdKind, "routes", annotations, "spec: {group: example.com, names: {kind: Route}, "+
 			"versions: [{name: v1, schema: {openAPIV3Schema: {properties: {"+fields+"}}}}]}")
 	}
-	const host, route = "host: {type: string}", "{apiVersion: example.com/v1, kind: Route, metadata: {name: a}}"
+	const host, route = "host: {type: string}", "{apiVersion: example.com/v1, kind: Route, metadata: {name: a}, host: a}"
 	older, newer, update := crd("", ""), crd("", host), Spec{CRDs: "update"}
 	const outdated = "[CustomResourceDefinition routes is older than the chart's, and lacks v1.host: "
 	cases{
@@ -212,6 +251,7 @@ func TestAChartsCRDs(t *testing.T) {
 		"newer":               {world{crds: older, live: newer}, []string{"--skip-crds", "!routes"}},
 		"older":               {world{crds: newer, live: older}, []string{"remarks: " + outdated + "set crds: update in addons.entry", noRisk}},
 		"older, and in use":   {world{crds: newer, live: older, next: route, fails: "no"}, []string{"risks: " + outdated, "try:", "set crds: update"}},
+		"older, and enough":   {world{crds: newer, live: older, next: strings.Replace(route, ", host: a", "", 1)}, []string{"remarks: " + outdated, noRisk}},
 		"older, up to date":   {world{crds: newer, live: older, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"note: " + outdated[1:]}},
 		"updated":             {world{crds: newer, live: older, spec: update}, []string{"update CustomResourceDefinition routes  lossy: false", "kubectl apply"}},
 		"updated already":     {world{crds: newer, live: newer, spec: update}, []string{"!routes"}},
@@ -222,11 +262,39 @@ func TestAChartsCRDs(t *testing.T) {
 	}.run(t)
 }
 
+func TestWhichFieldsOfASchemaAnObjectSets(t *testing.T) {
+	o := lines(t, "{spec: {rules: [{a: 1}, {b: false}], byName: {x: {c: 1}}, items: {d: 1}}}")[0]
+	for path, want := range map[string]bool{
+		"spec": true, "spec.rules.items.b": true, "spec.byName.additionalProperties.c": true, "spec.items.d": true,
+		"status": false, "spec.rules.items.c": false, "spec.byName.additionalProperties.a": false,
+	} {
+		if sets(o, strings.Split(path, ".")) != want {
+			t.Errorf("%s: want %v", path, want)
+		}
+	}
+}
+
+func TestARollbackByAnotherHelmIsAsMade(t *testing.T) {
+	c := Client{Kubectl: func(_ context.Context, _ []byte, args ...string) ([]byte, error) {
+		w := world{revisions: []string{"superseded ", "superseded " + claim(""), "deployed "}, serverSide: strings.HasSuffix(args[2], "v1")}
+		return w.get(t, args), nil
+	}}
+	for origin, want := range map[int]bool{1: true, 2: false} {
+		if c.isAsMade(t.Context(), ID{"shop", "db"}, history{last: 3, origin: origin}) != want {
+			t.Errorf("revision %d: want %v", origin, want)
+		}
+	}
+}
+
 func TestAFailureNamesTheWayOn(t *testing.T) {
 	const timeout, conflict = "context deadline exceeded", `Apply failed with 1 conflict: conflict with "kubectl" using apps/v1: .spec.replicas`
 	job := object("Job", "migrate", "helm.sh/hook: post-install", "")
 	cases{
-		"the wait":    {world{next: job, fails: timeout}, []string{"--wait", "exit 6", "set wait: false in addons.entry, because the hook Job migrate has not run"}},
+		"the wait": {world{next: job, fails: timeout}, []string{"--wait", "exit 6", "set wait: false in addons.entry, because the hook Job migrate has not run"}},
+		"a warning with a password": {
+			world{fails: "warning: cannot overwrite table with non table for auth (map[word:tea\npot])\nError: a is immutable (b)"},
+			[]string{"for auth\nError: a is immutable (b)", "!tea", "!pot"},
+		},
 		"a hook":      {world{next: job, fails: "failed post-install: " + timeout}, []string{"exit 6", "!wait: false"}},
 		"no wait":     {world{next: job, spec: Spec{NoWait: true}}, []string{"helm install", "!--wait"}},
 		"a conflict":  {world{revisions: deployed(), fails: conflict}, []string{"exit 1", "--take-over entry\n"}},

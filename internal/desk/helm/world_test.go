@@ -24,8 +24,10 @@ import (
 type world struct {
 	revisions []string // each is its status, a space, and its objects
 	next      string   // what the chart renders; those with a hook's annotation are hooks
+	again     string   // what it renders the second time; empty: the same
 	crds      string
 	live      string // besides the namespace; each gets its name as its UID
+	later     string // what is live once helm has worked; empty: the same
 	spec      Spec
 
 	noNamespace, uninstall, serverSide, unreadable bool
@@ -37,7 +39,7 @@ cd "${0%/*}"
 case "$*" in
 version*) echo v4.2.0 ;;
 template*) cat crds ;;
-*--dry-run*) cat next ;;
+*--dry-run*) cat next; cp again next ;;
 *) echo "helm $*" >>log; case "$*" in *--server-side=false*) ;; *) if [ -s fails ]; then cat fails >&2; exit 1; fi ;; esac ;;
 esac
 `
@@ -102,6 +104,7 @@ func (w world) run(t *testing.T) string {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	files := map[string]string{"helm": fakeHelm, "next": w.release(t, w.next), "crds": w.crds, "fails": w.fails, "log": ""}
+	files["again"] = w.release(t, cmp.Or(w.again, w.next))
 	for name, text := range files {
 		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
 	}
@@ -114,6 +117,9 @@ func (w world) run(t *testing.T) string {
 		Kubectl: func(_ context.Context, stdin []byte, args ...string) ([]byte, error) {
 			if w.unreadable && !strings.HasPrefix(args[1], "secret") && args[1] != "configmaps" {
 				return nil, errors.New("timeout")
+			}
+			if bytes.Contains(must.Get(os.ReadFile(log.Name()))(t), []byte("\nhelm ")) {
+				w.live = cmp.Or(w.later, w.live)
 			}
 			if args[0] == "get" {
 				return w.get(t, args), nil
