@@ -208,7 +208,11 @@ func (h *Host) ssh(ctx context.Context, mayAsk bool, options []string, line ...s
 	if !mayAsk {
 		common = append(common, "-o", "BatchMode=yes")
 	}
-	cmd := exec.CommandContext(ctx, "ssh", slices.Concat(common, options, SSHArgs(h.machine.SSH), line)...)
+	args := slices.Concat([]string{"ssh"}, common, options, SSHArgs(h.machine.SSH), line)
+	if mayAsk { // it shares the terminal's Ctrl-C, and must survive that to carry the interruption to the machine
+		args = append([]string{"/bin/sh", "-c", `trap '' INT; exec "$@"`, "sh"}, args...)
+	}
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.WaitDelay = 2 * time.Second
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	if !mayAsk { // options do not reach the ssh of a jump host, but it cannot ask without a terminal
