@@ -20,6 +20,7 @@ var (
 // reviewed are the recursive removals by a shell, with the reason why each is safe.
 var reviewed = []string{
 	`internal/desk/apply/scripts/lock.sh: rm -rf $scratch`,                                // it is in /run, and lasts only as long as the lock
+	`internal/desk/apply/scripts/take_over.sh: rm -rf $scratch`,                           // the same
 	`internal/desk/apply/scripts/workspace.sh: rm -rf "$dir"`,                             // from mktemp
 	`internal/desk/relay/job.go: rm -rf "$d"`,                                             // from mktemp
 	`internal/desk/relay/files.go: rm", "-rf", "--", dir)`,                                // from mktemp

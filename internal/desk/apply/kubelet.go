@@ -8,6 +8,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
+	"github.com/hactl/hactl/internal/desk/remote"
 )
 
 // download runs hactl kube get on a machine, and returns where the binaries are.
@@ -76,5 +77,7 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.joinFlags(t.Machine))...); err != nil {
 		return err
 	}
-	return lead.do(ctx, slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})...)
+	end := slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})
+	_, err = remote.Hactl(ctx, lead.host, remote.Command{Args: end, Outlives: true, Stderr: m.progress}) // no Scratch: several run at once
+	return err
 }

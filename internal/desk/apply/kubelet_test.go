@@ -31,6 +31,9 @@ func (d *diary) Run(_ context.Context, c remote.Command) error {
 		_, err := io.WriteString(c.Stdout, d.help)
 		return err
 	}
+	if strings.HasPrefix(line, "maintenance end") && !c.Outlives {
+		return errors.New("a lost connection would leave the node cordoned")
+	}
 	if d.ran = append(d.ran, line); d.fails != "" && strings.Contains(line, d.fails) {
 		return errors.New("it fails")
 	}

@@ -74,7 +74,7 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 	stage := plan.Stage{Share: []string{"m1"}, Tasks: []plan.Task{{Machine: "m2", Action: plan.JoinMaster, Config: both}}}
 	r := planned(cfg, stage)
 	r.add(both.Machines())
-	if err := r.runStage(t.Context(), stage); err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || join.Lease == 0 {
+	if err := r.runStage(t.Context(), stage); err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || !join.Outlives {
 		t.Errorf("%v got the file before %+v: %v", have, join, err)
 	}
 }

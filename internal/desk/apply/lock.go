@@ -37,24 +37,31 @@ func (r *run) logIn(ctx context.Context, masters []config.Machine) error {
 }
 
 // lock takes the lock of each master, in order, so that one of two administrators gets all. The returned
-// context ends if one is lost.
+// context ends if one is lost. No command of an earlier run is at work on those masters afterwards.
 func (r *run) lock(ctx context.Context, masters []config.Machine) (locked context.Context, unlock func(), err error) {
 	locked, cancel := context.WithCancelCause(ctx)
 	var holders sync.WaitGroup
 	unlock = func() { cancel(nil); holders.Wait() }
+	var survivors []survivor
 	for _, m := range masters {
 		got := make(chan error, 1)
-		holders.Go(func() { cancel(fault(m.Name, r.machines[m.Name].hold(locked, r.By, got))) })
+		found := func(goal string) { survivors = append(survivors, survivor{m.Name, goal}) }
+		holders.Go(func() { cancel(fault(m.Name, r.machines[m.Name].hold(locked, r.By, r.goal(), found, got))) })
 		if err := <-got; err != nil {
 			unlock()
 			return nil, nil, fault(m.Name, err)
 		}
 	}
+	if err := r.succeed(locked, survivors); err != nil {
+		unlock()
+		return nil, nil, err
+	}
 	return locked, unlock, nil
 }
 
-// hold takes the lock, sends the outcome to got, and keeps the lock until ctx ends or it is lost.
-func (m machine) hold(ctx context.Context, by string, got chan<- error) error {
+// hold takes the lock, sends the outcome to got, and keeps the lock until ctx ends or it is lost. If a command of an
+// earlier run is still at work, it first calls found with that run's goal.
+func (m machine) hold(ctx context.Context, by, goal string, found func(goal string), got chan<- error) error {
 	input, beats := io.Pipe()
 	defer input.Close()
 	go func() {
@@ -67,12 +74,16 @@ func (m machine) hold(ctx context.Context, by string, got chan<- error) error {
 	ended := make(chan error, 1)
 	go func() {
 		who := by + " since " + time.Now().UTC().Format(time.RFC3339)
-		ended <- m.host.Run(ctx, remote.Command{Args: shell("lock", who), Stdin: input, Stdout: w})
+		ended <- m.host.Run(ctx, remote.Command{Args: shell("lock", who, goal), Stdin: input, Stdout: w})
 		_ = w.Close()
 	}()
 	line, _ := bufio.NewReader(output).ReadString('\n')
 	_ = output.Close()
-	if line == "locked\n" {
+	earlier, busy := strings.CutPrefix(line, "locked beside ")
+	if busy {
+		found(strings.TrimSpace(earlier))
+	}
+	if busy || line == "locked\n" {
 		got <- nil
 		return exitcode.Errorf(exitcode.Unreachable, "its lock was lost: %w", cmp.Or(<-ended, io.EOF)).WithHint("the same command continues")
 	}

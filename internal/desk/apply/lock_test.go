@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -34,7 +33,7 @@ func started(t *testing.T, script string) (*exec.Cmd, io.Closer) {
 
 func TestTheScratchLastsAsLongAsItsCommands(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "scratch")
-	lock := strings.TrimSuffix(shell("lock")[2], `"$@"`) + "scratch=" + dir + "; lock somebody"
+	lock := strings.TrimSuffix(shell("lock")[2], `"$@"`) + "scratch=" + dir + "; lock somebody goal"
 	staged := filepath.Join(dir, "cluster.yaml")
 	lose := func(command string) (first, running *exec.Cmd, input io.Closer) {
 		first, connection := started(t, lock)
@@ -52,14 +51,6 @@ func TestTheScratchLastsAsLongAsItsCommands(t *testing.T) {
 	if ondisk.Exists(dir) {
 		t.Fatal("the secrets outlast the command")
 	}
-
-	first, command, _ = lose("while [ -d " + dir + " ]; do sleep 0.05; done")
-	next, connection := started(t, lock)
-	must.Do(t, errors.Join(command.Wait(), first.Wait()))
-	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
-		t.Errorf("the next run has %v: %v", files, err)
-	}
-	must.Do(t, errors.Join(connection.Close(), next.Wait()))
 }
 
 // cutOff loses the connection during the first command of hactl, and records how the others end.
@@ -73,7 +64,7 @@ func (c *cutOff) Run(ctx context.Context, cmd remote.Command) (err error) {
 	if !slices.Contains(cmd.Args, "hactl") {
 		return nil
 	}
-	if cmd.Outlives != scratch {
+	if !cmd.Outlives || cmd.Scratch != scratch {
 		return errors.New("it ends with its connection")
 	}
 	c.once.Do(func() { err = exitcode.Errorf(exitcode.Unreachable, "%w", remote.ErrUnreachable) })
@@ -106,5 +97,23 @@ func TestALostConnectionInterruptsNoOtherMaster(t *testing.T) {
 				t.Errorf("%s: the others were ended by %v: %v", action, host.causes, err)
 			}
 		})
+	}
+}
+
+func TestAJoinAndALeaveOutliveTheirConnection(t *testing.T) {
+	var outliving []string
+	cfg := configOn(clusterOf(t, oneMaster), hostFunc(func(c remote.Command) error {
+		if c.Outlives {
+			outliving = append(outliving, c.Args[slices.Index(c.Args, "hactl")+1])
+		}
+		return nil
+	}))
+	r := planned(cfg)
+	r.masterToken = func() ([]byte, error) { return nil, nil }
+	for _, action := range []plan.Action{plan.JoinMaster, plan.Remove} {
+		must.Do(t, r.do(t.Context(), plan.Task{Machine: "m1", Action: action, Config: cfg.Cluster}))
+	}
+	if !slices.Equal(outliving, []string{"join", "leave"}) {
+		t.Errorf("only these do: %q", outliving)
 	}
 }

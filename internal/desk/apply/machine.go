@@ -60,10 +60,10 @@ func (m machine) do(ctx context.Context, args ...string) error {
 	return err
 }
 
-// finish is do for a command that stops something on a locked master. It goes on if this machine or the connection is
-// lost, until the next run takes the lock.
+// finish is do for a command that stops something. It goes on if this machine or the connection is lost, and
+// the next run waits for it (survivors.go).
 func (m machine) finish(ctx context.Context, args ...string) error {
-	_, err := remote.Hactl(ctx, m.host, remote.Command{Args: args, Outlives: scratch, Stderr: m.progress})
+	_, err := remote.Hactl(ctx, m.host, remote.Command{Args: args, Outlives: true, Scratch: scratch, Stderr: m.progress})
 	return err
 }
 

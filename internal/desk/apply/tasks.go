@@ -90,7 +90,7 @@ func (r *run) bootstrap(ctx context.Context, m machine, t plan.Task) error {
 	}
 	switch t.Action {
 	case plan.JoinMaster:
-		return m.do(ctx, append([]string{"join"}, args...)...)
+		return m.finish(ctx, append([]string{"join"}, args...)...)
 	case plan.Restore:
 		const key = scratch + "recovery.key"
 		if err := m.put(ctx, key, "600", r.Identity); err != nil {
@@ -150,7 +150,7 @@ func (r *run) remove(ctx context.Context, m machine, f plan.Facts) error {
 		} else if drain {
 			args = append(args, "--drain")
 		}
-		if err := m.do(ctx, args...); err != nil {
+		if err := m.finish(ctx, args...); err != nil {
 			return err
 		}
 	}

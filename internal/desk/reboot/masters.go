@@ -95,6 +95,7 @@ func (r *run) askMaster(ctx context.Context, m config.Machine, limit time.Durati
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	progress.except = `{"error":`
+	c := remote.Command{Args: append([]string{"maintenance"}, args...), Outlives: args[0] == "end", Stderr: progress}
 	// An older hactl would refuse the flag --wait-for-workloads, but ignores its variable.
-	return remote.Hactl(ctx, host, remote.Command{Args: append([]string{"maintenance"}, args...), Stderr: progress}, "HACTL_WAIT_FOR_WORKLOADS=true")
+	return remote.Hactl(ctx, host, c, "HACTL_WAIT_FOR_WORKLOADS=true")
 }

@@ -202,6 +202,9 @@ func (h host) maintenance(ctx context.Context, what string, c remote.Command) er
 		if !slices.Contains(c.Args, "HACTL_WAIT_FOR_WORKLOADS=true") {
 			h.harm = append(h.harm, "nobody waited for the pods of "+name)
 		}
+		if !c.Outlives {
+			h.harm = append(h.harm, "a lost connection would leave "+name+" in maintenance")
+		}
 		if away && !strings.HasPrefix(reason, ownReason) {
 			h.harm = append(h.harm, "somebody's maintenance of "+name+" was ended")
 		}

@@ -7,10 +7,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/flock"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
 )
@@ -29,17 +31,22 @@ func TestACommandOutlivesOnlyALostConnection(t *testing.T) {
 	}{
 		"the connection is lost":  {lost, `! flock -n scratch true && touch go`, "finished\n"},
 		"the next run takes over": {lost, `rmdir scratch`, "interrupted\n"},
-		"Ctrl-C":                  {context.Canceled, ":", "interrupted\n"},
+		"Ctrl-C":                  {context.Canceled, "test -d scratch", "interrupted\n"},
+		"lost, and no directory":  {lost, "touch go", "finished\n"},
+		"Ctrl-C, no directory":    {context.Canceled, ":", "interrupted\n"},
 	} {
 		dir := t.TempDir()
-		must.Do(t, os.Mkdir(filepath.Join(dir, "scratch"), 0o700))
+		scratch := ""
+		if strings.Contains(c.then, "scratch") {
+			scratch = filepath.Join(dir, "scratch")
+		}
 		ctx, cancel := context.WithCancelCause(t.Context())
 		output, w := io.Pipe()
 		go func() {
 			_, _ = output.Read(make([]byte, 16))
 			cancel(c.cause)
 		}()
-		err := host.Run(ctx, Command{Args: []string{"sh", "-c", script, "sh", dir}, Outlives: filepath.Join(dir, "scratch"), Stdout: w})
+		err := host.Run(ctx, Command{Args: []string{"sh", "-c", script, "sh", dir}, Outlives: true, Scratch: scratch, Stdout: w})
 		then := exec.Command("sh", "-c", c.then)
 		then.Dir = dir
 		if err == nil || then.Run() != nil {
@@ -51,5 +58,28 @@ func TestACommandOutlivesOnlyALostConnection(t *testing.T) {
 			}
 			return nil
 		})
+	}
+}
+
+func TestACommandWaitsForTheSurvivorInItsDirectory(t *testing.T) {
+	dir := t.TempDir()
+	survivor := must.Get(os.Open(dir))(t)
+	must.Do(t, flock.Try(survivor))
+	said, w := io.Pipe()
+	go func() {
+		_, _ = said.Read(make([]byte, 100))
+		_ = os.WriteFile(filepath.Join(dir, "ended"), nil, 0o600)
+		flock.Release(survivor)
+	}()
+	c := Command{Args: []string{"test", "-e", filepath.Join(dir, "ended")}, Outlives: true, Scratch: dir, Stderr: w}
+	must.Do(t, session(t, Config{})("m1").Run(t.Context(), c))
+}
+
+// An ssh that may ask is in the terminal's process group. OpenSSH leaves a signal ignored that it finds so.
+func TestCtrlCSparesTheSharedSSH(t *testing.T) {
+	host := session(t, Config{})("m1")
+	replace(t, "ssh", `kill -INT $$; echo alive`)
+	if out, err := host.ssh(t.Context(), true, owning).Output(); string(out) != "alive\n" {
+		t.Errorf("%q, %v", out, err)
 	}
 }

@@ -25,10 +25,12 @@ type Command struct {
 	// Lease, for a command without Stdin, ends it when the machine has not heard from this process for so long: sshd
 	// may take hours to notice a connection that was lost silently. 0: it waits for sshd.
 	Lease time.Duration
-	// Outlives, for a command without Stdin and Lease, names a directory on the machine. The command then goes on when
-	// the connection is lost, or when ctx ends with the exit code Unreachable, and gets SIGTERM if the directory is
-	// removed. It holds a shared flock on the directory.
-	Outlives string
+	// Outlives makes a command without Stdin and Lease go on when the connection is lost, or when ctx ends with the
+	// exit code Unreachable.
+	Outlives bool
+	// Scratch, for a command that Outlives, names a directory on the machine; empty: none. The command waits for the
+	// flock on the directory, holds it, and gets SIGTERM if the directory is removed.
+	Scratch string
 }
 
 // interruptWait is how long ssh may take to deliver the interruption of a command that would outlive it.
@@ -58,8 +60,8 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 		script, input = tethered(c.Lease), strings.NewReader(conn.input+mark+"\n"+c.Secret+"\n")
 	}
 	life, end := ctx, func() {}
-	if c.Outlives != "" {
-		script = outliving(c.Outlives)
+	if c.Outlives {
+		script = outliving(c.Scratch)
 		life, end = context.WithCancel(context.WithoutCancel(ctx))
 	}
 	defer end()
@@ -86,7 +88,7 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 			_, _ = io.WriteString(stdin, ".\n")
 		}
 		<-running.Done()
-		if c.Outlives != "" && exitcode.Of(context.Cause(running)) != exitcode.Unreachable {
+		if c.Outlives && exitcode.Of(context.Cause(running)) != exitcode.Unreachable {
 			_, _ = io.WriteString(stdin, "interrupt\n")
 			sleep.For(life, interruptWait)
 		}

@@ -40,11 +40,15 @@ func tethered(lease time.Duration) string {
 	return prologue + background + `{ ` + wait + `; kill $p; } >/dev/null 2>&1 & w=$!; ` + awaitCommand
 }
 
-// outliving gives the command one line, and ends it at another one, or once the directory is gone. Its lock on that
-// lasts as long as the command.
+// outliving gives the command one line, and ends it at another one, or once the directory is gone, if there is one.
+// The lock on the directory lasts as long as the command.
 func outliving(dir string) string {
-	return prologue + `d=` + commandLine(dir) + `; exec 4<"$d"; flock -s 4; ` + background +
-		`{ read -r l <&3 && kill $p; } >/dev/null 2>&1 4<&- & w=$!; ` +
+	const start = background + `{ read -r l <&3 && kill $p; } >/dev/null 2>&1 4<&- & w=$!; `
+	if dir == "" {
+		return prologue + start + awaitCommand
+	}
+	return prologue + `d=` + commandLine(dir) + `; mkdir -p -m 700 "$d"; exec 4<"$d"; ` +
+		`flock -n 4 || { echo "waiting for a command of an interrupted run" >&2; flock 4; }; ` + start +
 		`{ while [ -d "$d" ]; do sleep 1; done; kill $p; } >/dev/null 2>&1 4<&- & w="$w $!"; ` + awaitCommand
 }
 
