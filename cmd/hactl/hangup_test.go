@@ -11,12 +11,14 @@ import (
 	"syscall"
 	"testing"
 	"testing/iotest"
+	"time"
 
 	"github.com/urfave/cli/v2"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/test/must"
+	"github.com/hactl/hactl/test/testwait"
 )
 
 // stopping are the commands that stop a unit, a member or pods, or have that done.
@@ -57,6 +59,45 @@ func TestARelayedCommandOutlivesItsTerminal(t *testing.T) {
 	}
 	if err := e.run(t.Context(), "backup", "prune", "--context=prod"); out.String() != "backup prune: yes,.\n" || err != nil {
 		t.Errorf("got %q: %v", out.String(), err)
+	}
+}
+
+// The machine's hactl is an older one, which SIGPIPE would end.
+func TestARelayedCommandOutlivesOnlyALostConnection(t *testing.T) {
+	for name, c := range map[string]struct {
+		args []string
+		lost bool
+		want string
+	}{
+		"a lost connection": {[]string{"maintenance", "begin", "m2"}, true, "finished\n"},
+		"Ctrl-C":            {[]string{"maintenance", "begin", "m2"}, false, "interrupted\n"},
+		"a drill":           {[]string{"drill", "run", "random"}, true, "interrupted\n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			d := newDesk(t, `cd "$DESK"; trap 'echo interrupted >ended; exit 1' TERM; : >runs; cat
+[ "$1" = maintenance ] || while :; do sleep 0.05; done
+seq 100000 && seq 100000 >&2 && echo finished >ended`)
+			if c.lost { // the job's input and output end once it runs
+				bin := filepath.Dir(must.Get(exec.LookPath("ssh"))(t))
+				must.Do(t, os.Rename(bin+"/ssh", bin+"/ssh-whole"))
+				d.write(bin+"/ssh", `#!/bin/sh
+case "$*" in *mkfifo*) ;; *) exec ssh-whole "$@";; esac
+{ head -n 1; until [ -e runs ]; do sleep 0.05; done; } 2>/dev/null | ssh-whole "$@" 2>&1 | { head -n 1; }
+exit 255`)
+			}
+			ctx, interrupt := context.WithCancel(t.Context())
+			defer interrupt()
+			ended := make(chan error, 1)
+			go func() { _, err := d.run(ctx, "", c.args...); ended <- err }()
+			testwait.For(t, "the command runs", time.Minute, func() error { _, err := os.Stat("runs"); return err })
+			if !c.lost {
+				interrupt()
+			}
+			err := <-ended
+			if got, _ := os.ReadFile("ended"); string(got) != c.want || err == nil {
+				t.Errorf("%q, want %q: %v", got, c.want, err)
+			}
+		})
 	}
 }
 

@@ -64,7 +64,9 @@ func relayFromDesk(e *env, path string, command *cli.Command) {
 			return err
 		}
 		// A drill needs the interruption that this process's end causes.
-		if e.outlive != nil && slices.Contains(changing, path) && top != "drill" && !c.Bool("dry-run") {
+		finishes := slices.Contains(changing, path) && top != "drill" && !c.Bool("dry-run")
+		job.Outlives = finishes && job.Output == nil // nobody would fetch the file
+		if e.outlive != nil && finishes {
 			c.Context = e.outlive(c.Context, path)
 			if job.Answers != nil {
 				job.Answers = keyboard{e}

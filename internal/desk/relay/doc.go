@@ -8,6 +8,6 @@
 //
 //   - No command runs on a machine that has recorded another cluster, another name or other keys than the context's.
 //   - A master is chosen before a command starts. After that, a Job never runs anywhere else.
-//   - A command ends when its connection does.
+//   - A command ends when its connection does, unless its Job Outlives that.
 //   - A master needs nothing but sh, the core utilities and its own hactl, of any release.
 package relay
