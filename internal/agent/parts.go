@@ -71,7 +71,7 @@ func (a *Agent) addMasterParts() {
 	a.add("promote-learners", &member.Learners{Env: env, Admin: a.upkeep.Admin})
 	a.add("rebuild-member", a.rejoiner)
 	a.add("reset-apiserver-cache", &kubetasks.CacheReset{Env: env, Renew: a.certificates.Ensure})
-	a.add("release-held-pods", &kubetasks.HeldPods{Env: env})
+	a.add("release-held-pods", &kubetasks.HeldPods{Env: env, Troubles: a.troubles})
 	a.add("check-apiserver-cache", a.cache)
 	a.add("etcd-upkeep", a.upkeep)
 	a.add("avoid-packet-loss", loss)

@@ -77,6 +77,7 @@ const (
 	CodeMaintenance         = "maintenance"            // a machine is in maintenance; replaces the reasons for a master's stopped units
 
 	CodeRestoreUnfinished = "restore-unfinished" // a restore, or the undoing of one, has not finished on a master
+	CodePodsHeld          = "pods-held"          // since a restore or a recovery, pods have had to wait for over a minute
 
 	CodeAdmissionBlocked    = "admission-blocked"    // a webhook, policy or quota in the cluster prevents hactl's writes
 	CodeServingCertificates = "serving-certificates" // an agent cannot approve kubelets' serving certificates

@@ -240,7 +240,7 @@ func (j *judge) watchdog(m *Master) {
 			continue
 		case CodeCertificateOverdue:
 			hint = "once that is fixed, " + j.hint.hactl(m.Name, "cert renew --due")
-		case CodeAdmissionBlocked, CodeServingCertificates:
+		case CodeAdmissionBlocked, CodeServingCertificates, CodePodsHeld:
 			j.task(m.Name, n)
 			continue
 		case CodeServicesUnreachable, CodeAPIServiceDown, CodePodAccess:

@@ -18,6 +18,9 @@ func (j *judge) task(master string, n WatchNotice) {
 	case n.Code == CodeServingCertificates:
 		j.add(LevelDegraded, n.Code, n.Name, "kubectl get csr",
 			"%s cannot approve kubelets' serving certificates, which kubectl logs and exec need: %s", master, n.Text)
+	case n.Code == CodePodsHeld:
+		j.add(Warning, n.Code, n.Name, "kubectl get nodes; bring back the node that they wait for, or if it is off for good: kubectl delete node NODE",
+			"since a restore or a recovery, pods cannot start, so that none runs twice: %s", n.Text)
 	case n.Name == TaskStart:
 		j.add(Warning, n.Code, n.Name, "", "the API server of %s does not finish its start: %s; if no API server stays up for that, first set "+
 			"apiServer.extraArgs.disable-admission-plugins to MutatingAdmissionWebhook,ValidatingAdmissionWebhook", master, n.Text)

@@ -256,6 +256,7 @@ var rules = []struct {
 	{"nodes without hactl-pods, which every agent reports", 3, noticeOnAll(TaskPodAccess, CodePodAccess, "w1, w2"), Healthy, []string{"pod-access hactl-pods"}},
 	{"legacy security settings, which every agent reports", 3, noticeOnAll("security", CodeLegacySecurity, "security.configMaps"), Healthy,
 		[]string{"legacy-security security"}},
+	{"held pods, which every agent reports", 3, noticeOnAll("pods", CodePodsHeld, "shop/db-0 (w2 has not said what it runs)"), Healthy, []string{"pods-held pods"}},
 	{"a dead webhook, which every agent reports", 3, noticeOnAll("role-bindings", CodeAdmissionBlocked, "webhook dead is in the way"), Healthy,
 		[]string{"admission-blocked role-bindings"}},
 	{"serving certificates that cannot be approved", 3, noticeOnM2("kubelets", CodeServingCertificates, "list the nodes: unexpected end of JSON input"), Degraded,

@@ -3,8 +3,11 @@ package kubetasks
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -20,6 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/kube/podhold"
 	"github.com/hactl/hactl/internal/ops/connect"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -28,15 +32,21 @@ const (
 	heldRound = 2 * time.Minute // limits one look at the held pods
 	// kubeletWait is how long a kubelet may take to say what it runs, and kubeletsAtOnce how many are asked together.
 	kubeletWait, kubeletsAtOnce = 5 * time.Second, 64
-	// muteFor is how long a node that is not lost may fail to say that. Then it counts as empty: a firewall between
-	// the API servers and the kubelets must not keep pods from ever starting.
+	// muteFor is how long a node that is not lost may fail to say that, while no master sees a successor there. Then
+	// it counts as empty: a firewall between the API servers and the kubelets must not keep pods from ever starting.
 	muteFor = 2 * time.Minute
+	// reportAfter is how long pods are held before hactl status names them, and reportAtMost how many it names.
+	reportAfter, reportAtMost = time.Minute, 5
 )
 
 // HeldPods releases the pods that a restore, an undo or a recovery has held (package podhold). Every master does, so
 // that no pod depends on one agent.
 type HeldPods struct {
 	part.Env
+	Troubles *Troubles
+
+	since     time.Time            // when pods began to wait
+	revision  int64                // of etcd, up to which the masters' sightings of successors are known
 	muteSince map[string]time.Time // by node
 	said      map[string]string    // why each pod waits, by NAMESPACE/NAME
 }
@@ -49,9 +59,18 @@ func (h *HeldPods) Run(ctx context.Context) error {
 
 func (h *HeldPods) look(ctx context.Context) error {
 	if !h.anyHeld(ctx) {
-		h.muteSince, h.said = nil, nil
+		h.revision, h.muteSince, h.said = 0, nil, nil
+		h.report()
 		return nil
 	}
+	err := h.connectAndRelease(ctx)
+	if err != nil {
+		h.report("an agent cannot release them: " + err.Error())
+	}
+	return err
+}
+
+func (h *HeldPods) connectAndRelease(ctx context.Context) error {
 	member, err := connect.EtcdAsAPIServer(h.Layout, h.Self.EtcdClientURL(), etcddata.Pin(h.Layout.State()).DialOptions()...)
 	if err != nil {
 		return err
@@ -78,29 +97,68 @@ func (h *HeldPods) release(ctx context.Context, store podhold.Store, api *apicli
 	if err != nil {
 		return err
 	}
-	var c podhold.Cluster
-	if c.Nodes, err = h.askNodes(ctx, api, held); err != nil || c.Nodes == nil {
-		return err
-	}
-	if c.Pods, err = store.Names(ctx); err != nil {
+	c, err := h.survey(ctx, store, api, held)
+	if err != nil {
 		return err
 	}
 	said := map[string]string{}
+	var waiting []string
 	for _, p := range held {
 		name, why := p.Namespace+"/"+p.Name, c.Waits(p)
 		if why == "" {
 			if err := store.Release(ctx, p); err != nil {
 				return err
 			}
-		} else if c.Nodes[p.Spec.NodeName].Answered && why != h.said[name] { // most pods of a silent node turn out to run
+			continue
+		}
+		if node := c.SuccessorOn(p); node != "" {
+			if err := store.Sight(ctx, p, node); err != nil {
+				return err
+			}
+		}
+		waiting, said[name] = append(waiting, name+" ("+why+")"), h.said[name]
+		if c.Nodes[p.Spec.NodeName].Answered && why != h.said[name] { // most pods of a silent node turn out to run
 			h.Record(event.Event{Source: "agent", Unit: "pod/" + name, Action: "hold", Reason: "it must not run twice", Detail: why})
 			said[name] = why
-		} else {
-			said[name] = h.said[name]
 		}
 	}
 	h.said = said
+	h.report(waiting...)
 	return nil
+}
+
+// report tells hactl status what the pods wait for, unless they are only held for the usual moment.
+func (h *HeldPods) report(waiting ...string) {
+	if len(waiting) == 0 {
+		h.since = time.Time{}
+		h.Troubles.set("pods", status.CodePodsHeld, nil)
+		return
+	}
+	h.since = cmp.Or(h.since, time.Now())
+	if time.Since(h.since) < reportAfter {
+		return
+	}
+	slices.Sort(waiting)
+	if more := len(waiting) - reportAtMost; more > 0 {
+		waiting = append(waiting[:reportAtMost], fmt.Sprintf("and %d more", more))
+	}
+	h.Troubles.set("pods", status.CodePodsHeld, errors.New(strings.Join(waiting, ", ")))
+}
+
+// survey finds out what decides about the held pods. A kubelet that another master hears is not mute.
+func (h *HeldPods) survey(ctx context.Context, store podhold.Store, api *apiclient.Client, held []*corev1.Pod) (c podhold.Cluster, err error) {
+	var heard []string
+	if heard, h.revision, err = store.Sighted(ctx, h.revision); err != nil {
+		return c, err
+	}
+	for _, node := range heard {
+		delete(h.muteSince, node)
+	}
+	if c.Nodes, err = h.askNodes(ctx, api, held); err != nil || c.Nodes == nil {
+		return c, err
+	}
+	c.Pods, err = store.Names(ctx)
+	return c, err
 }
 
 // askNodes asks all kubelets what they run. It asks none, and returns nil, while the nodes of all held pods are lost.

@@ -8,7 +8,8 @@
 //	                                      Release  gives the pod its own RuntimeClass back
 //
 // A kubelet starts nothing for a pod whose RuntimeClass it cannot find, and stops nothing either. The API does not
-// let that field change, so both changes are made in etcd. A marker there names each held pod.
+// let that field change, so both changes are made in etcd. A marker there names each held pod, and the node on which
+// a master has last seen its successor.
 //
 // It holds no pod if any is encrypted in etcd or not stored as protobuf, nor one that a controller creates later.
 package podhold

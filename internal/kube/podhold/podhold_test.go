@@ -196,6 +196,8 @@ var mutants = mutant.Set{
 	"a lost node's pods are released": mutant.New("kube/podhold/wait.go", "if !own.Answered {", "if !own.Answered && !own.Lost {",
 		"kube/podhold", "TestWhenAHeldPodMayStart"),
 	"a silent node is empty": mutant.New("kube/podhold/wait.go", "!node.Answered && !node.Lost", "false", "kube/podhold", "TestWhenAHeldPodMayStart"),
+	"one master's deafness counts": mutant.New("kube/podhold/store.go", "if len(kv.Value) > 0 {", "if false {",
+		"agent/kubetasks", "TestHeldPodsAreReleasedAfterTheirSuccessors"),
 	"a kept pod lacks its marker": mutant.New("kube/podhold/hold.go", "return map[string][]byte{layout.KeyHeldPods + name: {}}", "return nil",
 		"kube/podhold", "TestNoPodStaysHeldForEver"),
 	"a change is overwritten": mutant.New("kube/podhold/store.go", `"=", revision)`, `">", revision*0-1)`,

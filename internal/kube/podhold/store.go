@@ -3,6 +3,7 @@ package podhold
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -70,6 +71,34 @@ func (s Store) Held(ctx context.Context) (held []*corev1.Pod, _ error) {
 
 // Names returns NAMESPACE/NAME of all pods.
 func (s Store) Names(ctx context.Context) (map[string]bool, error) { return s.names(ctx, s.Pods) }
+
+// Sight tells the other masters, through p's marker, that a node has just shown p's successor.
+func (s Store) Sight(ctx context.Context, p *corev1.Pod, node string) error {
+	if _, err := s.KV.Put(ctx, layout.KeyHeldPods+p.Namespace+"/"+p.Name, node); err != nil {
+		return fmt.Errorf("record the successor of pod %s/%s: %w", p.Namespace, p.Name, err)
+	}
+	return nil
+}
+
+// Sighted returns the nodes of the calls of Sight after a revision of etcd, and the present revision.
+func (s Store) Sighted(ctx context.Context, after int64) (nodes []string, now int64, _ error) {
+	got, err := s.KV.Get(ctx, layout.KeyHeldPods, clientv3.WithPrefix(), clientv3.WithMinModRev(after+1))
+	if err != nil {
+		return nil, after, fmt.Errorf("read the held pods' markers: %w", err)
+	}
+	for _, kv := range got.Kvs {
+		if len(kv.Value) > 0 {
+			nodes = append(nodes, string(kv.Value))
+		}
+	}
+	return nodes, got.Header.Revision, nil
+}
+
+// Marked returns NAMESPACE/NAME of the pods that have a marker, in order. It needs no access to the pods.
+func (s Store) Marked(ctx context.Context) ([]string, error) {
+	names, err := s.names(ctx, layout.KeyHeldPods)
+	return slices.Sorted(maps.Keys(names)), err
+}
 
 // Release lets a pod start.
 func (s Store) Release(ctx context.Context, p *corev1.Pod) error {

@@ -44,6 +44,16 @@ func (c Cluster) Waits(p *corev1.Pod) string {
 	return ""
 }
 
+// SuccessorOn names a node that runs another pod in p's place; empty: none has said so.
+func (c Cluster) SuccessorOn(p *corev1.Pod) string {
+	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
+		if slices.ContainsFunc(c.Nodes[name].Running, func(r corev1.Pod) bool { return c.succeeds(&r, p) }) {
+			return name
+		}
+	}
+	return ""
+}
+
 // succeeds reports whether a running pod may have replaced p: it has p's name, or is unknown and named like p's siblings.
 func (c Cluster) succeeds(running, p *corev1.Pod) bool {
 	if running.Namespace != p.Namespace {
