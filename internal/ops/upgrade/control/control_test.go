@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/version"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/test/etcdtest"
 	"github.com/hactl/hactl/test/must"
@@ -194,4 +195,19 @@ func TestARollbackOfHactlTakesNewMasters(t *testing.T) {
 	if err := s.replaceWithRollback(&r, r, nil); err != nil || len(r.Steps()) != 4 || r.Masters[0].Hactl != "b" {
 		t.Errorf("%v, %+v", err, r)
 	}
+}
+
+func TestHactlIsNotRolledBackWhilePodsAreHeld(t *testing.T) {
+	s, r := newSession(t), ofHactl("0.5.0", "0.6.0")
+	var said strings.Builder
+	s.Progress = &said
+	if err := s.checkRollback(t.Context(), r); err != nil || said.Len() > 0 {
+		t.Errorf("without held pods: %v: %s", err, &said)
+	}
+	must.Get(s.store.Client.Put(t.Context(), layout.KeyHeldPods+"shop/db-0", ""))(t)
+	if err := s.checkRollback(t.Context(), r); exitcode.Of(err) != exitcode.Unhealthy || !strings.Contains(said.String(), "shop/db-0") {
+		t.Errorf("%v: %s", err, &said)
+	}
+	s.Ignore = []string{"cluster"}
+	must.Do(t, s.checkRollback(t.Context(), r))
 }

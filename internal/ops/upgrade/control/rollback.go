@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/kube/podhold"
+	"github.com/hactl/hactl/internal/ops/finding"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/ops/upgrade"
 	"github.com/hactl/hactl/internal/ops/upgrade/plan"
@@ -63,16 +65,26 @@ func (s *session) checkRollback(ctx context.Context, r upgrade.Record) error {
 	if err := plan.CheckIgnore(s.Ignore); err != nil {
 		return badIgnore(err, "rollback")
 	}
-	if r.Kind().OfHactl() {
-		return nil
+	found, err := s.againstRollback(ctx, r)
+	if err != nil {
+		return err
 	}
-	found := plan.Rollback(ctx, s.Layout, r, s.Ignore)
 	fmt.Fprint(s.Progress, found.String())
 	if failed := found.Errors(); len(failed) > 0 {
 		return exitcode.Errorf(exitcode.Unhealthy, "%s should not be rolled back now", s.cluster.Name).
 			WithHint("follow the advice above, or insist with --ignore %s", strings.Join(failed, ","))
 	}
 	return nil
+}
+
+func (s *session) againstRollback(ctx context.Context, r upgrade.Record) (finding.List, error) {
+	if !r.Kind().OfHactl() {
+		return plan.Rollback(ctx, s.Layout, r, s.Ignore), nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	held, err := podhold.Store{KV: s.store.Client}.Marked(ctx)
+	return plan.RollbackHactl(held, s.Ignore), err
 }
 
 // reverse pauses the upgrade, waits until no master is in the middle of a part, and replaces the record

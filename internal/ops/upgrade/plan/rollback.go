@@ -24,6 +24,16 @@ func Rollback(ctx context.Context, l layout.Layout, r upgrade.Record, ignore []s
 	return append(judgeRollbackData(r, config.ReadEmulation(l), ignore), judgeRollback(found, err, r.From, ignore)...)
 }
 
+// RollbackHactl returns what speaks against undoing an upgrade of hactl while the named pods are held (package podhold).
+func RollbackHactl(held, ignore []string) finding.List {
+	v := verdict{Check: CheckCluster}
+	if len(held) > 0 {
+		v.Add(Error, "wait until they are released; after a minute, hactl status says what they wait for",
+			"pods such as %s are held since a restore or a recovery, and releases before 0.6.0 would never let them start", held[0])
+	}
+	return finding.NewList(v.Findings, ignore)
+}
+
 // judgeRollbackData checks that the old version can read the data. now is this master's emulation, which a
 // restore may have ended.
 func judgeRollbackData(r upgrade.Record, now config.Emulation, ignore []string) finding.List {
