@@ -391,7 +391,7 @@ func (m onlyMaster) refusesBadBackups(file, key string) {
 		"another key":    {whole, other, "made for another key"},
 		"something else": {[]byte(strings.Repeat("text ", 1000)), key, "not a backup"},
 		"a cut snapshot": {append(make([]byte, 16), append([]byte{0xed, 0xda, 0x0c, 0xed}, make([]byte, 3000)...)...), key, "cut off"},
-		"no such key":    {whole, "/nowhere", "/nowhere"},
+		"no such key":    {whole, "/nowhere/recovery.key", "/nowhere/recovery.key"},
 	} {
 		path := filepath.Join(m.TempDir(), "bad")
 		m.write(path, bad.content)
