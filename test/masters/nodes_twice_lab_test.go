@@ -133,7 +133,9 @@ func TestGoingBackStartsNoPodTwice(t *testing.T) {
 	wrote("without m1's member", 5, 5)
 	m.powerOff(t, "m2", "m3")
 	m.shell(t, "m1", "systemctl start --no-block hactl-agent hactl-etcd")
-	m.holds(t, "m1", "m2,m3")
+	testwait.For(t, "m1 to accept a recovery", patience, func() error {
+		return m.run(t.Context(), "m1", "recover", "--dry-run", "--lost", "m2,m3").exits(0)
+	})
 	m.hangUp(t, three[:1], "stopping etcd", "recover", "--yes", "--lost", "m2,m3")
 	wrote("after the recovery", 6, 6)
 	if classes := m.kubectlOn(t, "m1", "get", "pods", "-o", "jsonpath={..runtimeClassName}"); classes != "" {
