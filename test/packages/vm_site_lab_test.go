@@ -31,7 +31,12 @@ type vmSite struct {
 
 // setOutVM brings up the lab. With HACTL_VM_KEEP it outlives the test, and the next run goes on in it.
 func setOutVM(t *testing.T, system vm.System, nodeName string, containers ...string) (*vmSite, site) {
-	cfg := hosts.Config{Names: append(containers, "desk"), Packages: []string{"openssh-client", "openssh-server", "sudo"}}
+	return setOutVMWith(t, system, nodeName, hosts.Config{Names: containers})
+}
+
+// setOutVMWith is setOutVM with the hosts and the binds of more.
+func setOutVMWith(t *testing.T, system vm.System, nodeName string, more hosts.Config) (*vmSite, site) {
+	cfg := hosts.Config{Names: append(more.Names, "desk"), Packages: []string{"openssh-client", "openssh-server", "sudo"}, Binds: more.Binds}
 	node.EquipMachines(&cfg)
 	s := site{t: t}
 	if os.Getenv("HACTL_VM_KEEP") == "" {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # disk.sh DIR SYSTEM ADDRESS GATEWAY installs Debian 13 as a cloud's image has it, and writes DIR/{disk,kernel,initrd,key}.
-# It has nothing that Kubernetes needs. What hactl's packages depend on is only in its apt repository.
+# It has nothing that Kubernetes needs. What hactl's packages depend on, and restic, are only in its apt repository.
 set -euo pipefail
 dir=$1 system=$2 address=$3 gateway=$4 root=$1/root
 
@@ -19,7 +19,7 @@ mmdebstrap --mode=root --variant=apt --include="$packages" --aptopt='Acquire::Re
 	--dpkgopt='path-exclude=/usr/share/locale/*' \
 	--essential-hook='mkdir -p "$1/etc/initramfs-tools/conf.d" && echo MODULES=list >"$1/etc/initramfs-tools/conf.d/small"' \
 	--essential-hook='mkdir -p "$1/usr/share/initramfs-tools/modules.d" && printf "%s\n" virtio_pci virtio_blk crc32c ext4 >"$1/usr/share/initramfs-tools/modules.d/small"' \
-	--customize-hook='export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG; apt-get clean && apt-get install --yes --download-only containerd iptables nftables' \
+	--customize-hook='export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG; apt-get clean && apt-get install --yes --download-only containerd iptables nftables restic' \
 	--customize-hook='mkdir -p "$1/srv/mirror" && mv "$1"/var/cache/apt/archives/*.deb "$1/srv/mirror"' \
 	trixie "$root"
 
