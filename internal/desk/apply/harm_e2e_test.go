@@ -90,10 +90,24 @@ func (w *workplace) sharedObjects() {
 
 	w.types("kubectl delete crd routes." + group)
 	w.entries = app
-	w.changes(true, "--dry-run")
-	w.wantIn(w.said, "lacks Xroute a; to create what is missing, apply with --recreate app")
+	w.changes(false)
+	w.wantIn(w.said, "lacks CustomResourceDefinition routes.", "lacks Xroute a; to create what is missing, apply with --recreate app")
 	w.changes(true, "--recreate=app")
 	w.wantField("routes."+group+"/a", ".port", "http")
+
+	crd("chart/templates/gate.yaml", "gate", both+", path: {type: string}")
+	w.changes(true)
+	w.write("gate.json", `{"apiVersion": "`+group+`/v1", "kind": "Xgate", "metadata": {"name": "a"}, "port": "http"}`)
+	w.types("kubectl wait --for=condition=Established crd/gates." + group + "; rm -rf .kube; kubectl create -f gate.json -n " + w.namespace)
+	crd("chart/templates/gate.yaml", "gate", both)
+	w.changes(true) // no object has a path
+	crd("chart/templates/gate.yaml", "gate", host)
+	crd("chart/crds/late.yaml", "late", host)
+	w.fails(exitcode.Refused, "lose v1.port")
+	w.wantField("crd/lates."+group, ".metadata.name", "")
+	if w.changes(true, "--yes"); strings.Count(w.asked, "?") != 1 {
+		w.Fatal("not one question:", w.asked)
+	}
 
 	w.entries = ""
 	w.changes(true, "--prune", "--yes")

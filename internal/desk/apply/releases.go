@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -116,8 +117,9 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 	r.awaitBuiltInAPIs(ctx)
 	defer r.result.joinAddons(len(r.result.Addons))
 	found, replaces, err := r.planRelease(ctx, o)
+	var agreed addon.Result
 	if err == nil && len(found.CRDs.Changes) > 0 {
-		if err = r.changeCRDs(ctx, o.Name, found.CRDs); err == nil && !r.DryRun {
+		if agreed, err = r.changeCRDs(ctx, o.Name, found); err == nil && !r.DryRun {
 			found, replaces, err = r.planRelease(ctx, o)
 		}
 	}
@@ -128,7 +130,7 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 	case err != nil:
 		return fmt.Errorf("addons.%s: %w", o.Name, err)
 	case found.Plan != nil:
-		return r.changeRelease(ctx, found.Plan, replaces)
+		return r.changeRelease(ctx, found.Plan, replaces, agreed)
 	}
 	for _, flaw := range found.Flaws {
 		r.note("%s", flaw)
@@ -145,19 +147,28 @@ func (r *Result) joinAddons(first int) {
 	}
 }
 
-// changeCRDs shows the change of a chart's CRDs, asks if objects would lose fields, and carries it out.
-func (r *run) changeCRDs(ctx context.Context, name string, crds *helm.CRDs) error {
-	r.show(&addon.Reply{Result: addon.Result{Name: name, DryRun: true, Changes: crds.Changes}, Differs: true})
+// changeCRDs shows the change of a chart's CRDs, and carries it out. It first asks if objects would lose fields, and
+// about the release's risks, and returns the change of the release to which the user has agreed.
+func (r *run) changeCRDs(ctx context.Context, name string, found helm.Findings) (agreed addon.Result, err error) {
+	r.show(&addon.Reply{Result: addon.Result{Name: name, DryRun: true, Changes: found.CRDs.Changes}, Differs: true})
 	if r.DryRun {
-		return nil
+		return agreed, nil
 	}
-	if crds.Lossy {
+	if found.CRDs.Lossy {
 		if yes, err := r.Confirm("Update the CRDs of add-on " + name + ", although their objects lose fields?"); err != nil || !yes {
-			return cmp.Or[error](err, exitcode.Errorf(exitcode.Refused, "the update of the CRDs was not confirmed").WithHint("crds: create, which keeps the cluster's"))
+			refusal := exitcode.Errorf(exitcode.Refused, "the update of the CRDs was not confirmed").WithHint("crds: create, which keeps the cluster's")
+			return agreed, cmp.Or[error](err, refusal)
 		}
 	}
+	if p := found.Plan; p != nil && len(p.Release.Risks) > 0 {
+		r.showRelease(p)
+		if err := r.confirmRelease(p); err != nil {
+			return agreed, err
+		}
+		agreed, r.result.Addons = p.Result, r.result.Addons[:len(r.result.Addons)-1] // the next plan takes its place
+	}
 	r.result.Changed, r.result.Addons[len(r.result.Addons)-1].DryRun = true, false
-	return r.helm(ctx).WriteCRDs(ctx, crds)
+	return agreed, r.helm(ctx).WriteCRDs(ctx, found.CRDs)
 }
 
 // awaitBuiltInAPIs lets a chart see the CRDs of built-in add-ons that this run has enabled. Their pods may need the release.
@@ -188,24 +199,31 @@ func (r *run) planRelease(ctx context.Context, o *ownAddon) (found helm.Findings
 	found, err = r.helm(ctx).PlanUpgrade(ctx, o.release)
 	if err == nil && found.Plan == nil && replaces {
 		err = exitcode.Errorf(exitcode.Refused, "the cluster has both a release and an add-on %s", o.Name).WithHint("hactl addon rm %s --prune none", o.Name)
+	} else if err == nil && replaces {
+		found.Plan.Replaces()
 	}
 	return found, replaces, err
 }
 
-// changeRelease shows a plan, asks about its risks, and carries it out.
-func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon bool) error {
-	if replacesAddon {
-		p.Replaces()
+func (r *run) confirmRelease(p *helm.Plan) error {
+	change := fmt.Sprintf("the %s of release %s/%s", p.Release.Action, p.Release.Namespace, p.Release.Name)
+	yes, err := r.Confirm("Go on with " + change + "?")
+	if err == nil && !yes {
+		return exitcode.Errorf(exitcode.Refused, "%s was not confirmed", change)
 	}
+	return err
+}
+
+// changeRelease shows a plan, asks about its risks unless the user has agreed to the same change, and carries it out.
+func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon bool, agreed addon.Result) error {
 	r.showRelease(p)
 	if r.DryRun {
 		return nil
 	}
 	id := helm.ID{Namespace: p.Release.Namespace, Name: p.Release.Name}
-	if len(p.Release.Risks) > 0 {
-		yes, err := r.Confirm(fmt.Sprintf("Go on with the %s of release %s?", p.Release.Action, id))
-		if err != nil || !yes {
-			return cmp.Or[error](err, exitcode.Errorf(exitcode.Refused, "the %s of release %s was not confirmed", p.Release.Action, id))
+	if len(p.Release.Risks) > 0 && !reflect.DeepEqual(p.Result, agreed) {
+		if err := r.confirmRelease(p); err != nil {
+			return err
 		}
 	}
 	r.result.Changed, r.result.Addons[len(r.result.Addons)-1].DryRun = true, false
@@ -267,7 +285,7 @@ func (r *run) pruneReleases(ctx context.Context) error {
 		default:
 			p, err := r.helm(ctx).PlanUninstall(ctx, id)
 			if err == nil {
-				err = r.changeRelease(ctx, p, false)
+				err = r.changeRelease(ctx, p, false, addon.Result{})
 			}
 			if err != nil {
 				return fmt.Errorf("prune release %s: %w", id, err)

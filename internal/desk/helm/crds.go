@@ -37,10 +37,10 @@ type outdatedCRD struct {
 	lacking []string // see fieldsOnlyIn
 }
 
-// drops reports whether an object sets a field that the CRD lacks.
-func (c outdatedCRD) drops(o *unstructured.Unstructured) bool {
+// setsAny reports whether an object sets any of the fields that fieldsOnlyIn has returned.
+func setsAny(o *unstructured.Unstructured, fields []string) bool {
 	byVersion := map[string]any{o.GroupVersionKind().Version: o.Object}
-	return slices.ContainsFunc(c.lacking, func(field string) bool { return sets(byVersion, strings.Split(field, ".")) })
+	return slices.ContainsFunc(fields, func(field string) bool { return sets(byVersion, strings.Split(field, ".")) })
 }
 
 // sets reports whether a value has something at the path of a schema's field.
@@ -86,13 +86,19 @@ func (p *CRDs) add(s *Spec, ref addons.Ref, live, wanted *unstructured.Unstructu
 		p.create[ref], p.Changes = wanted, append(p.Changes, addon.Change{Ref: ref, Action: applier.Create})
 		return
 	}
-	have, want := versionsOf(live), versionsOf(wanted)
-	if covers(have.Object, want.Object) && covers(want.Object, have.Object) {
+	wanted.SetNamespace(live.GetNamespace())
+	delete(wanted.Object, "status") // generators write both, and the API server ignores them
+	unstructured.RemoveNestedField(wanted.Object, "metadata", "creationTimestamp")
+	if covers(live.Object, wanted.Object) && covers(versionsOf(wanted).Object, versionsOf(live).Object) {
 		return
 	}
 	owner := otherOwner(live, s.ID)
 	if s.CRDs == config.UpdateCRDs && owner == "" {
-		change := addon.Change{Ref: ref, Action: applier.Update, Diff: addon.Unified(masked(have, nil), masked(want, nil))}
+		have := shaped(live, wanted)
+		if ref.Kind == crdKind { // the update may also remove fields
+			have.Object["spec"] = live.Object["spec"]
+		}
+		change := addon.Change{Ref: ref, Action: applier.Update, Diff: addon.Unified(masked(have, nil), masked(wanted, nil))}
 		if lost := fieldsOnlyIn(live, wanted); len(lost) > 0 {
 			p.Lossy, change.Reason = true, "its objects lose "+some(lost)
 		}
@@ -113,7 +119,7 @@ func (p *CRDs) add(s *Spec, ref addons.Ref, live, wanted *unstructured.Unstructu
 func (p *CRDs) warnings(release objects) (used, unused []string) {
 	rest := maps.Clone(p.outdated)
 	for _, ref := range release.refs() {
-		if kind := (schema.GroupKind{Group: ref.Group, Kind: ref.Kind}); rest[kind].drops(release[ref]) {
+		if kind := (schema.GroupKind{Group: ref.Group, Kind: ref.Kind}); setsAny(release[ref], rest[kind].lacking) {
 			used = append(used, rest[kind].warning)
 			delete(rest, kind)
 		}
@@ -137,6 +143,27 @@ func (c Client) WriteCRDs(ctx context.Context, p *CRDs) error {
 		_, err = c.Kubectl(ctx, created.names(""), "wait", "--filename=-", "--for=condition=Established", "--timeout=1m")
 	}
 	return err
+}
+
+// checkFields names the fields that a CRD among the templates or hooks takes from existing objects.
+func (c Client) checkFields(ctx context.Context, p *Plan, live, wanted objects) {
+	for _, ref := range wanted.refs() {
+		if live[ref] == nil {
+			continue
+		}
+		lost := fieldsOnlyIn(live[ref], wanted[ref])
+		_, versions, _ := parts(versionsOf(wanted[ref]).Object["versions"]) // the API server refuses to drop a version that is stored
+		for _, version := range versions {
+			fields := slices.DeleteFunc(slices.Clone(lost), func(field string) bool { return !strings.HasPrefix(field+".", version+".") })
+			if len(fields) == 0 {
+				continue
+			}
+			all, err := c.query(ctx, nil, strings.Replace(ref.Name, ".", "."+version+".", 1), "--all-namespaces")
+			if err != nil || slices.ContainsFunc(all.refs(), func(o addons.Ref) bool { return setsAny(all[o], fields) }) {
+				p.risk("the objects of %s lose %s", ref, some(fields))
+			}
+		}
+	}
 }
 
 // versionsOf returns the part of a CRD that has its schemas. It is empty for another object.

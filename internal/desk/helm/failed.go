@@ -30,21 +30,21 @@ func isDisposable(live *unstructured.Unstructured, id ID) bool {
 	return isOwn && live.GetAnnotations()[resourcePolicy] == "" && live.GetDeletionTimestamp() == nil
 }
 
-// addLeftovers has them deleted after helm's work, as helm would do with the objects of a revision that it knows.
-func (c Client) addLeftovers(p *Plan, r *review) {
+// addLeftovers returns the step that deletes them, as helm would do with the objects of a revision that it knows.
+func (c Client) addLeftovers(p *Plan, r *review) func(context.Context) error {
 	left := r.leftovers(p.id)
 	for _, ref := range left.refs() {
 		p.change(ref, applier.Delete, "left behind by a failure", r.versions(ref)[0], nil)
 		p.checkLoss(r, ref)
 	}
-	p.after = append(p.after, func(ctx context.Context) error {
+	return func(ctx context.Context) error {
 		live, err := c.live(ctx, p.id, left) // by now, a hook or somebody else may have the name
 		maps.DeleteFunc(live, func(_ addons.Ref, o *unstructured.Unstructured) bool { return !isDisposable(o, p.id) })
 		if err == nil && len(live) > 0 {
 			_, err = c.Kubectl(ctx, live.names(p.id.Namespace), "delete", "--filename=-", "--ignore-not-found", "--wait=false")
 		}
 		return err
-	})
+	}
 }
 
 // restored returns those live objects that differ without the changes of the revisions that have failed since the deployed one.

@@ -63,7 +63,7 @@ func TestWhoseReleaseItIs(t *testing.T) {
 		{marker, "superseded" + ours, "deployed", "--take-over db", false},
 		{marker, "deployed", "pending-upgrade" + ours, "helm rollback db 9 -n shop --kubeconfig prod.yaml", true},
 		{marker, "failed", "pending-upgrade" + ours, "kubectl delete secret sh.helm.release.v1.db.v10 -n shop", true},
-		{marker, "superseded", "uninstalling" + ours, "helm uninstall db", true},
+		{marker, "superseded", "uninstalling" + ours, "helm uninstall db -n shop --kubeconfig prod.yaml; that also deletes the chart's claims", true},
 	} {
 		client := Client{UsersKubeconfig: "prod.yaml", Kubectl: func(_ context.Context, _ []byte, args ...string) ([]byte, error) {
 			switch args[2] {

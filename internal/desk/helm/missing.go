@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,12 +17,23 @@ import (
 	"github.com/hactl/hactl/internal/volumes"
 )
 
-// missing returns the wanted objects that the cluster lacks, except for Jobs that expire.
+// written returns the objects of the next revision, and of the hooks that run.
+func (r *review) written() objects {
+	all := objects{}
+	for _, h := range r.hooks {
+		maps.Copy(all, h.objects)
+	}
+	maps.Copy(all, r.next.objects)
+	return all
+}
+
+// missing returns the written objects that the cluster lacks, except for Jobs that expire and hooks that helm cleans up.
 func (r *review) missing() objects {
 	all := objects{}
-	for ref, o := range r.next.objects {
+	for ref, o := range r.written() {
 		_, expires, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", "ttlSecondsAfterFinished")
-		if r.live[ref] == nil && ref.Name != "" && !expires {
+		isCleanedUp := strings.Contains(o.GetAnnotations()["helm.sh/hook-delete-policy"], "hook-succeeded")
+		if r.live[ref] == nil && ref.Name != "" && !expires && !isCleanedUp {
 			all[ref] = o
 		}
 	}
@@ -88,13 +100,19 @@ func (c Client) claimsToCreate(ctx context.Context, namespace string, o *unstruc
 	claims := objects{}
 	templates, _, _ := unstructured.NestedSlice(o.Object, "spec", "volumeClaimTemplates")
 	for _, template := range templates {
-		first := fmt.Sprintf("%v-%s-0", leaves(template)[".metadata.name"], o.GetName())
-		if slices.ContainsFunc(held, func(claim *corev1.ObjectReference) bool { return claim.Namespace == namespace && claim.Name == first }) {
-			claims.add("v1", "PersistentVolumeClaim", namespace, first)
+		prefix := fmt.Sprintf("%v-%s-", leaves(template)[".metadata.name"], o.GetName())
+		for _, claim := range held {
+			if claim.Namespace == namespace && strings.TrimRight(claim.Name, "0123456789") == prefix {
+				claims.add("v1", "PersistentVolumeClaim", namespace, claim.Name)
+			}
 		}
 	}
 	live, err := c.live(ctx, ID{Namespace: namespace}, claims)
 	return slices.DeleteFunc(claims.refs(), func(ref addons.Ref) bool { return live[ref] != nil }), err
+}
+
+func (s *Spec) lacks(missing objects) string {
+	return fmt.Sprintf("release %s lacks %s; to create what is missing, apply with --recreate %s", s.ID, some(missing.refs()), s.Entry)
 }
 
 // flaws returns how the cluster differs from a release that is up to date, each with the way to repair it.
@@ -108,7 +126,7 @@ func (c Client) flaws(ctx context.Context, s *Spec, h history) (flaws []string, 
 		return nil, err
 	}
 	if missing := r.missing(); len(missing) > 0 {
-		flaw := fmt.Sprintf("release %s lacks %s; to create what is missing, apply with --recreate %s", s.ID, some(missing.refs()), s.Entry)
+		flaw := s.lacks(missing)
 		if err := c.awaitUndelete(ctx, s.ID, r); err != nil {
 			flaw = strings.TrimSuffix(err.Error()+"; "+exitcode.HintOf(err), "; ")
 		}

@@ -23,8 +23,11 @@ var mutants = mutant.Set{
 	"a hook generates no password":      mutate("hooks.go", "!slices.ContainsFunc(r.again.Hooks, isSame)", "isSame(hook{})", "TestWhatHooksReplace"),
 	"others' changes are undone":        mutate("fields.go", " && covers(live, failed)", "", "TestOnlyAFailedRevisionsChangesAreUndone"),
 	"kept data holds up nothing":        mutate("plan.go", "err = c.awaitUndelete(ctx, s.ID, r)", "", "TestNoReleaseStartsEmptyBesideItsData"),
+	"no object sets a field":            mutate("crds.go", "setsAny(all[o], fields)", "false", "TestAChartsCRDs"),
 	"helm writes the CRDs":              mutate("plan.go", `, "--skip-crds"`, "", "TestAChartsCRDs"),
 	"another's CRD is updated":          mutate("crds.go", ` && owner == ""`, "", "TestAChartsCRDs"),
+	"CRDs precede the question": mutant.New("desk/apply/releases.go", "p != nil && len(p.Release.Risks) > 0", "false",
+		"desk/apply", "TestTheReleasesQuestionPrecedesItsCRDs"),
 }
 
 // TestMutantsAreCaught, with the tag faults, builds and runs them.

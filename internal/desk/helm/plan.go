@@ -100,6 +100,11 @@ func (c Client) PlanUpgrade(ctx context.Context, s *Spec) (f Findings, err error
 		}
 		if !s.Recreate || len(f.Flaws) == 0 {
 			_, warnings := f.CRDs.warnings(nil)
+			if !s.Recreate && len(f.CRDs.create) > 0 {
+				warnings = append(warnings, s.lacks(f.CRDs.create))
+				f.CRDs.Changes = slices.DeleteFunc(f.CRDs.Changes, func(c addon.Change) bool { return c.Action == applier.Create })
+				clear(f.CRDs.create)
+			}
 			for _, warning := range warnings {
 				c.Warn(warning)
 			}
@@ -158,6 +163,7 @@ func (c Client) plan(ctx context.Context, s *Spec, h history, crds *CRDs) (*Plan
 		err = c.install(ctx, p, s, r)
 	}
 	p.addHooks(r)
+	c.checkFields(ctx, p, r.live, r.written())
 	if !s.NoWait {
 		p.wait(r.hooks)
 	}
@@ -177,6 +183,9 @@ func (p *Plan) withoutDryRun(s *Spec, crds *CRDs, err error) (*Plan, error) {
 		p.remark("its objects cannot be shown, because a dry run does not install the chart's CRDs")
 		if !lacksKind {
 			p.remark("without them it fails, which may be a mistake in the values: %v", err)
+		}
+		if len(crds.update) > 0 {
+			p.risk("the CRDs are updated first, and stay so even if the release then fails or is not confirmed")
 		}
 		p.before = append(p.before, func(context.Context) error { return err }) // nothing is done unseen
 		return p, nil
@@ -201,14 +210,14 @@ func (p *Plan) wait(hooks []hook) {
 // obstacle returns why hactl must leave a release alone.
 func (c Client) obstacle(s *Spec, h history, allowed bool) error {
 	var way string
-	id := s.ID
+	id, then := s.ID, "then apply again"
 	switch pending := strings.HasPrefix(h.status, "pending-"); {
 	case h.exists() && !allowed:
 		return exitcode.Errorf(exitcode.Refused, "the cluster has a release %s that hactl has not installed", id).
 			WithHint("release: NAME in cluster.yaml, for a second one; or --take-over %s, with all its values in your files: %s",
 				s.Entry, c.command("helm get values "+id.Name+" -o yaml", id))
 	case h.status == "uninstalling":
-		way = "helm uninstall " + id.Name
+		way, then = "helm uninstall "+id.Name, "that also deletes the chart's claims, with their data; "+then
 	case pending && h.good > 0:
 		way = fmt.Sprintf("helm rollback %s %d", id.Name, h.good)
 	case pending: // unlike helm uninstall, this keeps the objects, which may have been taken over
@@ -217,7 +226,7 @@ func (c Client) obstacle(s *Spec, h history, allowed bool) error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "release %s is %s: a helm was interrupted, or still runs", id, h.status).
-		WithHint("%s; then apply again", c.command(way, id))
+		WithHint("%s; %s", c.command(way, id), then)
 }
 
 // isAsMade reports whether the last revision is hactl's, or a rollback to one of hactl's.
@@ -275,11 +284,16 @@ func (c Client) addNamespace(p *Plan, r *review) {
 
 // overwriteFields makes Helm 4 patch objects as Helm 3 does, whoever manages their fields. Later upgrades inherit that.
 func (p *Plan) overwriteFields(ctx context.Context) error {
-	version, _, err := Run(ctx, nil, "version", "--short")
-	if !bytes.HasPrefix(version, []byte("v3.")) {
+	isOld, err := isHelm3(ctx)
+	if !isOld {
 		p.args = append(p.args, "--server-side=false")
 	}
 	return err
+}
+
+func isHelm3(ctx context.Context) (bool, error) {
+	version, _, err := Run(ctx, nil, "version", "--short")
+	return bytes.HasPrefix(version, []byte("v3.")), err
 }
 
 func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, r *review) error {
@@ -292,8 +306,16 @@ func (c Client) upgrade(ctx context.Context, p *Plan, s *Spec, h history, r *rev
 	if s.Recreate && h.status == "deployed" && h.digest == s.digest {
 		p.checkRepair(r)
 	}
-	c.addLeftovers(p, r)
-	c.addUndoing(p, r, h.deployed, cmp.Or(r.others[h.last].ApplyMethod, r.current.ApplyMethod) == "ssa" && !s.TakeOver)
+	p.after = append(p.after, c.addLeftovers(p, r))
+	isOld, err := isHelm3(ctx)
+	if err != nil {
+		return err
+	}
+	last, ok := r.others[h.last] // Helm 4 applies as the last revision did
+	if !ok {
+		last = r.current
+	}
+	c.addUndoing(p, r, h.deployed, last.ApplyMethod == "ssa" && !isOld && !s.TakeOver)
 	if h.status == "failed" {
 		p.remark("revision %d has failed, or was interrupted", h.last)
 	}
@@ -333,7 +355,7 @@ func (c Client) PlanUninstall(ctx context.Context, id ID) (*Plan, error) {
 	p.args = []string{Uninstall, id.Name, "--wait"}
 	p.wayBack = "or forget the release, and keep its objects: " + c.forget(id)
 	err = c.addDeletions(p, r)
-	c.addLeftovers(p, r)
+	p.before = append(p.before, c.addLeftovers(p, r)) // afterwards, no record of them is left for another try
 	p.addHooks(r)
 	p.risk("the release's history is deleted, and so are the passwords in its Secrets")
 	p.after = append(p.after, c.unmark(id))

@@ -100,7 +100,11 @@ func hasValue(known []*unstructured.Unstructured, live *unstructured.Unstructure
 // checkOverwrite names what a live object loses, as far as a comparison with its known versions does not show that.
 func (p *Plan) checkOverwrite(ref addons.Ref, live, wanted *unstructured.Unstructured, known []*unstructured.Unstructured) {
 	for _, key := range changedKeys(live, wanted) {
-		if !hasValue(known, live, key) {
+		switch {
+		case hasValue(known, live, key):
+		case secretData(wanted)[key] == "" && hasValue(known, wanted, key): // a placeholder, which a controller fills
+			p.remark("%s was filled in the cluster, and helm may empty its %s again", ref, key)
+		default:
 			p.risk("%s gets another %s; to keep the one in use, set it in the values", ref, key)
 		}
 	}
@@ -110,9 +114,6 @@ func (p *Plan) checkOverwrite(ref addons.Ref, live, wanted *unstructured.Unstruc
 	}
 	if paths := edited(live.Object, wanted.Object, manifests); len(paths) > 0 && len(known) > 0 && ref.Kind != "Secret" {
 		p.remark("%s was changed in the cluster, and helm may overwrite %s", ref, some(paths))
-	}
-	if lost := fieldsOnlyIn(live, wanted); len(lost) > 0 {
-		p.risk("the objects of %s lose %s", ref, some(lost))
 	}
 	if dropsClaims(live, wanted) {
 		p.risk("%s gets fewer replicas, and deletes their claims", ref)

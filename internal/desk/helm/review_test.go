@@ -67,6 +67,7 @@ func TestWhatHelmDeletes(t *testing.T) {
 func TestWhatHelmOverwrites(t *testing.T) {
 	const another = "risks: [Secret login gets another word; to keep"
 	tea, pot := secret("", "word: tea, same: cup"), secret("", "word: pot, same: cup")
+	empty := secret("", "word: ''")
 	applied := secret("kubectl.kubernetes.io/last-applied-configuration: tea", "word: tea")
 	loose := object("Secret", "login", "", `data: {none: null, wrapped: "dG\nVh\n"}, stringData: {unset: null}`)
 	stored := object("Secret", "login", "", "data: {none: '', wrapped: dGVh, unset: ''}")
@@ -84,6 +85,8 @@ func TestWhatHelmOverwrites(t *testing.T) {
 		},
 		"a password that was changed by hand":    {world{revisions: deployed(tea), live: pot, next: tea}, []string{another}},
 		"a password that an uninstall has kept":  {world{live: secret(ours+", "+keep, "word: tea"), next: pot}, []string{"update Secret login", another}},
+		"a placeholder":                          {world{revisions: deployed(empty), live: tea, next: empty}, []string{"may empty its word again", noRisk}},
+		"a placeholder that is new":              {world{revisions: deployed(pot), live: tea, next: empty}, []string{another}},
 		"values that are stored in another form": {world{revisions: deployed(loose), live: stored, next: loose}, []string{noRisk}},
 		"another release's object": {
 			world{revisions: deployed(shared("", "x")), live: shared(theirs, "z"), next: shared("", "x")}, []string{"risks: " + others},
@@ -167,13 +170,17 @@ func TestWhatAFailureHasLeft(t *testing.T) {
 			[]string{"has left Service console behind; to delete it: kubectl delete service console -n shop", "!helm upgrade"},
 		},
 		"an uninstall": {
-			world{uninstall: true, revisions: []string{"deployed " + service(""), "failed "}, live: service(ours)}, []string{"helm uninstall", deletion},
+			world{uninstall: true, revisions: []string{"deployed " + service(""), "failed "}, live: service(ours)}, []string{deletion, "helm uninstall"},
+		},
+		"which keeps its records for another try": {
+			world{uninstall: true, revisions: added, live: service(ours), undeletable: true}, []string{"exit 1", "!helm uninstall"},
 		},
 		"a field": {
 			world{revisions: changed, live: pod(", {name: B}, {name: C}"), next: pod("")},
 			[]string{"undoes a failed revision", "-- name: B", "kubectl replace", `"env":[{"name":"A"},{"name":"C"}]`, "helm upgrade"},
 		},
 		"with server-side apply":  {world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true}, []string{"-- name: B", "!kubectl replace"}},
+		"which Helm 3 lacks":      {world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true, helm3: true}, []string{"kubectl replace"}},
 		"a field that never came": {world{revisions: changed, live: pod(""), next: pod("")}, []string{"!undoes", "!kubectl replace"}},
 	}.run(t)
 }
@@ -210,6 +217,10 @@ func TestNoReleaseStartsEmptyBesideItsData(t *testing.T) {
 		"its namespace":       {world{noNamespace: true, live: kept}, []string{"exit 3", "hactl undelete namespace/shop,", "!kubectl"}},
 		"its claim":           {world{revisions: deployed(claim("")), next: claim(""), live: kept}, []string{"exit 3", "hactl undelete -n shop pvc/data,"}},
 		"a StatefulSet's":     {world{next: set, live: volume("shop", "data-db-0", "1")}, []string{"exit 3", "pvc/data-db-0"}},
+		"a later replica's":   {world{next: set, live: volume("shop", "data-db-12", "1")}, []string{"exit 3", "pvc/data-db-12"}},
+		"another set's":       {world{next: set, live: volume("shop", "data-db-1-0", "1")}, installs},
+		"a hook's":            {world{next: claim("helm.sh/hook: pre-install"), live: kept}, []string{"exit 3", "pvc/data,"}},
+		"which helm deletes":  {world{next: claim("helm.sh/hook: pre-install, helm.sh/hook-delete-policy: hook-succeeded"), live: kept}, installs},
 		"that claim exists":   {world{next: set, live: volume("shop", "data-db-0", "1") + object("PersistentVolumeClaim", "data-db-0", "", "")}, installs},
 		"another namespace's": {world{noNamespace: true, next: claim(""), live: volume("other", "data", "1")}, installs},
 		"a reserved volume":   {world{next: claim(""), live: volume("shop", "data", "")}, installs},
@@ -246,19 +257,40 @@ func TestAChartsCRDs(t *testing.T) {
 	older, newer, update := crd("", ""), crd("", host), Spec{CRDs: "update"}
 	const outdated = "[CustomResourceDefinition routes is older than the chart's, and lacks v1.host: "
 	cases{
-		"missing":             {world{crds: newer}, []string{"create CustomResourceDefinition routes", "kubectl create", "kubectl wait", "--skip-crds"}},
-		"skipped":             {world{crds: newer, spec: Spec{CRDs: "skip"}}, []string{"--skip-crds", "!routes"}},
-		"newer":               {world{crds: older, live: newer}, []string{"--skip-crds", "!routes"}},
-		"older":               {world{crds: newer, live: older}, []string{"remarks: " + outdated + "set crds: update in addons.entry", noRisk}},
-		"older, and in use":   {world{crds: newer, live: older, next: route, fails: "no"}, []string{"risks: " + outdated, "try:", "set crds: update"}},
-		"older, and enough":   {world{crds: newer, live: older, next: strings.Replace(route, ", host: a", "", 1)}, []string{"remarks: " + outdated, noRisk}},
-		"older, up to date":   {world{crds: newer, live: older, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"note: " + outdated[1:]}},
-		"updated":             {world{crds: newer, live: older, spec: update}, []string{"update CustomResourceDefinition routes  lossy: false", "kubectl apply"}},
+		"missing":           {world{crds: newer}, []string{"create CustomResourceDefinition routes", "kubectl create", "kubectl wait", "--skip-crds"}},
+		"skipped":           {world{crds: newer, spec: Spec{CRDs: "skip"}}, []string{"--skip-crds", "!routes"}},
+		"newer":             {world{crds: older, live: newer}, []string{"--skip-crds", "!routes"}},
+		"older":             {world{crds: newer, live: older}, []string{"remarks: " + outdated + "set crds: update in addons.entry", noRisk}},
+		"older, and in use": {world{crds: newer, live: older, next: route, fails: "no"}, []string{"risks: " + outdated, "try:", "set crds: update"}},
+		"older, and enough": {world{crds: newer, live: older, next: strings.Replace(route, ", host: a", "", 1)}, []string{"remarks: " + outdated, noRisk}},
+		"older, up to date": {world{crds: newer, live: older, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"note: " + outdated[1:]}},
+		"updated": {
+			world{crds: newer, live: older, spec: update}, []string{"update CustomResourceDefinition routes  lossy: false", "kubectl apply"},
+		},
 		"updated already":     {world{crds: newer, live: newer, spec: update}, []string{"!routes"}},
 		"updated to an older": {world{crds: older, live: newer, spec: update}, []string{"its objects lose v1.host lossy: true"}},
 		"another's":           {world{crds: newer, live: crd(theirs, ""), spec: update}, []string{outdated + "update release other/db", "!lossy"}},
-		"no answer":           {world{crds: newer, unreadable: true, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"not checked", "exit 0", "!create"}},
-		"an older template":   {world{revisions: deployed(newer), live: newer, next: older}, []string{"risks: [the objects of", "routes lose v1.host]"}},
+		"no answer": {
+			world{crds: newer, unreadable: true, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"not checked", "exit 0", "!create"},
+		},
+		"an older template": {
+			world{revisions: deployed(newer), live: newer + route, next: older}, []string{"risks: [the objects of", "routes lose v1.host]"},
+		},
+		"an older hook":             {world{revisions: deployed(), live: crd(early, host) + route, next: crd(early, "")}, []string{"routes lose v1.host]"}},
+		"a field that nothing sets": {world{revisions: deployed(newer), live: newer + strings.Replace(route, ", host: a", "", 1), next: older}, []string{noRisk}},
+		"deleted": {
+			world{crds: newer, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"lacks CustomResourceDefinition routes;", "!create Custom", "!kubectl"},
+		},
+		"deleted, and repaired": {world{crds: newer, revisions: deployed(), spec: Spec{digest: "old", Recreate: true}}, []string{"kubectl create"}},
+		"updated beside its versions": {
+			world{crds: crd("a: new", host), live: strings.Replace(newer, "Route", "Route, shortNames: [rt]", 1), spec: update},
+			[]string{"+    a: new", "-    - rt", "kubectl apply"},
+		},
+		"a generator's status": {
+			world{crds: strings.Replace(newer, "spec:", "status: {a: ''}, spec:", 1), live: strings.Replace(newer, "spec:", "status: {a: b}, spec:", 1), spec: update},
+			[]string{"!routes"},
+		},
+		"updated before a dry run": {world{crds: newer, live: older, spec: update, fails: "no matches for kind"}, []string{"risks: [the CRDs are updated first"}},
 	}.run(t)
 }
 

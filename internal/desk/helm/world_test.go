@@ -31,15 +31,16 @@ type world struct {
 	spec      Spec
 
 	noNamespace, uninstall, serverSide, unreadable bool
+	helm3, undeletable                             bool
 	fails                                          string // helm's error, unless it patches as Helm 3 does
 }
 
 const fakeHelm = `#!/bin/sh
 cd "${0%/*}"
 case "$*" in
-version*) echo v4.2.0 ;;
+version*) cat version ;;
 template*) cat crds ;;
-*--dry-run*) cat next; cp again next ;;
+*--dry-run*) if grep -q 'no matches' fails; then cat fails >&2; exit 1; fi; cat next; cp again next ;;
 *) echo "helm $*" >>log; case "$*" in *--server-side=false*) ;; *) if [ -s fails ]; then cat fails >&2; exit 1; fi ;; esac ;;
 esac
 `
@@ -104,6 +105,7 @@ func (w world) run(t *testing.T) string {
 	dir := t.TempDir()
 	t.Setenv("PATH", dir+":"+os.Getenv("PATH"))
 	files := map[string]string{"helm": fakeHelm, "next": w.release(t, w.next), "crds": w.crds, "fails": w.fails, "log": ""}
+	files["version"] = map[bool]string{true: "v3.19.0", false: "v4.2.0"}[w.helm3]
 	files["again"] = w.release(t, cmp.Or(w.again, w.next))
 	for name, text := range files {
 		must.Do(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
@@ -124,6 +126,9 @@ func (w world) run(t *testing.T) string {
 			if args[0] == "get" {
 				return w.get(t, args), nil
 			}
+			if args[0] == "delete" && w.undeletable {
+				return nil, errors.New("forbidden")
+			}
 			say("kubectl", args[0], string(stdin))
 			return nil, nil
 		},
@@ -136,7 +141,7 @@ func (w world) run(t *testing.T) string {
 		found.Plan, err = c.PlanUninstall(t.Context(), s.ID)
 	} else if found, err = c.PlanUpgrade(t.Context(), &s); err == nil {
 		for _, change := range found.CRDs.Changes {
-			say(change.Action, change.Ref, change.Reason, "lossy:", found.CRDs.Lossy)
+			say(change.Action, change.Ref, change.Reason, "lossy:", found.CRDs.Lossy, "\n"+change.Diff)
 		}
 		say("flaws:", found.Flaws)
 		err = c.WriteCRDs(t.Context(), found.CRDs)
