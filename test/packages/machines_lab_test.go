@@ -77,6 +77,7 @@ func TestAnEmptyMachineBecomesTheSameNode(t *testing.T) {
 		{"a master and a worker are erased", func(s site) {
 			for _, h := range s.named("m2", "w1") {
 				s.ok(h.Erase(s.t.Context()))
+				s.ok(h.PowerOn(s.t.Context()))
 			}
 			s.admit(s.named("m2", "w1"))
 			s.trust()
