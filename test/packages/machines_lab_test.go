@@ -81,6 +81,7 @@ func TestAnEmptyMachineBecomesTheSameNode(t *testing.T) {
 			}
 			s.admit(s.named("m2", "w1"))
 			s.trust()
+			s.says("m1", kubectl+"get node w1", "NotReady") // until then, the name is another machine's
 			s.must("desk", atDesk(applyAll+"--yes --rejoin w1"))
 			have(s, "80 60 80 50")
 			s.on(s.named("m2", "w1"), "grep -x 'podPidsLimit: 4096' /var/lib/kubelet/config.yaml")
