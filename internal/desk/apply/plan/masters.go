@@ -104,7 +104,7 @@ func same(installed, c *config.Cluster) bool {
 	if installed == nil {
 		return false
 	}
-	a, errA := config.Marshal(installed.WithoutSSH())
+	a, errA := config.Marshal(installed.AsWritten().WithoutSSH())
 	b, errB := config.Marshal(c)
 	return errA == nil && errB == nil && bytes.Equal(a, b)
 }

@@ -36,7 +36,7 @@ func (p *planner) compareSettings(c *config.Cluster) {
 		for _, h := range kube.NewHazards(f.Config, c) {
 			hazards = append(hazards, h.Error())
 		}
-		installed := settings(f.Config.WithoutSSH())
+		installed := settings(f.Config.AsWritten().WithoutSSH())
 		paths := maps.Clone(installed)
 		maps.Copy(paths, wanted)
 		for path := range paths {
