@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -41,6 +42,25 @@ func TestTheDocsNameEveryField(t *testing.T) {
 		common = machineField.ReplaceAllString(strings.NewReplacer("masters[].labels", "workers[].labels", "masters[].taints", "workers[].taints").Replace(common), "$1")
 		if !strings.Contains(string(doc), "| `"+common+"` |") {
 			t.Errorf("no row for %s", path)
+		}
+	}
+}
+
+// New users have V1, so the table of fields shows its defaults. The page on compatibility has those of V1Alpha1.
+func TestThePagesShowEachFormatsDefaults(t *testing.T) {
+	older, newer := parsed(t, twoMasters), parsed(t, strings.Replace(twoMasters, V1Alpha1, V1, 1))
+	shows := func(page, path, want string) {
+		t.Helper()
+		row := regexp.MustCompile("(?m)^\\| `" + regexp.QuoteMeta(addonField.ReplaceAllString(path, "addons.NAME.$1")) + "` \\| `?([^ `;]+)")
+		if m := row.FindStringSubmatch(must.ReadFile(t, "../../docs/"+page)); m == nil || m[1] != want {
+			t.Errorf("docs/%s does not show the default %s of %s", page, want, path)
+		}
+	}
+	written := map[string]string{"apiServer.egress.mode": newer.APIServer.Egress.Mode, "kubernetes.schedulerStandby": newer.Kubernetes.SchedulerStandby} // auto
+	for i, field := range differences(newer) {
+		shows("reference/config.md", field.Path, cmp.Or(written[field.Path], field.Value))
+		if old := differences(older)[i]; old.Value != field.Value {
+			shows("compatibility.md", old.Path, old.Value)
 		}
 	}
 }
