@@ -12,10 +12,14 @@ import (
 
 	"github.com/urfave/cli/v2"
 
+	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/master/access"
+	"github.com/hactl/hactl/internal/status/collect"
 	"github.com/hactl/hactl/internal/status/dashboard"
+	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/status/trend"
 )
 
 func dashboardListenFlag() cli.Flag {
@@ -56,11 +60,36 @@ func dashboardCommand(e *env) *cli.Command {
 
 // runDashboard serves the page of a cluster whose masters this machine can ask.
 func runDashboard(c *cli.Context, e *env, o observe.Cluster) error {
-	page, err := o.Dashboard()
+	col, err := o.Collector()
 	if err != nil {
 		return err
 	}
-	return servePage(c, e, page)
+	o.Locals = nil // a stopped master of a dev cluster is shown as unreachable, like a lost machine
+	events := o.Events(time.Now().Add(-dashboard.Memory), "")
+	d, err := dashboard.New(dashboard.Config{
+		Report: col.Report,
+		Nodes:  col.KubeNodes,
+		Events: func(ctx context.Context) (_ []event.Event, unreachable []string, _ error) {
+			r, err := events.Next(ctx)
+			for _, s := range r.Unreachable {
+				unreachable = append(unreachable, s.Master)
+			}
+			return r.Events, unreachable, err
+		},
+		Trends: func(ctx context.Context) map[string][]trend.Sample {
+			trends := api.AskTrends(ctx, o.Config, o.Layout)
+			for name, local := range collect.Locals(o.Config, o.Layout) {
+				if _, ok := trends[name]; !ok {
+					trends[name], _ = trend.Read(local.TrendsFile()) // without the file there are no trends
+				}
+			}
+			return trends
+		},
+	})
+	if err != nil {
+		return err
+	}
+	return servePage(c, e, d.Handler())
 }
 
 // servePage serves the page until the command is interrupted, usually with Ctrl-C.

@@ -12,11 +12,9 @@ import (
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
-	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/spare"
-	"github.com/hactl/hactl/internal/agent/storage"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/api"
@@ -25,7 +23,6 @@ import (
 	"github.com/hactl/hactl/internal/base/logging"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -47,6 +44,7 @@ type Config struct {
 // Agent is the agent of one master. No part has access to it.
 type Agent struct {
 	*shared
+	optionalParts
 	group    *supervise.Group
 	parts    []supervise.Part
 	notifier notifier
@@ -65,13 +63,10 @@ type Agent struct {
 	missing     *spare.Missing
 	standby     *spare.Standby // nil: this machine is no spare
 	ledger      *ledger.Ledger
-	drills      *drill.Target
 	addons      *addonParts
 	troubles    *kubetasks.Troubles
 	nodes       *kubetasks.Nodes
-	failover    *nodefailover.Controller // nil: nodeFailover is off, or this machine is a spare
 	cache       *kubetasks.CacheCheck
-	storage     *storage.Controller
 	failures    *partFailures
 }
 

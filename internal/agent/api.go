@@ -11,11 +11,9 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/agent/member"
-	"github.com/hactl/hactl/internal/agent/nodefailover"
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/backup/job"
 	"github.com/hactl/hactl/internal/base/health"
-	"github.com/hactl/hactl/internal/drill"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/upgrade/artifacts"
 	"github.com/hactl/hactl/internal/pki"
@@ -66,12 +64,9 @@ func (a *Agent) handlers() map[string]http.Handler {
 	c, l := a.Cluster, a.Layout
 	all := artifacts.Handlers(l, c.Kubernetes.BinDir, artifacts.HactlStoreIn(c.Kubernetes.BinDir))
 	maps.Copy(all, job.Handlers(c, l))
-	all["POST "+drill.Path], all["DELETE "+drill.Path] = a.drills, a.drills
+	maps.Copy(all, a.optionalHandlers())
 	all["GET "+api.PathTrends] = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { http.ServeFile(w, r, l.TrendsFile()) })
 	all["GET "+support.Path] = http.HandlerFunc(a.serveSupport)
-	if a.failover != nil {
-		all["GET "+nodefailover.Path] = a.failover
-	}
 	return all
 }
 

@@ -1,6 +1,6 @@
 // Package agent is the daemon of each master. It runs parts, each of which is a supervise.Runner. parts.go
 // lists them, shared.go creates what all may use (part.Env), and wire.go passes each what it needs of
-// others. api.go and status.go serve what they report.
+// others. optional.go adds those that a master can do without. api.go and status.go serve what they report.
 //
 // The small parts are files here: addons.go, upgrade.go, configwatch.go and notify.go. The others
 // are grouped by subject:

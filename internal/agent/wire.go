@@ -1,27 +1,17 @@
 package agent
 
 import (
-	"path/filepath"
-
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/agent/keys"
 	"github.com/hactl/hactl/internal/agent/kubetasks"
 	"github.com/hactl/hactl/internal/agent/member"
-	"github.com/hactl/hactl/internal/agent/nodefailover"
-	"github.com/hactl/hactl/internal/agent/part"
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/repair"
 	"github.com/hactl/hactl/internal/agent/spare"
-	"github.com/hactl/hactl/internal/agent/storage"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/backup/ledger"
-	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/drill"
-	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/restart"
-	"github.com/hactl/hactl/internal/units/staticpod"
 )
 
 // wire creates the parts that others take an input from. A part can only get another part as an
@@ -73,37 +63,13 @@ func wire(s *shared) (*Agent, error) {
 		quarantine: repair.NewQuarantine(env, watchdog, rejoiner.Follows),
 		rotations:  &keys.Rotations{Env: env, Certificates: s.certificates, Safety: safety, Publish: nodes.Publish},
 		addons:     &addonParts{Env: env, store: addonStore},
-		drills:     newDrills(env),
 		ports:      &peers.Ports{Env: env},
-		storage:    &storage.Controller{Env: env},
 		cache:      &kubetasks.CacheCheck{Env: env},
 		failures:   newPartFailures(group, s.Record, s.registry),
 	}
-	switch {
-	case s.IsSpare:
+	if s.IsSpare {
 		a.standby = spare.NewStandby(env, book, rendezvous.ConfigHash)
-	case c.Failover() != config.FailoverOff:
-		a.failover, err = nodefailover.New(env)
 	}
+	a.optionalParts, err = newOptionalParts(s)
 	return a, err
-}
-
-// newDrills returns what causes failures on this master on purpose, and repairs them.
-func newDrills(env part.Env) *drill.Target {
-	h := drill.Host{
-		File: filepath.Join(env.Layout.State(), layout.DrillName), Units: env.Manager, Own: master.Agent,
-		Balancer: env.Balancer,
-		Machine:  drill.Shared{Units: env.Manager, Own: master.Agent},
-		Record:   env.Record, Logger: env.Logger,
-	}
-	if m, own := env.Manager.(staticpod.Host); own {
-		machine := &drill.Machine{Systemd: m.Manager, Dir: env.Layout.State()}
-		for _, p := range env.Cluster.Ports(env.Self) {
-			if p.Address == env.Self.Address && p.Port != env.Cluster.Agent.Port {
-				machine.Ports = append(machine.Ports, p.Port)
-			}
-		}
-		h.Machine = machine
-	}
-	return drill.NewTarget(h)
 }

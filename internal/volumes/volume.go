@@ -8,25 +8,19 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/hactl/hactl/internal/kube/annotations"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
 
-// Annotations of a volume.
-const (
-	// ProvisionedBy names who deletes the volume: Provisioner or Keeper.
-	ProvisionedBy = "pv.kubernetes.io/provisioned-by"
-	// SelectedNode names its node. The node affinity has the node's host name, which can differ.
-	SelectedNode = "local.path.provisioner/selected-node"
-)
+// SelectedNode is the annotation that names a volume's node. The node affinity has the node's host name, which can differ.
+const SelectedNode = "local.path.provisioner/selected-node"
 
-// The values of ProvisionedBy.
+// Who deletes a volume.
 const (
-	Provisioner = "rancher.io/local-path"
-	Keeper      = "hactl.dev/keep-deleted"
+	ProvisionedBy = annotations.ProvisionedBy
+	Provisioner   = annotations.Provisioner
+	Keeper        = annotations.Keeper
 )
-
-// Undeleting is the annotation of an object that hactl undelete has not finished.
-const Undeleting = "hactl.dev/undeleting"
 
 // Volume is a PersistentVolume.
 type Volume corev1.PersistentVolume

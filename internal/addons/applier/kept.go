@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/hactl/hactl/internal/addons"
-	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/kube/annotations"
 )
 
 // awaitUndelete returns an error for a missing object that would start the application anew while its data is kept. Only
@@ -30,7 +30,7 @@ func (p *pass) awaitUndelete(ctx context.Context, it *item) error {
 		return nil
 	}
 	namespace, err := get(ctx, p.kube, addons.Ref{Kind: "Namespace", Name: it.Namespace})
-	if err == nil && (namespace == nil || namespace.GetAnnotations()[volumes.Undeleting] != "") {
+	if err == nil && (namespace == nil || namespace.GetAnnotations()[annotations.Undeleting] != "") {
 		return fmt.Errorf("it waits until hactl undelete namespace/%s has finished", it.Namespace)
 	}
 	return err
@@ -69,11 +69,12 @@ func (p *pass) heldClaims(ctx context.Context) ([]*corev1.ObjectReference, error
 func HeldClaims(all []unstructured.Unstructured) ([]*corev1.ObjectReference, error) {
 	held := []*corev1.ObjectReference{}
 	for _, o := range all {
-		var v volumes.Volume
+		var v corev1.PersistentVolume
 		if err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, &v); err != nil {
 			return nil, err
 		}
-		if v.Held() && v.Spec.ClaimRef != nil && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
+		kept := v.Annotations[annotations.ProvisionedBy] == annotations.Keeper
+		if kept && v.Spec.ClaimRef != nil && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimDelete {
 			held = append(held, v.Spec.ClaimRef)
 		}
 	}

@@ -2,8 +2,6 @@ package observe
 
 import (
 	"context"
-	"net/http"
-	"time"
 
 	"github.com/hactl/hactl/internal/api"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -12,9 +10,6 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/collect"
-	"github.com/hactl/hactl/internal/status/dashboard"
-	"github.com/hactl/hactl/internal/status/event"
-	"github.com/hactl/hactl/internal/status/trend"
 )
 
 // Cluster is a cluster as seen from this machine.
@@ -52,38 +47,4 @@ func (c Cluster) Collector() (*collect.Collector, error) {
 		return nil, exitcode.Errorf(exitcode.Usage, "%w", err)
 	}
 	return col, nil
-}
-
-// Dashboard returns the handler of the dashboard's page.
-func (c Cluster) Dashboard() (http.Handler, error) {
-	col, err := c.Collector()
-	if err != nil {
-		return nil, err
-	}
-	c.Locals = nil // a stopped master of a dev cluster is shown as unreachable, like a lost machine
-	events := c.Events(time.Now().Add(-dashboard.Memory), "")
-	d, err := dashboard.New(dashboard.Config{
-		Report: col.Report,
-		Nodes:  col.KubeNodes,
-		Events: func(ctx context.Context) (_ []event.Event, unreachable []string, _ error) {
-			r, err := events.Next(ctx)
-			for _, s := range r.Unreachable {
-				unreachable = append(unreachable, s.Master)
-			}
-			return r.Events, unreachable, err
-		},
-		Trends: func(ctx context.Context) map[string][]trend.Sample {
-			trends := api.AskTrends(ctx, c.Config, c.Layout)
-			for name, local := range collect.Locals(c.Config, c.Layout) {
-				if _, ok := trends[name]; !ok {
-					trends[name], _ = trend.Read(local.TrendsFile()) // without the file there are no trends
-				}
-			}
-			return trends
-		},
-	})
-	if err != nil {
-		return nil, err
-	}
-	return d.Handler(), nil
 }

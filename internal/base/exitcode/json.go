@@ -20,6 +20,8 @@ type Reason string
 const (
 	BackupBusy     Reason = "backup-busy"      // another master is making the backup, or has just made it
 	BackupNotFound Reason = "backup-not-found" // every destination was listed, and none has the backup
+	NameInUse      Reason = "name-in-use"      // a node that is ready has the name of the joining worker
+	TokenRefused   Reason = "token-refused"    // the cluster does not take the joining worker's token
 )
 
 // WithReason returns a copy of e with the reason.

@@ -45,6 +45,9 @@ const (
 // EncryptionName is the file in the Kubernetes directory that has the key with which Secrets are encrypted.
 const EncryptionName = "encryption.yaml"
 
+// FenceUnit is the unit that stops a node's pods when the node is cut off.
+const FenceUnit = "hactl-fence.service"
+
 // Where a node's programs are.
 const (
 	PackagedKubelet    = "/usr/libexec/hactl/node/kubelet" // from the package hactl-node

@@ -14,7 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/addons"
 	"github.com/hactl/hactl/internal/addons/applier"
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/volumes"
+	"github.com/hactl/hactl/internal/kube/annotations"
 )
 
 // written returns the objects of the next revision, and of the hooks that run.
@@ -89,7 +89,7 @@ func (c Client) awaitUndelete(ctx context.Context, id ID, r *review) error {
 		}
 	}
 	hasVolumes := slices.ContainsFunc(held, func(claim *corev1.ObjectReference) bool { return claim.Namespace == id.Namespace })
-	if hasVolumes && namespace != nil && namespace.GetAnnotations()[volumes.Undeleting] != "" {
+	if hasVolumes && namespace != nil && namespace.GetAnnotations()[annotations.Undeleting] != "" {
 		return exitcode.Errorf(exitcode.Refused, "release %s waits until its namespace is back", id).WithHint("hactl undelete namespace/%s", id.Namespace)
 	}
 	return nil

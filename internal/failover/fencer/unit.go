@@ -11,7 +11,7 @@ import (
 
 // The names of the unit, and of the kubelet's drop-in that makes it wait at the gate.
 const (
-	Unit   = "hactl-fence.service"
+	Unit   = layout.FenceUnit
 	DropIn = "kubelet.service.d/30-hactl-fence.conf"
 )
 

@@ -15,6 +15,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/annotations"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/conditions"
 )
@@ -152,7 +153,7 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 	}
 	home, overdue := v.homeOf(ctx, &volume), time.Since(p.CreationTimestamp.Time) > provideWithin
 	s.Claim, s.Node = name, cmp.Or(s.Node, home)
-	s.BuiltIn = volume.Spec.Local != nil && slices.Contains([]string{"rancher.io/local-path", "hactl.dev/keep-deleted"}, volume.Annotations["pv.kubernetes.io/provisioned-by"])
+	s.BuiltIn = volume.Spec.Local != nil && slices.Contains([]string{annotations.Provisioner, annotations.Keeper}, volume.Annotations[annotations.ProvisionedBy])
 	switch {
 	case apiclient.Is(err, http.StatusNotFound):
 		s.Missing = "it does not exist"

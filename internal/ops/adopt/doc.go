@@ -8,6 +8,9 @@
 // Plan (survey.go, package plan) only reads. record.go says whose turn it is; before.go is what a master
 // saves for an undo. clients.go and nodes.go test the addresses that clients use.
 //
+// Apply converges to Installed, ends kubeadm's programs one by one, and moves the member's data. After each program it
+// converges to Started for the unit that takes its place. In the end it runs the steps of hactl bootstrap.
+//
 // Guarantees:
 //
 //   - One master at a time is changed, and its member only stops while all others are healthy.

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/base/sleep"
-	"github.com/hactl/hactl/internal/failover/fencer"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/units"
 	"github.com/hactl/hactl/internal/units/systemd"
@@ -38,7 +38,7 @@ func together(names []string, do func(name string) error) error {
 // stoppable lists hactl's units except the node's fencer. Without an API, that would stop pods when it ends.
 func (m *Master) stoppable() ([]string, error) {
 	names, err := m.Host.Rendered()
-	return slices.DeleteFunc(names, func(name string) bool { return name == fencer.Unit }), err
+	return slices.DeleteFunc(names, func(name string) bool { return name == layout.FenceUnit }), err
 }
 
 // StopAll stops every unit of hactl. The socket goes first, since it would start its service

@@ -15,6 +15,7 @@
 //   - If the command is killed at any point, running it again continues.
 //
 // Keep makes one cluster of two. Bump is a recovery of a cluster that has its quorum, for the sake of the raised revision.
+// converge.DropCache restarts an API server that has seen the old data.
 //
 // A plain recovery does not touch the other members. Each master's agent notices that the cluster has
 // a new generation, and makes its member join that (internal/agent).

@@ -8,13 +8,15 @@
 //	online    online.go    run the list of steps in steps.go, on each running master
 //
 // Both ways that change something write keys and files with install.go. Undo and PutBack are in undo.go.
+// Only the first master uses its copy of the backup (createOrJoin, package etcdrestore); the others get the data from it.
 //
 // The journal is the record of a restore's progress: which backup and moment it is, which cluster it replaces, and its
 // last step. Only progress.go reads it. Whether the data has been replaced is not recorded, because a crash could
 // make such a record wrong: the data names its own cluster.
 //
 // What an undo needs is kept apart, since the next command overwrites the journal. Package checkpoint has the old keys and
-// configuration, and marks the machine while they may not fit its data. The old data is in *.before-restore-*.
+// configuration, and marks the machine while they may not fit its data: from when the units stop until converge's
+// step start. The old data is in *.before-restore-*.
 //
 // Invariants:
 //   - The whole backup is read, and passes a test restore, before anything is stopped or replaced.

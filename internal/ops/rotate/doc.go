@@ -8,5 +8,7 @@
 // renewed before the old one goes, and what users have to do. rotate.go has what they share.
 // all.go does all rotations, and that of the gossip key and the backups' key, after a master was lost.
 //
+// On each master, agent/keys installs a stage's files, and tells converge.Processes which processes read them.
+//
 // Every function can be interrupted, and called again on any master to continue.
 package rotate

@@ -17,15 +17,15 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
+	"github.com/hactl/hactl/internal/kube/annotations"
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/stored"
 	"github.com/hactl/hactl/internal/ops/past"
-	local "github.com/hactl/hactl/internal/volumes"
 )
 
 // unfinished is the annotation of an object that was created, and has yet to get its owners and field managers back.
 // Its value is the old UID, since controllers copy annotations.
-const unfinished = local.Undeleting
+const unfinished = annotations.Undeleting
 
 // write carries out the steps. It leaves no temporary version, also after a failure or an interrupt.
 func (s *session) write(ctx context.Context, plan []*Step) error {

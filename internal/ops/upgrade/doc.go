@@ -5,6 +5,9 @@
 //	      ▲                                          │
 //	      └─────────────── done, or failed ──────────┘
 //
+// All masters do one part before any does the next: the binaries, the API server, the controllers; or for hactl, the
+// binaries and hactl. A rollback takes the masters in reverse.
+//
 // Guarantees, whichever processes or machines fail meanwhile:
 //
 //   - Only one master changes at a time, and only one part of it. The first one is the canary:

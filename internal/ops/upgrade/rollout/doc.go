@@ -17,5 +17,7 @@
 //	verify.go       the test write and the test pod
 //
 // Each part is idempotent: after an interruption it starts again, and finds what is already done.
-// The restart itself waits for the cluster's restart lock, in package converge.
+// The restart itself waits for the cluster's restart lock, in package converge; the controllers need no lock.
+// The last part of Kubernetes also writes the version into the configuration, and restarts the agent. For hactl, the
+// new program's `hactl bootstrap` does the restarts.
 package rollout
