@@ -69,13 +69,12 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 			"| pause at the virtual IP | **2.00 s** | 1.00 s |", // a loss without a goal
 		},
 		record(all): {
-			"Recorded at `abc`", "| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |  |\n",
-			"| at the virtual IP | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** |\n",
+			"Recorded at `abc`", "| at the virtual IP | pause | 0.06 s | 0.30 s | not measured |  |",
+			"| at the virtual IP | pause | 0.70 s | at least 8.00 s | 0.30 s | better than stock; **worse than tuned** | 0.79 s, at least 8.00 s, 0.30 s |\n",
 		},
-		medianTable(all): {"|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |"},
-		spreadTable(all): {
-			"| at the virtual IP | pause | 0.78 s | 0.79 s | at least 8.00 s | at least 8.00 s | 0.30 s | 0.30 s | 20, 20, 20 |",
-			"| new pod | wait | not measured | not measured | 17 s | 17 s | not measured | not measured | 0, 1, 0 |",
+		medianTable(all): {
+			"|  |  | failed requests | 0 | 0 | 0 | not clearly different from either |",
+			"| master without power (20, 20, 20) |", " (0, 1, 0) |", "| not measured, 17 s, not measured |\n",
 		},
 	} {
 		for _, want := range wants {

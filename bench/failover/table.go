@@ -68,12 +68,23 @@ func (all samples) each(f func(names []string, failure string, m metric)) {
 	}
 }
 
-// medianTable returns medians with their verdicts.
+// medianTable returns medians with their verdicts, and each stack's worst repeat.
 func medianTable(all samples) string {
-	t := tableHead(comparing([]string{"failure", "client", "median of"})...)
+	t := tableHead(comparing([]string{"failure (repeats in each stack)", "client", "median of"}, "worst repeats")...)
 	all.each(func(names []string, failure string, m metric) {
+		var repeats, worst []string
+		for _, stack := range stacks() {
+			text := notMeasured
+			if got := m.sorted(all.of(stack, failure)); len(got) > 0 {
+				text = m.text(got[len(got)-1])
+			}
+			repeats, worst = append(repeats, fmt.Sprint(len(all.of(stack, failure)))), append(worst, text)
+		}
+		if names[0] != "" {
+			names[0] += " (" + strings.Join(repeats, ", ") + ")"
+		}
 		cells, _ := m.cells(all, failure)
-		t += tableLine(append(names, cells...)...)
+		t += tableLine(slices.Concat(names, cells, []string{strings.Join(worst, ", ")})...)
 	})
 	return t
 }
@@ -111,28 +122,6 @@ func (m metric) ranges(all samples, failure string) string {
 	return strings.Join(texts, "; ")
 }
 
-// spreadTable returns each figure's worst repeats.
-func spreadTable(all samples) string {
-	head := []string{"failure", "client", "figure"}
-	for _, stack := range stacks() {
-		head = append(head, stack+": 90th percentile", stack+": worst")
-	}
-	t := tableHead(append(head, "repeats of each")...)
-	all.each(func(cells []string, failure string, m metric) {
-		var repeats []string
-		for _, stack := range stacks() {
-			got := m.sorted(all.of(stack, failure))
-			if repeats = append(repeats, fmt.Sprint(len(got))); len(got) == 0 {
-				cells = append(cells, notMeasured, notMeasured)
-			} else {
-				cells = append(cells, m.text(got[len(got)*9/10]), m.text(got[len(got)-1]))
-			}
-		}
-		t += tableLine(append(cells, strings.Join(repeats, ", "))...)
-	})
-	return t
-}
-
 // record returns a page with all tables.
 func record(all samples) string {
 	t := fmt.Sprintf("# The failover benchmark's figures\n\n[The benchmark](../failover/README.md) writes this page. Recorded at %s on %s; each client read and wrote %d times a second.\n",
@@ -147,7 +136,7 @@ func record(all samples) string {
 	if len(all.measured()) > 0 {
 		section("The goals", goalTable(all))
 		section("The API's clients", medianTable(all))
-		section("Their worst repeats", spreadTable(all))
+
 	}
 	return t
 }
