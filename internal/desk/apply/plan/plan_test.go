@@ -129,6 +129,19 @@ func TestPlans(t *testing.T) {
 			func(w *Input) { w.erase("m1", "m2", "m3", "w1", "w2") },
 			"install m1 m2 m3 w1 w2; bootstrap m1 m2 m3; join-worker w1 w2",
 		},
+		"one machine is enough": {
+			func(w *Input) {
+				w.Cluster.Masters, w.Cluster.Workers, w.Machines = w.Cluster.Masters[:1], nil, map[string]Facts{"m1": bare("m1")}
+			},
+			"install m1; bootstrap m1",
+		},
+		"one master grows to three": {
+			func(w *Input) {
+				w.erase("m2", "m3")
+				w.change(func(f *Facts) { f.Config.Masters = f.Config.Masters[:1] }, "m1")
+			},
+			"install m2 m3; join-master m2 m3; reconfigure m1",
+		},
 		"an adoption's plan":             {byKubeadm(AdoptPlan), "install m1; adopt-plan m1"},
 		"an adoption":                    {byKubeadm(AdoptApply), "install m1 m2 m3; adopt-check m1 m2 m3; adopt-apply m1 m2 m3"},
 		"an undo":                        {adopting(AdoptUndo), "adopt-undo m1 m2 m3"},
