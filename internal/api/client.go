@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // maxAnswer limits what a client reads: a node's report has several kilobytes.
@@ -33,8 +34,9 @@ type Client struct {
 
 // Error is an agent's refusal.
 type Error struct {
-	Code int    // HTTP status
-	Text string // the agent's message
+	Code        int    // HTTP status
+	Text        string // the agent's message
+	OtherMember bool   // the order was for another member than the agent's
 }
 
 func (e *Error) Error() string { return fmt.Sprintf("the agent responded with %d: %s", e.Code, e.Text) }
@@ -143,7 +145,7 @@ func (c *Client) send(ctx context.Context, method, path string, send io.Reader) 
 	if json.Unmarshal(body, &p) != nil || p.Error == "" {
 		p.Error = strings.TrimSpace(string(body[:min(len(body), 200)]))
 	}
-	return nil, &Error{Code: resp.StatusCode, Text: p.Error}
+	return nil, &Error{Code: resp.StatusCode, Text: p.Error, OtherMember: p.OtherMember || older.IsOtherMember(p.Error)}
 }
 
 func read(path string, answer io.Reader) ([]byte, error) {

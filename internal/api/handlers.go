@@ -77,10 +77,13 @@ func answer[T any](f func(context.Context) (T, error)) http.Handler {
 
 // problem is the body of every refusal.
 type problem struct {
-	Error string `json:"error"`
+	Error       string `json:"error"`
+	OtherMember bool   `json:"otherMember,omitempty"` // it is etcddata.ErrOtherMember
 }
 
-func writeError(w http.ResponseWriter, code int, text string) { writeJSON(w, code, problem{text}) }
+func writeError(w http.ResponseWriter, code int, text string) {
+	writeJSON(w, code, problem{Error: text})
+}
 
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	data, err := json.Marshal(v)

@@ -74,7 +74,7 @@ func handleJSON[T any](do func(context.Context, T) error) http.HandlerFunc {
 		if err := json.NewDecoder(r.Body).Decode(&order); err != nil {
 			writeError(w, http.StatusBadRequest, err.Error())
 		} else if err := do(r.Context(), order); err != nil {
-			writeError(w, http.StatusConflict, err.Error())
+			writeJSON(w, http.StatusConflict, problem{err.Error(), errors.Is(err, etcddata.ErrOtherMember)})
 		} else {
 			writeJSON(w, http.StatusOK, order)
 		}

@@ -163,7 +163,7 @@ func TestTexts(t *testing.T) {
 			r.Masters[0].Processes[3].Active, r.Masters[0].Processes[3].Restarts = "activating", 9
 		}, CodeProcessNotActive, "exits at every start", "on m1: journalctl -u podmaster@kube-scheduler -n 50"},
 		"a restart that did not help": {func(r *Report) {
-			r.Masters[0].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", Held: true, Reason: "hold (budget spent, 5 restarts within 10m0s)"}
+			r.Masters[0].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", Held: true, Cause: "budget spent", Detail: "5 restarts within 10m0s"}
 		}, CodeWatchdogHeld, "tries again later (5 restarts within 10m0s)", "on m1: journalctl -u kube-apiserver -n 50"},
 	} {
 		r := judged(3, tt.change)

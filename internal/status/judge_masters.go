@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/watchdog"
 )
 
 func (j *judge) masters() {
@@ -269,9 +270,9 @@ func (j *judge) watchdog(m *Master) {
 				"the watchdog of %s is paused for %s", m.Name, t.Name)
 		}
 		if t.Held {
-			text, why := "hactl would restart %s of %s, but may not%s", strings.TrimSuffix(strings.TrimPrefix(t.Reason, "hold ("), ")")
-			if restarts, spent := strings.CutPrefix(why, "budget spent"); spent {
-				text, why = "hactl has stopped restarting %s of %s, as that did not help, and tries again later%s", strings.TrimLeft(restarts, ",: ")
+			text, why := "hactl would restart %s of %s, but may not%s", strings.TrimSuffix(string(t.Cause)+", "+t.Detail, ", ")
+			if t.Cause == watchdog.BudgetUsed {
+				text, why = "hactl has stopped restarting %s of %s, as that did not help, and tries again later%s", t.Detail
 			}
 			j.add(LevelDegraded, CodeWatchdogHeld, m.Name+"/"+t.Name, j.hint.process(m.Name, t.Name), text, t.Name, m.Name, because(why))
 		}

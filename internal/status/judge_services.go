@@ -18,20 +18,18 @@ func (j *judge) services(master string, n WatchNotice) {
 	case j.has(n.Code): // all agents see the same objects
 		return
 	case n.Code == CodePodAccess:
-		node, _, _ := strings.Cut(n.Text, ", ")
-		j.add(Warning, n.Code, n.Name, "on "+node+": systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
+		j.add(Warning, n.Code, n.Name, "on "+n.Object+": systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
 			"pods do not use the balancer, because hactl-pods does not work on nodes such as %s", n.Text)
 		return
 	default:
-		name, _, _ := strings.Cut(n.Text, " ")
-		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice "+name, "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
+		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice "+n.Object, "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)
 		return
 	}
 	hint := "check kube-proxy and the pod network; if the masters are not nodes, set apiServer.egress.mode: tunnel, " +
 		"then run hactl bootstrap on each master and hactl join --worker on the workers"
-	switch first, _, _ := strings.Cut(n.Text, "), "); {
-	case refused(first) && !strings.Contains(first, "dial unix"): // the way there works
-		namespace, _, _ := strings.Cut(first, "/")
+	switch {
+	case n.Refused:
+		namespace, _, _ := strings.Cut(n.Object, "/")
 		hint = "see why its pod does not listen: kubectl -n " + namespace + " describe pods"
 	case n.Name == WayTunnel:
 		hint = "on a worker: journalctl -u hactl-tunnel; if that unit is missing, join the worker again; check kube-proxy and the pod network"

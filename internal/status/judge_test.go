@@ -248,12 +248,16 @@ var rules = []struct {
 	{"two masters without a way to Services, and an aggregated API that is down", 3, func(r *Report) {
 		for i := range 2 {
 			r.Masters[i].Watchdog = &Watchdog{Notices: []WatchNotice{
-				{Name: TaskAPIServices, Code: CodeAPIServiceDown, Text: "v1beta1.metrics.k8s.io (FailedDiscoveryCheck)"},
+				{Name: TaskAPIServices, Code: CodeAPIServiceDown, Text: "v1beta1.metrics.k8s.io (FailedDiscoveryCheck)", NoticeFacts: NoticeFacts{Object: "v1beta1.metrics.k8s.io"}},
 				{Name: WayTunnel, Code: CodeServicesUnreachable, Text: "kube-system/metrics-server (no node has a tunnel to this master)"},
 			}}
 		}
 	}, Healthy, []string{"apiservice-down apiservices", "services-unreachable m1", "services-unreachable m2"}},
-	{"nodes without hactl-pods, which every agent reports", 3, noticeOnAll(TaskPodAccess, CodePodAccess, "w1, w2"), Healthy, []string{"pod-access hactl-pods"}},
+	{"nodes without hactl-pods, which every agent reports", 3, func(r *Report) {
+		for i := range r.Masters {
+			r.Masters[i].Watchdog.Notices = []WatchNotice{{Name: TaskPodAccess, Code: CodePodAccess, Text: "w1, w2", NoticeFacts: NoticeFacts{Object: "w1"}}}
+		}
+	}, Healthy, []string{"pod-access hactl-pods"}},
 	{"legacy security settings, which every agent reports", 3, noticeOnAll("security", CodeLegacySecurity, "security.configMaps"), Healthy,
 		[]string{"legacy-security security"}},
 	{"held pods, which every agent reports", 3, noticeOnAll("pods", CodePodsHeld, "shop/db-0 (w2 has not said what it runs)"), Healthy, []string{"pods-held pods"}},

@@ -85,7 +85,7 @@ var states = []struct {
 	{"processes", 3, func(r *Report) {
 		r.Masters[0].Processes[2] = Process{Name: "hactl-lb", Active: "failed", Restarts: 7, LastExit: "signal: killed", Since: now.Add(-time.Minute)}
 		r.Masters[1].Processes[1] = Process{Name: "kube-apiserver", Active: "active", MainPID: 5, Restarts: 4, LastExit: "watchdog", Since: now.Add(-time.Minute)}
-		r.Masters[2].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", State: "failing", Held: true, Reason: "budget spent: 5 restarts in 10m"}
+		r.Masters[2].Watchdog.Targets[0] = WatchTarget{Name: "kube-apiserver", State: "failing", Held: true, Reason: "budget spent: 5 restarts in 10m", Cause: "budget spent", Detail: "5 restarts in 10m"}
 	}, ""},
 	{"backups", 3, saved(func(b *Backups) {
 		b.KeyKept, b.Destinations[1].Failed = false, &BackupFailure{Since: now.Add(-3 * time.Hour), Error: "s3://backups/prod: no bucket", Hint: "create the bucket backups"}

@@ -1,6 +1,10 @@
 package status
 
-import "time"
+import (
+	"time"
+
+	"github.com/hactl/hactl/internal/watchdog"
+)
 
 // The values of Report.APIVersion and Report.Kind.
 const (
@@ -84,7 +88,14 @@ type Reason struct {
 	Text   string `json:"text"`   // a sentence for people
 	// Hint is the next command to type; empty if there is none.
 	Hint string `json:"hint,omitempty"`
+	Kind string `json:"kind,omitempty"` // tells a worker's reasons of one code apart; read it with older.KindOf
 }
+
+// The values of Reason.Kind.
+const (
+	KindTimeout       = "timeout"
+	KindNoCertificate = "no-certificate"
+)
 
 // Unknown is something that could not be determined, with the reason.
 type Unknown struct {
@@ -247,6 +258,15 @@ type WatchNotice struct {
 	Code  string    `json:"code"` // the reason's code in the report
 	Text  string    `json:"text"`
 	Since time.Time `json:"since"`
+	NoticeFacts
+}
+
+// NoticeFacts are what programs need of a notice's text.
+type NoticeFacts struct {
+	Object  string `json:"object,omitempty"`  // the first node, APIService or NAMESPACE/SERVICE that the text names
+	Refused bool   `json:"refused,omitempty"` // that Service refuses connections, so the way there works
+	FreeMiB int    `json:"freeMiB,omitempty"` // of a disk
+	SizeMiB int    `json:"sizeMiB,omitempty"`
 }
 
 // WatchTarget is one process that a watchdog monitors.
@@ -258,6 +278,9 @@ type WatchTarget struct {
 	Held   bool   `json:"held"`
 	Reason string `json:"reason,omitempty"` // for the last decision
 	Paused bool   `json:"paused,omitempty"` // only this one, not the whole watchdog
+	// Cause and Detail say why it is Held.
+	Cause  watchdog.Reason `json:"cause,omitempty"`
+	Detail string          `json:"detail,omitempty"`
 }
 
 // Node is what a master's agent reports: the answer to GET /v1/node.

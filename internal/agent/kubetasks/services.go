@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -54,21 +55,28 @@ type findings struct {
 // confirm returns the faults that the last round had, too; nil if there are none.
 func (f *findings) confirm(now map[string]string) error {
 	var both []string
-	for name, fault := range now {
+	var first status.NoticeFacts
+	for _, name := range slices.Sorted(maps.Keys(now)) {
 		if _, again := f.last[name]; again {
-			both = append(both, fmt.Sprintf("%s (%.300s)", name, plain.Text(fault)))
+			first = cmp.Or(first, status.NoticeFacts{Object: name, Refused: isRefusal(now[name])})
+			both = append(both, fmt.Sprintf("%s (%.300s)", name, plain.Text(now[name])))
 		}
 	}
 	f.last = now
 	f.count.Set(float64(len(both)))
-	slices.Sort(both)
 	if len(both) > maxNamed {
 		both = append(both[:maxNamed], fmt.Sprintf("and %d more", len(both)-maxNamed))
 	}
 	if len(both) == 0 {
 		return nil
 	}
-	return errors.New(strings.Join(both, ", "))
+	return trouble{errors.New(strings.Join(both, ", ")), first}
+}
+
+// isRefusal reports whether a Service has refused a connection, rather than this master's proxy, which has a unix socket.
+// A tunnel only passes on the text of the kernel's error.
+func isRefusal(fault string) bool {
+	return strings.Contains(fault, "connection refused") && !strings.Contains(fault, "dial unix")
 }
 
 // Register adds the check's metrics. It must be called before Run.
@@ -138,7 +146,7 @@ func (s *ServiceCheck) check(ctx context.Context, api *apiclient.Client, dial di
 func (s *ServiceCheck) dropStarting(unreachable map[string]string) {
 	refusals := map[string]int{}
 	for name, fault := range unreachable {
-		if !strings.Contains(fault, "connection refused") || strings.Contains(fault, "dial unix") { // that is this master's proxy
+		if !isRefusal(fault) {
 			continue
 		}
 		refusals[name] = s.refusals[name] + 1
@@ -154,7 +162,7 @@ func (s *ServiceCheck) checkPodAccess(ctx context.Context, api *apiclient.Client
 	nodes, err := joining.WithoutPodAccess(ctx, api)
 	var found error
 	if len(nodes) > 0 {
-		found = errors.New(strings.Join(nodes, ", "))
+		found = trouble{errors.New(strings.Join(nodes, ", ")), status.NoticeFacts{Object: nodes[0]}}
 	}
 	s.Troubles.set(status.TaskPodAccess, status.CodePodAccess, found)
 	return err

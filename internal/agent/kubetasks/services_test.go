@@ -21,6 +21,8 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -65,6 +67,11 @@ func TestServiceCheck(t *testing.T) {
 		var got []string
 		for _, n := range s.Troubles.Notices() {
 			got = append(got, n.Code+" "+n.Name+": "+n.Text)
+			textOnly := &status.Watchdog{Notices: []status.WatchNotice{{Code: n.Code, Text: n.Text}}}
+			older.CompleteWatchdog(textOnly)
+			if read := textOnly.Notices[0].NoticeFacts; n.Object == "" || n.NoticeFacts != read {
+				t.Errorf("%q has the facts %+v, and an older release reads %+v", n.Text, n.NoticeFacts, read)
+			}
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("got %q, want %q", got, want)

@@ -1,6 +1,7 @@
 package kubetasks
 
 import (
+	"errors"
 	"maps"
 	"slices"
 	"sync"
@@ -16,6 +17,12 @@ type Troubles struct {
 	byTask map[string]status.WatchNotice
 }
 
+// trouble is an error with facts for its notice.
+type trouble struct {
+	error
+	facts status.NoticeFacts
+}
+
 // set records the task's last result; nil: it works.
 func (t *Troubles) set(task, code string, err error) {
 	t.mu.Lock()
@@ -25,6 +32,9 @@ func (t *Troubles) set(task, code string, err error) {
 		return
 	}
 	n := status.WatchNotice{Name: task, Code: code, Text: err.Error(), Since: time.Now()}
+	if known, ok := errors.AsType[trouble](err); ok {
+		n.NoticeFacts = known.facts
+	}
 	if old, ok := t.byTask[task]; ok {
 		n.Since = old.Since
 	}

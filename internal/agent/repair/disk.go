@@ -7,11 +7,14 @@ import (
 
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
+const diskNotice = "disk:"
+
 // disks returns a notice for each file system to which a master writes, etcd's first.
-func disks(l layout.Layout, percent int) []watchdog.Notice {
+func (w *Watchdog) disks(l layout.Layout, percent int) []watchdog.Notice {
 	if percent <= 0 {
 		return nil
 	}
@@ -25,14 +28,14 @@ func disks(l layout.Layout, percent int) []watchdog.Notice {
 			}
 			seen[uint64(st.Dev)] = true
 		}
-		notices = append(notices, watchdog.Notice{Name: "disk:" + dir, Reason: watchdog.DiskLow, Check: diskCheck(dir, percent)})
+		notices = append(notices, watchdog.Notice{Name: diskNotice + dir, Reason: watchdog.DiskLow, Check: w.diskCheck(dir, percent)})
 	}
 	return notices
 }
 
 // diskCheck returns an error while less than percent of dir's file system is free. After that, it
 // returns one until a fifth more than percent is free.
-func diskCheck(dir string, percent int) health.Check {
+func (w *Watchdog) diskCheck(dir string, percent int) health.Check {
 	low := false
 	return func(context.Context) error {
 		var fs syscall.Statfs_t
@@ -40,6 +43,7 @@ func diskCheck(dir string, percent int) health.Check {
 			if err == syscall.ENOENT {
 				return nil // not created yet
 			}
+			w.space.Delete(diskNotice + dir)
 			return fmt.Errorf("%s: %w", dir, err)
 		}
 		low = diskLow(low, fs.Bavail, fs.Blocks, percent)
@@ -47,7 +51,9 @@ func diskCheck(dir string, percent int) health.Check {
 			return nil
 		}
 		block := uint64(fs.Bsize)
-		return fmt.Errorf("%d MiB of %d are free at %s, less than %d %%", fs.Bavail*block>>20, fs.Blocks*block>>20, dir, percent)
+		space := status.NoticeFacts{FreeMiB: int(fs.Bavail * block >> 20), SizeMiB: int(fs.Blocks * block >> 20)}
+		w.space.Store(diskNotice+dir, space)
+		return fmt.Errorf("%d MiB of %d are free at %s, less than %d %%", space.FreeMiB, space.SizeMiB, dir, percent)
 	}
 }
 

@@ -20,12 +20,16 @@ func (w *Watchdog) Report() *status.Watchdog {
 		if u.Action.Kind != watchdog.None {
 			state = string(u.Action.Kind)
 		}
-		out.Targets = append(out.Targets, status.WatchTarget{
-			Name: u.Unit, State: state, Held: held(u.Action), Reason: u.Action.String(), Paused: u.Paused && !s.Paused,
-		})
+		t := status.WatchTarget{Name: u.Unit, State: state, Reason: u.Action.String(), Paused: u.Paused && !s.Paused}
+		if held(u.Action) {
+			t.Held, t.Cause, t.Detail = true, u.Action.Reason, u.Action.Detail
+		}
+		out.Targets = append(out.Targets, t)
 	}
 	for _, n := range s.Notices {
-		out.Notices = append(out.Notices, status.WatchNotice{Name: n.Name, Code: noticeCode(n.Reason), Text: n.Detail, Since: n.Since})
+		stored, _ := w.space.Load(n.Name)
+		facts, _ := stored.(status.NoticeFacts)
+		out.Notices = append(out.Notices, status.WatchNotice{Name: n.Name, Code: noticeCode(n.Reason), Text: n.Detail, Since: n.Since, NoticeFacts: facts})
 	}
 	return out
 }

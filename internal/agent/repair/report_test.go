@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/status/older"
 	"github.com/hactl/hactl/internal/watchdog"
 )
 
@@ -53,5 +55,23 @@ func TestDecisionEventIsComplete(t *testing.T) {
 		if got := decided(c.d); got != c.want {
 			t.Errorf("%s:\n got %+v\nwant %+v", name, got, c.want)
 		}
+	}
+}
+
+// An older release reads the facts from these texts.
+func TestTheWordingStillHasTheFacts(t *testing.T) {
+	w, dir := &Watchdog{}, t.TempDir()
+	full := w.diskCheck(dir, 101)(t.Context())
+	a := watchdog.Action{Kind: watchdog.Hold, Reason: watchdog.BudgetUsed, Detail: "5 restarts"}
+	read := &status.Watchdog{
+		Targets: []status.WatchTarget{{Held: true, Reason: a.String()}},
+		Notices: []status.WatchNotice{{Code: status.CodeDiskLow, Text: full.Error()}},
+	}
+	older.CompleteWatchdog(read)
+	if space, _ := w.space.Load(diskNotice + dir); space != read.Notices[0].NoticeFacts {
+		t.Errorf("%v: read %+v, want %+v", full, read.Notices[0].NoticeFacts, space)
+	}
+	if got := read.Targets[0]; got.Cause != "budget spent" || got.Detail != a.Detail {
+		t.Errorf("read %+v", got)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -40,6 +41,7 @@ type Watchdog struct {
 	supervisor supervisor
 	policy     config.Watchdog
 	permits    *restart.Permits
+	space      sync.Map // status.NoticeFacts by a notice's name: what a disk had when it was last too full
 }
 
 // NewWatchdog creates the watchdog without starting it.
@@ -57,7 +59,7 @@ func NewWatchdog(cfg WatchdogConfig) (*Watchdog, error) {
 	}
 	var err error
 	w.Watchdog, err = watchdog.New(watchdog.Config{
-		Notices: append(disks(cfg.Layout, w.policy.Limits.DiskFree),
+		Notices: append(w.disks(cfg.Layout, w.policy.Limits.DiskFree),
 			watchdog.Notice{Name: "clock", Reason: watchdog.ClockSkew, Check: cfg.Clocks},
 			watchdog.Notice{Name: "certificates", Reason: notRenewed, Check: cfg.Certificates}),
 		Decided:      func(d watchdog.Decision) { cfg.Record(decided(d)) },

@@ -18,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // withAddons reports whether the run deals with the user's add-ons. A restore brings back those of its backup, which
@@ -268,8 +269,8 @@ func (r *run) syncAddon(ctx context.Context, step addon.Step, q addon.Request) (
 	}
 	args := slices.Concat([]string{"addon", "sync"}, r.Flags.Addon, []string{q.Name})
 	out, err := remote.Hactl(ctx, m.host, remote.Command{Args: args, Stdin: bytes.NewReader(request), Stderr: m.progress})
-	if err != nil && strings.Contains(err.Error(), `command "sync"`) {
-		return nil, exitcode.Errorf(exitcode.Refused, "the hactl on %s is too old for add-ons in cluster.yaml", r.leadName()).WithHint("--packages DIR, to upgrade it")
+	if older.LacksCommand(err, "sync") {
+		return nil, exitcode.Errorf(exitcode.Refused, "the hactl on %s %w", r.leadName(), errNoSync).WithHint("--packages DIR, to upgrade it")
 	}
 	if err == nil {
 		err = json.Unmarshal(out, &reply)

@@ -72,7 +72,7 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 		defer r.revokeTicket(ctx, t)
 		return steps.Wait{
 			Every: askAgain, Patience: staleReadyTime,
-			Passing: func(err error) bool { return restored && strings.Contains(err.Error(), joining.NameInUse) },
+			Passing: func(err error) bool { return restored && exitcode.ReasonOf(err) == exitcode.NameInUse },
 			Say:     func(string) { m.say("waiting: the backup's node %s still counts as ready", name) },
 		}.Retry(ctx, func(context.Context) error { return join(t) })
 	}
@@ -81,7 +81,7 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 		return err
 	}
 	switch err = join(t); {
-	case exitcode.Of(err) != exitcode.Refused || !strings.Contains(err.Error(), "does not take the token"): // as all releases say
+	case exitcode.ReasonOf(err) != exitcode.TokenRefused:
 		return err
 	case unknown != nil:
 		return exitcode.Errorf(exitcode.Of(unknown), "it needs a token, and may have been a node before: %w", unknown).

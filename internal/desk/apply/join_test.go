@@ -99,7 +99,7 @@ func (a admitted) Run(ctx context.Context, c remote.Command) error {
 		}
 		if a.stillReady {
 			a.stillReady = false
-			return &remote.ExitError{Code: exitcode.Refused, Stderr: "the cluster has a node w1, " + joining.NameInUse}
+			return &remote.ExitError{Code: exitcode.Refused, Stderr: "the cluster has a node w1, which is ready: another machine"}
 		}
 		if a.got == "nobody" && a.uncertified {
 			return &remote.ExitError{Code: exitcode.Refused, Stderr: "the cluster does not take the token: it expired or was revoked"}
@@ -177,7 +177,7 @@ func TestTheClusterDecidesWhoGetsAToken(t *testing.T) {
 		"a node in a restore":                 {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
 		"an empty machine in a restore":       {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
 		"whose node still counts as ready":    {&admission{hasNode: true, uncertified: true, restore: true, stillReady: true}, "w1", "still counts as ready"},
-		"the same without a restore":          {&admission{hasNode: true, uncertified: true, rejoin: true, stillReady: true}, "w1", joining.NameInUse},
+		"the same without a restore":          {&admission{hasNode: true, uncertified: true, rejoin: true, stillReady: true}, "w1", "which is ready"},
 		"a revoked node":                      {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
 		"a revoked node, by all means":        {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
 		"no answer":                           {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},

@@ -2,11 +2,15 @@ package apply
 
 import (
 	"context"
-	"strings"
+	"errors"
 
 	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 )
+
+// errNoSync is returned, wrapped, if a master's hactl lacks hactl addon sync.
+var errNoSync = errors.New("is too old for add-ons in cluster.yaml")
 
 // finish waits for all enabled add-ons and for the ingress, also if the run has changed nothing, and then takes the
 // cluster's health. No pod runs in a practice copy, and an adoption changes none.
@@ -22,7 +26,7 @@ func (r *run) finish(ctx context.Context) error {
 	}
 	reply, err := r.syncAddon(ctx, addon.Wait, q)
 	switch {
-	case err != nil && !strings.Contains(err.Error(), "is too old for") && !strings.Contains(err.Error(), `command "addon"`):
+	case err != nil && !errors.Is(err, errNoSync) && !older.LacksCommand(err, "addon"):
 		return err
 	case err != nil || reply.Unready == nil:
 		r.note("the hactl on %s is too old to wait for the built-in add-ons", r.leadName())

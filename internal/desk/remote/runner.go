@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // Runner runs commands as root on one machine. *Host implements it.
@@ -28,7 +29,7 @@ func Hactl(ctx context.Context, r Runner, c Command, env ...string) ([]byte, err
 	c.Args = slices.Concat([]string{"env", exitcode.FormatEnv + "=json"}, env, []string{"hactl"}, c.Args)
 	out, err := Output(ctx, r, c)
 	if exit, ok := errors.AsType[*ExitError](err); ok {
-		return out, exitcode.Parse(exit.Code, []byte(exit.Stderr))
+		return out, older.CompleteError(exitcode.Parse(exit.Code, []byte(exit.Stderr)))
 	}
 	return out, err
 }

@@ -167,7 +167,7 @@ func isApplied(ms []MemberStatus, s Step) (MemberStatus, bool) {
 // isTransient reports whether err may disappear by itself.
 func isTransient(err error, s Step, settle time.Time) bool {
 	if refused, ok := errors.AsType[*RefusedError](err); ok {
-		return s.Kind == Promote && (strings.Contains(refused.Why, "still fetching") || strings.Contains(refused.Why, "does not respond"))
+		return refused.lags
 	}
 	switch {
 	case errors.Is(err, ErrUnreachable):

@@ -43,6 +43,9 @@ type RefusedError struct {
 	Step Step
 	Why  string
 	Safe string // what would be safe instead
+
+	LastVoter bool // the step would remove the only voter
+	lags      bool // the learner may still catch up
 }
 
 func (e *RefusedError) Error() string {
@@ -119,9 +122,9 @@ func Guard(members []MemberStatus, s Step) error {
 		case ms[i].Role != Learner:
 			return s.refuse("nothing to do", "it votes already")
 		case !ms[i].Healthy():
-			return s.refuse("start it, or remove it", "it does not respond, so it is not known whether it has caught up")
+			return &RefusedError{Step: s, Why: "it does not respond, so it is not known whether it has caught up", Safe: "start it, or remove it", lags: true}
 		case !ms[i].caughtUp(members):
-			return s.refuse("wait until it has caught up", "it is still fetching the data")
+			return &RefusedError{Step: s, Why: "it is still fetching the data", Safe: "wait until it has caught up", lags: true}
 		}
 		return nil
 	case Remove:
@@ -131,7 +134,7 @@ func Guard(members []MemberStatus, s Step) error {
 		case ms[i].Role == Learner:
 			return nil
 		case voters == 1:
-			return s.refuse("add another member first", "it is the last voter")
+			return &RefusedError{Step: s, Why: "it is the last voter", Safe: "add another member first", LastVoter: true}
 		}
 		left := healthy
 		if ms[i].Healthy() {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -261,5 +262,25 @@ func TestFind(t *testing.T) {
 	ms[2].Name = "m2"
 	if _, err := Find(ms, "m2"); err == nil || !strings.Contains(err.Error(), "several") {
 		t.Errorf("an ambiguous name: %v", err)
+	}
+}
+
+func TestARefusalSaysWhatCallersBranchOn(t *testing.T) {
+	for _, c := range []struct {
+		members, who  string
+		kind          StepKind
+		waits, isLast bool
+	}{
+		{"m1 m2?…", "m2", Promote, true, false},
+		{"m1 m2?!", "m2", Promote, true, false},
+		{"m1 m2", "m2", Promote, false, false},
+		{"m1 m2?", "m1", Remove, false, true},
+		{"m1 m2 m3!", "m1", Remove, false, false},
+	} {
+		s := Step{Kind: c.kind, Peer: etcddata.Peer{Name: c.who, URL: peerURL(c.who)}}
+		err := Guard(members(c.members), s)
+		if refused, ok := errors.AsType[*RefusedError](err); !ok || refused.LastVoter != c.isLast || isTransient(err, s, time.Time{}) != c.waits {
+			t.Errorf("%+v: %#v", c, err)
+		}
 	}
 }

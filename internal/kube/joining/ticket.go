@@ -149,6 +149,3 @@ contexts:
 current-context: node@%[1]s
 `, t.Cluster, server, ca, user)
 }
-
-// NameInUse ends the refusal of a join whose name belongs to a node that is ready. hactl apply recognises it.
-const NameInUse = "which is ready: another machine"

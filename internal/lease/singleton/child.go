@@ -212,7 +212,7 @@ func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, 
 	}
 	c.cfg.OverloadHistory.started()
 	end, err := c.await(ctx, term, g, sick)
-	c.cfg.OverloadHistory.ended(end.why != "" && !strings.HasPrefix(end.why, "stopped"))
+	c.cfg.OverloadHistory.ended(end.why != "" && !end.stopped)
 	call(c.cfg.Events.Ended, end.String())
 	return end, err
 }
@@ -263,15 +263,15 @@ func (c *Child) command() supervisedCommand {
 
 // await waits until the command has ended, and stops it if it is unhealthy or ctx ends.
 func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick <-chan error) (runResult, error) {
-	why, grace, lost := "", c.cfg.StopGrace, term.Lost()
+	why, stopped, grace, lost := "", false, c.cfg.StopGrace, term.Lost()
 	select {
 	case r, ok := <-g.ended:
 		return c.ended(g, r, ok)
 	case err := <-sick:
 		why = "unhealthy: " + err.Error()
 	case <-ctx.Done():
-		why = "stopped"
-		if errors.Is(context.Cause(ctx), lease.ErrLost) {
+		why, stopped = "stopped", !errors.Is(context.Cause(ctx), lease.ErrLost)
+		if !stopped {
 			// The command gets a quarter of StopTime to react to SIGTERM. lost is closed already,
 			// and would cut that short.
 			why, grace, lost = "lease lost", c.cfg.StopTime/4, nil
@@ -281,12 +281,12 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick
 	select {
 	case r, ok := <-g.ended:
 		end, err := c.ended(g, r, ok)
-		end.why = why
+		end.why, end.stopped = why, stopped
 		return end, err
 	case <-time.After(grace):
 	case <-lost:
 	}
-	end := runResult{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed"}
+	end := runResult{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed", stopped: stopped}
 	return end, g.kill()
 }
 

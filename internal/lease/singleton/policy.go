@@ -32,7 +32,8 @@ type policy struct {
 // runResult is how one run of the work ended.
 type runResult struct {
 	process.Exit
-	why string // set if podmaster ended it, or it could not start
+	why     string // set if podmaster ended it, or it could not start
+	stopped bool   // podmaster was told to end it
 }
 
 func (e runResult) String() string {
@@ -130,7 +131,7 @@ type ExitError struct {
 }
 
 func (e *ExitError) Error() string {
-	return "the work ended: " + runResult{e.Exit, e.Why}.String()
+	return "the work ended: " + runResult{Exit: e.Exit, why: e.Why}.String()
 }
 
 // budget counts failures within a sliding window. The zero value allows none.

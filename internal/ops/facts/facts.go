@@ -7,7 +7,6 @@
 package facts
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"path"
@@ -19,6 +18,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/worker"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // Facts are read by other releases, so their fields keep their names and meanings.
@@ -126,6 +126,5 @@ func (f Facts) ParseConfig() (c *config.Cluster) {
 // onlySlow reports whether the only fault of a worker, whose balancer has a ready API server, is that this has
 // not answered in time. Joining again would not help, and add to its load.
 func (e Evidence) onlySlow() bool {
-	return e.BalancerReady && len(e.Reasons) == 1 &&
-		e.Reasons[0].Code == status.CodeFrontDoor && strings.Contains(e.Reasons[0].Text, context.DeadlineExceeded.Error())
+	return e.BalancerReady && len(e.Reasons) == 1 && older.KindOf(e.Reasons[0]) == status.KindTimeout
 }

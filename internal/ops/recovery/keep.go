@@ -111,7 +111,10 @@ func rejoin(ctx context.Context, cfg Config, ms []Master, keep []string) ([]Mast
 		to, _ := cfg.Cluster.MasterByName(m.Name)
 		was[m.Name] = m.MemberID
 		err := api.RequestDiscard(ctx, cfg.Cluster, cfg.Layout, to, etcddata.Discard{MemberID: m.MemberID, Keep: keep})
-		if err != nil && !strings.Contains(err.Error(), etcddata.ErrOtherMember.Error()) { // or its agent has not waited for the order
+		if refusal, ok := errors.AsType[*api.Error](err); ok && refusal.OtherMember {
+			continue // its agent has not waited for the order
+		}
+		if err != nil {
 			errs = append(errs, fmt.Errorf("tell the agent of %s: %w", m.Name, err))
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -212,7 +211,7 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 // leaveGuard is etcdadmin.Guard with a message for users of leave.
 func leaveGuard(ms []etcdadmin.MemberStatus, s etcdadmin.Step) error {
 	err := etcdadmin.Guard(ms, s)
-	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok && strings.Contains(refused.Why, "last voter") {
+	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok && refused.LastVoter {
 		return &etcdadmin.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --wipe-voter"}
 	}
 	return err

@@ -288,7 +288,7 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		case apiclient.Is(err, http.StatusUnauthorized) && !joined && r.cfg.ownToken != "":
 			return "an API server does not know this master's new token yet", nil // each has its own cache
 		case apiclient.Is(err, http.StatusUnauthorized):
-			return "", exitcode.Errorf(exitcode.Refused, "the cluster does not take the token: it expired or was revoked").
+			return "", exitcode.Errorf(exitcode.Refused, "the cluster does not take the token: it expired or was revoked").WithReason(exitcode.TokenRefused).
 				WithHint("hactl token create --worker, on a master")
 		case apiclient.Is(err, http.StatusNotFound):
 			return "the masters have not published anything for nodes yet (do all of them run this release?)", nil
@@ -362,7 +362,7 @@ func (r *run) checkName(ctx context.Context, api *apiclient.Client) error {
 		return nil // it is this master's own, from a backup or from before a reset
 	}
 	if ready, _ := n.ready(); ready && !r.expiredWithCA() {
-		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, %s", r.record.Node, joining.NameInUse).
+		return exitcode.Errorf(exitcode.Refused, "the cluster has a node %s, which is ready: another machine", r.record.Node).WithReason(exitcode.NameInUse).
 			WithHint("--name OTHER; or, if that node is a former installation of this machine: kubectl delete node %s", r.record.Node)
 	}
 	return nil

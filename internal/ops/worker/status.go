@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/pressure"
@@ -17,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 	"github.com/hactl/hactl/internal/units"
 )
 
@@ -82,12 +82,13 @@ func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every ti
 }
 
 // add adds a reason. The most serious ones must come first.
-func (s *Status) add(level status.Level, code, hint, format string, args ...any) {
+func (s *Status) add(level status.Level, code, hint, format string, args ...any) *status.Reason {
 	s.Reasons = append(s.Reasons, status.Reason{Level: level, Code: code, Object: s.Node, Hint: hint, Text: fmt.Sprintf(format, args...)})
 	s.Verdict = status.Degraded
 	if s.Reasons[0].Level == status.LevelDown {
 		s.Verdict = status.Down
 	}
+	return &s.Reasons[len(s.Reasons)-1]
 }
 
 func (s *Status) checkUnit(ctx context.Context, all Units, name string, level status.Level) {
@@ -105,7 +106,7 @@ func (s *Status) checkUnit(ctx context.Context, all Units, name string, level st
 func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joining.Settings) {
 	api, err := kube.API(l.Kubeconfig("kubelet"))
 	if err != nil {
-		s.add(status.LevelDown, codeNotReady, "hactl join --worker TOKEN", "%v: %v", errNotNode, err)
+		s.add(status.LevelDown, codeNotReady, "hactl join --worker TOKEN", "%v: %v", errNotNode, err).Kind = status.KindNoCertificate
 		return
 	}
 	defer api.Close()
@@ -119,7 +120,11 @@ func (s *Status) checkNode(ctx context.Context, l layout.Layout, settings *joini
 	case apiclient.Is(err, http.StatusUnauthorized), apiclient.Is(err, http.StatusForbidden):
 		s.add(status.LevelDown, codeNotReady, rejoinHint(l), "the cluster refuses this node's certificate: %v", err)
 	case err != nil:
-		s.add(status.LevelDown, status.CodeFrontDoor, "systemctl status hactl-lb; hactl status, on a master", "the API does not answer through this machine's balancer: %v", err)
+		r := s.add(status.LevelDown, status.CodeFrontDoor, "systemctl status hactl-lb; hactl status, on a master",
+			"the API does not answer through this machine's balancer: %v", err)
+		if errors.Is(err, context.DeadlineExceeded) {
+			r.Kind = status.KindTimeout
+		}
 	case !ready:
 		s.add(status.LevelDown, codeNotReady, "journalctl -u kubelet", "%s", waitsFor(why, settings))
 	}
@@ -137,6 +142,6 @@ func rejoinHint(l layout.Layout) string {
 // ReachesAPI reports whether an API server has answered the worker, if only to say that its node is not ready.
 func (s *Status) ReachesAPI() bool {
 	return s.Node != "" && !slices.ContainsFunc(s.Reasons, func(r status.Reason) bool {
-		return r.Code == status.CodeFrontDoor || r.Code == codeLeft || strings.HasPrefix(r.Text, errNotNode.Error())
+		return r.Code == status.CodeFrontDoor || r.Code == codeLeft || older.KindOf(r) == status.KindNoCertificate
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -31,6 +33,10 @@ func TestStatusOfAWorker(t *testing.T) {
 	clear(w.nodes)
 	w.mu.Unlock()
 	want("down node-not-ready process-not-active")
+	uncertified := Check(t.Context(), layout.Layout{Root: t.TempDir()}, Record{Node: "w1"}, w)
+	if uncertified.Reasons[0].Kind != status.KindNoCertificate || uncertified.ReachesAPI() {
+		t.Errorf("without a certificate: %+v", uncertified)
+	}
 	must.Get(Leave(t.Context(), w.cfg))(w.T)
 	want("down node-left")
 }

@@ -208,3 +208,12 @@ func TestNew(t *testing.T) {
 		t.Errorf("New without masters = %v", err)
 	}
 }
+
+func TestAnOlderAgentsReportIsCompleted(t *testing.T) {
+	n, err := (&Collector{call: time.Minute}).within(t.Context(), func(context.Context) (*status.Node, error) {
+		return &status.Node{Watchdog: &status.Watchdog{Targets: []status.WatchTarget{{Held: true, Reason: "hold (paused)"}}}}, nil
+	})
+	if err != nil || n.Watchdog.Targets[0].Cause != "paused" {
+		t.Errorf("%+v, %v", n.Watchdog, err)
+	}
+}

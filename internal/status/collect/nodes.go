@@ -10,6 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/status"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // masterFacts is what is known about one master's parts.
@@ -102,7 +103,11 @@ func (c *Collector) local(l layout.Layout) Sources {
 func (c *Collector) within(ctx context.Context, f func(context.Context) (*status.Node, error)) (*status.Node, error) {
 	ctx, cancel := context.WithTimeout(ctx, c.call)
 	defer cancel()
-	return bounded.Call(ctx, f)
+	n, err := bounded.Call(ctx, f)
+	if n != nil {
+		older.CompleteWatchdog(n.Watchdog)
+	}
+	return n, err
 }
 
 // Skew returns how far the other clock is ahead of ours at least, if it showed t at some moment

@@ -196,7 +196,7 @@ func TestWhatIsSaidOfAFault(t *testing.T) {
 func TestFullBars(t *testing.T) {
 	r := report(t, "healthy")
 	r.Etcd.Members[1].DBSize = r.Etcd.Quota
-	r.Masters[1].Watchdog.Notices = []status.WatchNotice{{Name: "disk:/d", Code: status.CodeDiskLow, Text: "4 MiB of 100 are free at /d, less than 5 %"}}
+	r.Masters[1].Watchdog.Notices = []status.WatchNotice{{Name: "disk:/d", Code: status.CodeDiskLow, NoticeFacts: status.NoticeFacts{FreeMiB: 4, SizeMiB: 100}}}
 	r.Masters[2].Certificates[0].DaysLeft = 0
 	r.Backups = &status.Backups{Every: 3600, Made: r.Time.Add(-2 * time.Hour)}
 	var got []string

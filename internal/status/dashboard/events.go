@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/status/event"
+	"github.com/hactl/hactl/internal/watchdog"
 )
 
 // describeEvent describes an event. good is the time that followed returned for it. An empty text means
@@ -87,7 +88,7 @@ func describeEvent(e event.Event, good time.Duration) (text, sign string, tone s
 	case e.Action == "warn":
 		text = fmt.Sprintf("%s: %s", e.Reason, unit)
 	case e.Action == "hold":
-		text = strings.Replace(cmp.Or(holds[e.Reason], "hactl does not restart UNIT now: "+e.Reason), "UNIT", unit, 1)
+		text = strings.Replace(cmp.Or(holds[watchdog.Reason(e.Reason)], "hactl does not restart UNIT now: "+e.Reason), "UNIT", unit, 1)
 	default:
 		text = fmt.Sprintf("hactl %ss %s: %s", e.Action, unit, e.Reason)
 	}
@@ -118,11 +119,11 @@ var upkeep = map[string]string{
 }
 
 // holds describes the watchdog's reasons not to restart a unit.
-var holds = map[string]string{
-	"budget spent":         "hactl stops restarting UNIT for a while, because it did not help",
-	"ends again and again": "UNIT exits after each start; hactl only starts it again",
-	"dependency is sick":   "hactl does not restart UNIT, which waits for something else",
-	"backing off":          "hactl waits before it restarts UNIT again",
+var holds = map[watchdog.Reason]string{
+	watchdog.BudgetUsed: "hactl stops restarting UNIT for a while, because it did not help",
+	watchdog.Crashing:   "UNIT exits after each start; hactl only starts it again",
+	watchdog.Dependency: "hactl does not restart UNIT, which waits for something else",
+	watchdog.BackingOff: "hactl waits before it restarts UNIT again",
 }
 
 func isNodeEvent(e event.Event) bool {

@@ -34,8 +34,7 @@ func gauges(r *status.Report) []gauge {
 	}
 	for _, m := range r.Masters {
 		for _, n := range notices(m) {
-			var free, all int
-			if _, err := fmt.Sscanf(n.Text, "%d MiB of %d", &free, &all); n.Code == status.CodeDiskLow && err == nil && all > 0 {
+			if free, all := n.FreeMiB, n.SizeMiB; all > 0 {
 				add("disk of "+m.Name, 100-100*free/all, 0, 99, "%d MiB of %d at %s", all-free, all, strings.TrimPrefix(n.Name, "disk:"))
 			}
 		}

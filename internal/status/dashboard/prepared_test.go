@@ -99,7 +99,7 @@ func preparedStates(t testing.TB) []prepared {
 			r.Masters[0].OwnEtcd = &status.OwnEtcd{Data: status.DataIntact, FullIn: status.In(190 * 24 * time.Hour)}
 		}),
 		state("apiserver-hangs", "the API server of m3 hangs; clients are served by m1 and m2", "healthy", func(r *status.Report) {
-			r.Masters[2].Watchdog.Targets[0] = status.WatchTarget{Name: "kube-apiserver", State: "hold", Held: true, Reason: "hold (budget spent, 5 restarts within 10m0s)"}
+			r.Masters[2].Watchdog.Targets[0] = status.WatchTarget{Name: "kube-apiserver", State: "hold", Held: true, Cause: "budget spent", Detail: "5 restarts within 10m0s"}
 			r.APIServers[2] = status.APIServer{Master: "m3", Address: "10.245.1.13:6444", Ready: status.No, Live: status.No, Why: "no answer within 1s"}
 			for i := range r.Balancers {
 				k := &r.Balancers[i].Backends[2]
@@ -219,7 +219,7 @@ func busy(t testing.TB) prepared {
 	}
 	p := &r.Masters[3].Processes[1]
 	p.Restarts, p.LastExit, p.Since = 12, "signal: killed", r.Time.Add(-70*time.Second)
-	r.Masters[4].Watchdog.Notices = []status.WatchNotice{{Name: "disk:/var/lib/hactl", Code: status.CodeDiskLow, Text: "812 MiB of 40960 are free at /var/lib/hactl, less than 5 %", Since: r.Time.Add(-3 * time.Hour)}}
+	r.Masters[4].Watchdog.Notices = []status.WatchNotice{{Name: "disk:/var/lib/hactl", Code: status.CodeDiskLow, NoticeFacts: status.NoticeFacts{FreeMiB: 812, SizeMiB: 40960}, Text: "812 MiB of 40960 are free at /var/lib/hactl, less than 5 %", Since: r.Time.Add(-3 * time.Hour)}}
 	status.Judge(r)
 	events := lastNight(r)
 	for i := range 12 {

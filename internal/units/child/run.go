@@ -50,6 +50,13 @@ func (r *run) handleNotify(m message) {
 	latest.Wake(r.wake)
 }
 
+// The reasons of due that get their own treatment.
+const (
+	startTimeout    = "start timeout"
+	watchdogExpired = "watchdog"
+	watchdogAsked   = "watchdog (asked for by the process)"
+)
+
 // due returns the next time at which the supervisor must act if the process sends nothing, and
 // why. If the reason is empty, there is none.
 func (r *run) due() (at time.Time, reason string) {
@@ -57,11 +64,11 @@ func (r *run) due() (at time.Time, reason string) {
 	case !r.stopping.IsZero():
 		return r.stopping.Add(r.spec.StopTimeout), "stop timeout"
 	case r.trigger:
-		return r.ping, "watchdog (asked for by the process)"
+		return r.ping, watchdogAsked
 	case !r.ready:
-		return r.startBy, "start timeout"
+		return r.startBy, startTimeout
 	case r.period > 0:
-		return r.ping.Add(r.period), "watchdog"
+		return r.ping.Add(r.period), watchdogExpired
 	default:
 		return time.Time{}, ""
 	}
@@ -159,7 +166,7 @@ func (u *unit) watch(l *activation, r *run) (reason string) {
 			if !u.overdue(r, at) {
 				continue
 			}
-			if what == "start timeout" {
+			if what == startTimeout {
 				if more := u.stop(l, r); more != "" {
 					return what + ", " + more
 				}

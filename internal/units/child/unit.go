@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -328,10 +327,10 @@ func environ(spec units.Unit, own []string, getenv func(string) string) []string
 
 // exitOf returns why a process ended. The supervisor's own reason takes precedence.
 func exitOf(reason string, e process.Exit) string {
-	switch {
-	case reason == "":
+	switch reason {
+	case "":
 		return e.String()
-	case strings.HasPrefix(reason, "watchdog"):
+	case watchdogExpired, watchdogAsked:
 		return reason
 	default:
 		return reason + ": " + e.String()
