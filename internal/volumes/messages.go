@@ -14,6 +14,8 @@ type Spec struct {
 	Backup  *Backup `json:"backup,omitempty"` // nil: no copies are made or read
 	// Rounds has the namespaces whose volumes are on several nodes. A node copies the others by its own clock.
 	Rounds map[string]barrier.Round `json:"rounds,omitempty"`
+	// Owners has what is stored with the copies of some volumes, by their names.
+	Owners map[string]*OwnerStatus `json:"owners,omitempty"`
 }
 
 // Backup is config.VolumeBackup, with the contents of its files.
@@ -100,6 +102,8 @@ type Listing struct {
 	Present bool      `json:"present,omitempty"` // the directory needs no restore
 	Copies  []Copy    `json:"copies,omitempty"`  // the recent ones, the newest first
 	Error   string    `json:"error,omitempty"`
+	// Owner is what was stored with the copy in the Request's Set; nil: nothing.
+	Owner *OwnerStatus `json:"owner,omitempty"`
 }
 
 // Copy is a volume at one instant.

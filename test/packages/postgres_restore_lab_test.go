@@ -28,6 +28,51 @@ const instances = 3
 // Before that, the client commits through twenty sets of copies, or through as many as HACTL_COPIES says.
 func TestADatabaseComesBackWhole(t *testing.T) {
 	copies := must.Get(strconv.Atoi(cmp.Or(os.Getenv("HACTL_COPIES"), "20")))(t)
+	d, continuous, s := backedUpDatabase(t)
+	var instant time.Time // of the latest set
+	stopClient := d.commit(t.Context())
+	defer stopClient()
+	s.try([]step{{"copies cause no failover", d.survives(func(s site) { // after a failover, the restore is still worth a test
+		before, began := s.roles(), time.Now()
+		for i := range copies {
+			instant = d.awaitSet(s, i+1, cmp.Or(instant, began))
+		}
+		if now := s.roles(); now != before {
+			s.t.Errorf("the instances were\n%s\nand are\n%s", before, now)
+		}
+	})}})
+	s.walk(append(d.loseAndRestore(continuous, instant, stopClient),
+		step{"a failover loses none, and the other nodes go on copying", func(s site) {
+			defer d.commit(s.t.Context())()
+			d.survives(func(s site) {
+				off, other := d.failOver(s)
+				s.copiesGoOnWithout(off, other)
+				s.bringBack(off)
+			})(s)
+		}},
+		step{"all instances agree again", site.instancesAgree},
+	))
+}
+
+// The primary's machine is lost first, and the others after the failover. So the control plane's backup names a primary
+// whose copy in the last set is a standby's.
+func TestADatabaseComesBackFromBeforeAFailover(t *testing.T) {
+	d, continuous, s := backedUpDatabase(t)
+	stopClient := d.commit(t.Context())
+	defer stopClient()
+	d.resumes(s, time.Now())
+	instant, primary := d.awaitSet(s, 1, time.Now()), s.must("m1", kubectlWith(postgres.PrimaryNode))
+	off, other := d.failOver(s)
+	s.copiesGoOnWithout(off, other) // by then the continuous backup has the failover
+	s.walk(append(d.loseAndRestore(continuous, instant, stopClient), step{"the set's primary serves", func(s site) {
+		if now := s.must("m1", kubectlWith(postgres.PrimaryNode)); now != primary {
+			s.t.Errorf("the primary was on %s, and is on %s", primary, now)
+		}
+	}}))
+}
+
+// backedUpDatabase returns the example, with all its backups in a bucket.
+func backedUpDatabase(t *testing.T) (*database, *continuousBackup, site) {
 	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
 	s.ok(node.CanPausePods(t.Context(), s.Host(1)))
 	d, continuous := newDatabase(j, s), &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
@@ -42,31 +87,28 @@ func TestADatabaseComesBackWhole(t *testing.T) {
 			continuous.isRunning(s)
 		}},
 	}) {
-		return
+		t.FailNow()
 	}
-	var instant time.Time // of the latest set
-	stopClient := d.commit(t.Context())
-	defer stopClient()
-	s.try([]step{{"copies cause no failover", d.survives(func(s site) { // after a failover, the restore is still worth a test
-		before, began := s.roles(), time.Now()
-		for i := range copies {
-			instant = d.awaitSet(s, i+1, cmp.Or(instant, began))
-		}
-		if now := s.roles(); now != before {
-			s.t.Errorf("the instances were\n%s\nand are\n%s", before, now)
-		}
-	})}})
-	s.walk([]step{
+	return d, continuous, s
+}
+
+// loseAndRestore returns the steps of the disaster. The last set is of instant, or later.
+func (d *database) loseAndRestore(continuous *continuousBackup, instant time.Time, stopClient func()) []step {
+	return []step{
 		{"all machines are lost", func(s site) {
-			s.powerOffAtOnce(j.masters)
+			s.powerOffAtOnce(d.masters)
 			stopClient()
-			j.totalLoss(s)
-			j.admit(s, j.masters)
+			s.ok(s.Heal(s.t.Context()))
+			d.totalLoss(s)
+			d.admit(s, d.masters)
 		}},
 		{"one command restores them", func(s site) {
-			restored := s.instantOfRestore(s.must("desk", atDesk(continuous.restoreToLatest(s))))
-			if restored.After(instant) { // it is printed in whole seconds
+			out := s.must("desk", atDesk(continuous.restoreToLatest(s)))
+			if restored := s.instantOfRestore(out); restored.After(instant) { // it is printed in whole seconds
 				instant = restored
+			}
+			if strings.Count(out, "Cluster db/db has its status of that time") != instances {
+				s.t.Errorf("the operator's status has not gone back with the volumes:\n%s", out)
 			}
 			s.healthy("m1")
 			s.says("m1", kubectlWith(postgres.State), postgres.Healthy)
@@ -77,16 +119,7 @@ func TestADatabaseComesBackWhole(t *testing.T) {
 			s.ok(err)
 			s.t.Logf("measure: %d acknowledged rows are back, and the %d after the copies' instant are not", kept, gone)
 		}},
-		{"a failover loses none, and the other nodes go on copying", func(s site) {
-			defer d.commit(s.t.Context())()
-			d.survives(func(s site) {
-				off, other := d.failOver(s)
-				s.copiesGoOnWithout(off, other)
-				s.bringBack(off)
-			})(s)
-		}},
-		{"all instances agree again", site.instancesAgree},
-	})
+	}
 }
 
 // awaitSet waits until the copies of all volumes are one set that is later than since. It logs the set, and returns its instant.

@@ -159,6 +159,8 @@ func (c *Controller) publish(ctx context.Context, api *apiclient.Client, w view)
 	w.access, w.keys, err = c.access(ctx)               // after an error, the nodes make no copies
 	err = cmp.Or(err, keepBoards(ctx, api, w.rounds())) // before the nodes hear of a round
 	want := w.specs()
+	owners, ownersErr := w.readOwners(ctx, api)
+	err = cmp.Or(err, ownersErr, addOwners(want, owners))
 	for node, spec := range want {
 		if _, reports := w.reports[node]; !reports || !reflect.DeepEqual(spec, have[node]) {
 			err = cmp.Or(err, volumes.Publish(ctx, api, node, spec))

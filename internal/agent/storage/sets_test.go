@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -72,5 +73,18 @@ func TestStatusSaysIfTheLatestCopiesAreNoSet(t *testing.T) {
 		if got := w.apart(); (len(got) == 1 && got[0].Claim == "shop/db-1") != c.warns || len(got) > 0 && !slices.Contains(w.summary().Problems, got[0]) {
 			t.Errorf("%s: %+v", name, got)
 		}
+	}
+}
+
+func TestAStatusThatDoesNotFitCostsNoOtherItsPlace(t *testing.T) {
+	small, huge := &volumes.OwnerStatus{Status: []byte("{}")}, &volumes.OwnerStatus{Status: make([]byte, ownerBytes)}
+	entries := []volumes.Entry{{Name: "1", Claim: "a/huge", Copy: true}, {Name: "2", Claim: "b/db", Copy: true}, {Name: "3", Claim: "b/cache"}}
+	specs := map[string]volumes.Spec{"w1": {Volumes: entries}, "w2": {}}
+	err := addOwners(specs, map[string]*volumes.OwnerStatus{"a/huge": huge, "b/db": small, "b/cache": small})
+	if got := specs["w1"].Owners; len(got) != 1 || got["2"] != small || specs["w2"].Owners != nil {
+		t.Errorf("the nodes are told %+v", specs)
+	}
+	if err == nil || !strings.Contains(err.Error(), "a/huge") {
+		t.Errorf("status would say %v", err)
 	}
 }

@@ -21,8 +21,9 @@ type Step struct {
 	To     string    `json:"to"`
 	Copied time.Time `json:"copied,omitzero"` // the copy that was restored; before that, the last one that is known
 	State  string    `json:"state"`
-	Why    string    `json:"why,omitempty"`  // it was skipped, or has failed
-	Note   string    `json:"note,omitempty"` // why the copies of its namespace may not fit together, or are not the latest
+	Why    string    `json:"why,omitempty"`   // it was skipped, or has failed
+	Note   string    `json:"note,omitempty"`  // why the copies of its namespace may not fit together, or are not the latest
+	Owner  string    `json:"owner,omitempty"` // the resource that has got back its status of the copy's instant
 
 	name    string
 	request volumes.Request
@@ -52,6 +53,8 @@ func (s *Step) String() string {
 	switch {
 	case s.State == present:
 		return fmt.Sprintf("volume %s has its data on %s", s.Claim, s.To)
+	case s.State == restored && s.Owner != "":
+		return fmt.Sprintf("volume %s is restored on %s, from its copy of %s, and %s has its status of that time", s.Claim, s.To, at, s.Owner)
 	case s.State == restored:
 		return fmt.Sprintf("volume %s is restored on %s, from its copy of %s", s.Claim, s.To, at)
 	case s.State == skipped && s.Why == notInBackup:

@@ -94,6 +94,9 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 				return plan, err
 			}
 		}
+		if err := c.rewindOwners(ctx, api, plan, o); err != nil {
+			return plan, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl status, and then the same command again")
+		}
 		if err := carryOut(ctx, api, plan, o.Progress); err != nil {
 			return plan, exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("hactl status; the nodes go on, and the same command waits for them again")
 		}

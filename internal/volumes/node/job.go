@@ -26,8 +26,9 @@ type job struct {
 	volumes.Entry
 	volumes.Backup
 	diskOf  func(string) disk
-	groups  func() []string // the cgroups of its writers
-	dropped latch           // the volume is no longer as in Entry
+	groups  func() []string             // the cgroups of its writers
+	owner   func() *volumes.OwnerStatus // the latest that the masters have told; nil: none
+	dropped latch                       // the volume is no longer as in Entry
 
 	// Its results, which begin as the last ones.
 	state   volumes.State

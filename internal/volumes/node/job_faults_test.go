@@ -39,6 +39,7 @@ func newSite(t *testing.T, parent string) *site {
 		Entry:  volumes.Entry{Name: "pvc-1", Claim: "shop/db", Path: parent + "/pvc-1_shop_db", Passwords: []string{restic.Password(recoveryKey, "pvc-1")}},
 		Backup: volumes.Backup{Store: restic.Store{URL: t.TempDir()}, Every: time.Hour, MaxPause: time.Minute, Daily: 7},
 		state:  volumes.State{Tested: time.Now()}, dropped: newLatch(), groups: func() []string { return nil },
+		owner:  func() *volumes.OwnerStatus { return nil },
 		diskOf: func(dir string) disk { return disk{map[bool]uint64{false: 1, true: 2}[dir == s.URL], 1 << 40, 0} },
 	}
 	must.Do(s.t, os.Mkdir(s.Path, 0o755))

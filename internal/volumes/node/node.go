@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"reflect"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
@@ -33,6 +34,7 @@ type agent struct {
 	diskOf func(string) disk
 
 	spec        volumes.Spec
+	owners      atomic.Pointer[map[string]*volumes.OwnerStatus] // the spec's, which tasks read
 	confirmed   time.Time
 	report      volumes.Report
 	lacksRestic bool
@@ -121,6 +123,7 @@ func (a *agent) exchange(ctx context.Context) error {
 		clear(a.backoffs)
 	}
 	a.spec, a.confirmed = spec, time.Now()
+	a.owners.Store(&spec.Owners)
 	a.look(time.Now())
 	maps.DeleteFunc(a.report.Listings, func(_ string, l volumes.Listing) bool { return time.Since(l.At).Abs() > listedFor })
 	if len(a.report.Listings) == 0 {
@@ -143,6 +146,7 @@ func (a *agent) start(ctx context.Context, namespace string, all []volumes.Entry
 		t.jobs = append(t.jobs, &job{
 			Entry: v, Backup: *a.spec.Backup, state: a.report.Volumes[v.Name], backoff: a.backoffs[v.Name], dropped: newLatch(),
 			diskOf: a.diskOf, groups: func() []string { return mirror.Groups(a.layout.Root, v.Name) },
+			owner: func() *volumes.OwnerStatus { return (*a.owners.Load())[v.Name] },
 		})
 	}
 	t.whole = !slices.ContainsFunc(a.spec.Volumes, func(v volumes.Entry) bool {

@@ -83,6 +83,15 @@ func (j *job) copyInSet(ctx context.Context) (in restic.Repository, found restic
 	return in, found, err
 }
 
+// ownerInSet returns what was stored with the copy in RestoreSet; nil: nothing.
+func (j *job) ownerInSet(ctx context.Context) (owner *volumes.OwnerStatus, _ error) {
+	repo, s, err := j.copyInSet(ctx)
+	if err == nil {
+		err = repo.Note(ctx, s, &owner)
+	}
+	return owner, err
+}
+
 // list says what a restore could take. It changes nothing.
 func (j *job) list(ctx context.Context) (volumes.Listing, error) {
 	l := volumes.Listing{ID: j.Restore}
@@ -95,6 +104,9 @@ func (j *job) list(ctx context.Context) (volumes.Listing, error) {
 				latest = s
 			}
 		})
+	}
+	if err == nil && j.RestoreSet != "" {
+		l.Owner, err = j.ownerInSet(ctx)
 	}
 	slices.SortFunc(l.Copies, func(a, b volumes.Copy) int { return b.At.Compare(a.At) })
 	l.At, l.Present = time.Now().UTC(), j.hasData(latest)

@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/internal/volumes/mirror"
 	"github.com/hactl/hactl/internal/volumes/restic"
@@ -19,6 +21,7 @@ type copying struct {
 	parent, last restic.Snapshot
 	update       *mirror.Update
 	set          barrier.Set
+	ownerThen    *volumes.OwnerStatus
 	paused       time.Duration
 	failure      error
 }
@@ -40,6 +43,7 @@ func (t *task) save(ctx context.Context) (all error) {
 	t.capture(ctx, b, copies)
 	leave()
 	for _, c := range copies {
+		c.ownerThen = c.owner()
 		if c.update != nil {
 			c.failure = errors.Join(c.failure, c.update.Close())
 		}
@@ -84,6 +88,9 @@ func (c *copying) upload(ctx context.Context) error {
 	}
 	source := restic.Source{
 		Name: mirror.Data, Claim: c.Claim, Origin: filepath.Base(c.Path), At: taken.At, Empty: taken.Files == 0, Set: c.set.ID, Whole: c.set.Whole,
+	}
+	if c.ownerThen != nil {
+		source.Note, _ = json.Marshal(c.ownerThen) // it has come as JSON
 	}
 	if err := c.repository(c.Passwords[0]).Save(ctx, source, c.parent); err != nil {
 		return err

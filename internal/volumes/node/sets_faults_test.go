@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"strconv"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/volumes"
 	"github.com/hactl/hactl/internal/volumes/barrier"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
@@ -135,5 +137,24 @@ func TestTheLastSetOutlastsRetention(t *testing.T) {
 	s.RestoreSet = "none"
 	if _, err := s.elsewhere(); !errors.Is(err, errNoCopy) {
 		t.Errorf("a set that it has no copy in: %v", err)
+	}
+}
+
+func TestEachSetKeepsItsOwnersStatus(t *testing.T) {
+	s, stored := newSite(t, t.TempDir()), map[string]*volumes.OwnerStatus{}
+	for i, status := range []*volumes.OwnerStatus{{Status: []byte(`{"primary":"a"}`)}, nil, {Status: []byte(`{"primary":"b"}`)}} {
+		s.owner = func() *volumes.OwnerStatus { return status }
+		must.Do(t, s.saveAfter(fmt.Sprint("echo ", i, " >x")))
+		stored[s.state.Set] = status
+	}
+	for set, want := range stored {
+		s.RestoreSet = set
+		if got := must.Get(s.list(t.Context()))(t).Owner; len(stored) != 3 || !reflect.DeepEqual(got, want) {
+			t.Errorf("set %s of %d has %+v, want %+v", set, len(stored), got, want)
+		}
+	}
+	s.RestoreSet = ""
+	if files := s.sh(must.Get(s.elsewhere())(t), "ls"); files != "x" {
+		t.Errorf("the restored volume has %s", files)
 	}
 }

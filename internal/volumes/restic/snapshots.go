@@ -7,6 +7,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +16,9 @@ import (
 )
 
 const tagComplete, tagEmpty, tagOrigin = "complete", "empty", "of:"
+
+// A snapshot with this tag has a Source's Note in this file.
+const tagNoted, noteFile = "noted", "note.json"
 
 // Snapshot is one copy. The zero value stands for none.
 type Snapshot struct {
@@ -66,6 +71,7 @@ type Source struct {
 	Empty       bool
 	Set         string // see Snapshot.Set
 	Whole       bool   // the set was meant to have each volume of the namespace
+	Note        []byte // JSON that is stored beside the directory; nil: none
 }
 
 // Save makes a snapshot that follows the latest one.
@@ -79,6 +85,12 @@ func (r Repository) Save(ctx context.Context, s Source, latest Snapshot) error {
 	if s.Empty {
 		tags += "," + tagEmpty
 	}
+	if s.Note != nil {
+		args, tags = append(args, noteFile), tags+","+tagNoted
+		if err := os.WriteFile(filepath.Join(r.Dir, noteFile), s.Note, 0o600); err != nil {
+			return err
+		}
+	}
 	if err := r.run(ctx, nil, args...); err != nil {
 		return err
 	}
@@ -90,6 +102,14 @@ func (r Repository) Save(ctx context.Context, s Source, latest Snapshot) error {
 		return errors.New("restic has not stored the snapshot")
 	}
 	return err
+}
+
+// Note decodes the Note of a snapshot's Source, if that had one.
+func (r Repository) Note(ctx context.Context, s Snapshot, into any) error {
+	if !slices.Contains(s.Tags, tagNoted) {
+		return nil
+	}
+	return r.query(ctx, into, "dump", s.ID, "/"+noteFile)
 }
 
 // Size returns how many bytes a restore writes.
