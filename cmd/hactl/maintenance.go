@@ -17,6 +17,7 @@ func maintenanceCommand(e *env) *cli.Command {
 	flags := func(more ...cli.Flag) []cli.Flag { return append(more, jsonFlag("text"), rootFlag()) }
 	timeout := envDuration("timeout", 10*time.Minute, resumable)
 	nodeOnly := envBool("node-only", "of a master, only move the pods: it keeps serving, and may not go down")
+	lapse := envDuration("lapse", 0, "end the maintenance by itself after this time without a renewal; 0: never")
 	return &cli.Command{
 		Name:  "maintenance",
 		Usage: "take a master or worker out of service, and bring it back",
@@ -27,7 +28,8 @@ func maintenanceCommand(e *env) *cli.Command {
 					"and hands over singletons, the virtual IP and etcd's leadership. This lasts until hactl maintenance end, also\n" +
 					"across reboots. Run it on any master; if it is interrupted, run it again.\n\n" +
 					"Refused (exit code 3) if the cluster cannot do without the machine, or another master is in maintenance.",
-				Flags: flags(timeout, nodeOnly, deleteUnmanagedFlag(), forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
+				Flags: flags(timeout, nodeOnly, lapse, deleteUnmanagedFlag(),
+					forceFlag("accept-outage", "accept an outage, and leave pods that nothing would replace; never for a second master"), dryRunFlag()),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.Begin, func(r *maintenance.Result) string {
 						if !r.MayGoDown {
@@ -44,6 +46,13 @@ func maintenanceCommand(e *env) *cli.Command {
 					envBool("wait-for-workloads", "also wait until the evicted workloads have as many ready pods as before")),
 				Action: func(c *cli.Context) error {
 					return runMaintenance(c, e, maintenance.End, func(*maintenance.Result) string { return "%s is not in maintenance" })
+				},
+			},
+			{
+				Name: "renew", Usage: "give a maintenance a new --lapse, from now on", ArgsUsage: "MACHINE",
+				Flags: flags(timeout, lapse),
+				Action: func(c *cli.Context) error {
+					return runMaintenance(c, e, maintenance.Renew, func(*maintenance.Result) string { return "%s stays in maintenance" })
 				},
 			},
 			{
@@ -69,13 +78,15 @@ func deleteUnmanagedFlag() cli.Flag {
 	return envBool("delete-unmanaged", "also evict pods that no controller would replace")
 }
 
-// runMaintenance runs begin, end or check. success returns what to say, as a format for the machine's name.
+// runMaintenance runs begin, end, renew or check. success returns what to say, as a format for the machine's name.
 func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance.Options) (*maintenance.Result, error), success func(*maintenance.Result) string) error {
 	if optional := c.Command.Name == "check" && c.NArg() == 0; !optional && (c.NArg() != 1 || c.Args().First() == "") {
 		return exitcode.Errorf(exitcode.Usage, "want the name of one master or node").WithHint("hactl maintenance ls --all")
 	}
-	if c.Duration("timeout") < 0 {
-		return exitcode.Errorf(exitcode.Usage, "--timeout %v: want more than 0", c.Duration("timeout"))
+	for _, flag := range []string{"timeout", "lapse"} {
+		if c.Duration(flag) < 0 {
+			return exitcode.Errorf(exitcode.Usage, "--%s %v: want more than 0", flag, c.Duration(flag))
+		}
 	}
 	if c.Command.Name != "check" {
 		if err := mastersOnly(layoutOf(c), "run it on a master"); err != nil {
@@ -85,7 +96,7 @@ func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance
 	r, err := do(c.Context, maintenance.Options{
 		Layout: layoutOf(c), Machine: c.Args().First(), NodeOnly: c.Bool("node-only"), DeleteUnmanaged: overrides(c, e, "delete-unmanaged"),
 		Force: overrides(c, e, "force"), DryRun: c.Bool("dry-run"), Reason: c.String("reason"), By: by(), Timeout: c.Duration("timeout"), Progress: e.stderr,
-		AwaitWorkloads: c.Bool("wait-for-workloads"),
+		AwaitWorkloads: c.Bool("wait-for-workloads"), Lapse: c.Duration("lapse"),
 	})
 	switch {
 	case r != nil && asJSON(c):

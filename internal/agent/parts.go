@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/agent/peers"
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/agent/telemetry"
+	"github.com/hactl/hactl/internal/agent/withdraw"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/status"
 )
@@ -85,6 +86,7 @@ func (a *Agent) addMasterParts() {
 	a.add("quarantine", a.quarantine)
 	a.add("watch-maintenance", a.maintenance.Changes)
 	a.add("maintenance", a.maintenance)
+	a.add("end-lapsed-maintenance", withdraw.NewLapses(env, a.maintenance))
 	a.add("approve-kubelet-certificates", kubetasks.Approver{Env: env, Troubles: a.troubles})
 	a.add("nodes", a.nodes)
 	a.add("volumes", a.storage)

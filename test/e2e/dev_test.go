@@ -120,6 +120,18 @@ func TestThreeMasters(t *testing.T) {
 
 	t.Run("acceptance", func(t *testing.T) { acceptance.Run(t, c.acceptance(t)) })
 
+	t.Run("a maintenance lapses", func(t *testing.T) {
+		c.must(t, "maintenance", "begin", "--lapse=1h", "--root", c.root("m1"), "m3")
+		c.must(t, "maintenance", "renew", "--lapse=1s", "--root", c.root("m2"), "m3")
+		testwait.For(t, "an agent to end it", 3*time.Minute, func() error {
+			if listed := c.must(t, "maintenance", "ls", "--root", c.root("m1")).stdout; listed != "" {
+				return fmt.Errorf("still in maintenance: %s", listed)
+			}
+			return nil
+		})
+		c.waitHealthy(t)
+	})
+
 	t.Run("logs", func(t *testing.T) {
 		if r := c.must(t, "dev", "logs", "m1", "etcd", "-n", "5"); strings.Count(r.stdout, "\n") != 5 {
 			t.Errorf("want 5 lines: %v", r)

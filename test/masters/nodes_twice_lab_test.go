@@ -70,11 +70,23 @@ func (m *masters) wrote(t *testing.T, when, set string, n int) {
 				t.Fatalf("%s, two processes of %s wrote for %.1f s", when, set, float64(both)/1e9)
 			}
 		}
-		if len(began) != n {
+		if len(began) > n {
+			t.Fatalf("%s, %d processes of %s have written, and %d should: %v\n%s", when, len(began), set, n, ends, m.podHistory(t, set+"-0"))
+		}
+		if len(began) < n {
 			return fmt.Errorf("%d have written", len(began))
 		}
 		return nil
 	})
+}
+
+// podHistory returns what Kubernetes and the container runtimes have said of a pod.
+func (m *masters) podHistory(t *testing.T, pod string) (all string) {
+	all = m.kubectlOn(t, "m1", "get", "pod", pod, "-o", "yaml") + m.kubectlOn(t, "m1", "events", "--for", "pod/"+pod)
+	for _, host := range []string{"m1", "w1"} {
+		all += m.command(t.Context(), host, "sh", "-c", `hostname; journalctl -o short-unix | grep -E "[/ :]$0|Started.*(kubelet|containerd)" | cut -c-330 | tail -70`, pod).stdout
+	}
+	return all
 }
 
 // recreate replaces the pod of a StatefulSet by one on a node, through the API server of m2.

@@ -9,6 +9,7 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 )
 
 // download runs hactl kube get on a machine, and returns where the binaries are.
@@ -63,21 +64,27 @@ func (r *run) upgradeNode(ctx context.Context, m machine, t plan.Task) error {
 	if err != nil {
 		return err
 	}
-	lead := machine{r.lead().host, m.progress}
-	begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, r.Flags.Maintenance, []string{t.Machine})
-	if err := lead.do(ctx, begin...); err != nil {
-		return err
+	lead := r.lead()
+	askQuietly := func(ctx context.Context, args ...string) {
+		c := remote.Command{Args: append([]string{"maintenance"}, args...), Urgent: true}
+		_, _ = remote.Hactl(ctx, lead.host, c) // an older hactl cannot renew, and lets nothing lapse
 	}
-	if err := m.install(ctx, packages); err != nil {
+	return roster.Attend(ctx, t.Machine, askQuietly, func() error {
+		begin := slices.Concat([]string{"maintenance", "begin", "--yes", "--node-only", "--reason", plan.Reason}, r.Flags.Drain, r.Flags.Maintenance, []string{t.Machine})
+		if _, err := remote.Hactl(ctx, lead.host, remote.Command{Args: begin, Lease: commandLease, Stderr: m.progress}, roster.LapseEnv); err != nil {
+			return err
+		}
+		if err := m.install(ctx, packages); err != nil {
+			return err
+		}
+		if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
+			return err
+		}
+		if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.joinFlags(t.Machine))...); err != nil {
+			return err
+		}
+		end := slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})
+		_, err := remote.Hactl(ctx, lead.host, remote.Command{Args: end, Outlives: true, Stderr: m.progress}) // no Scratch: several run at once
 		return err
-	}
-	if _, err := m.output(ctx, "systemctl", "try-restart", "kubelet"); err != nil {
-		return err
-	}
-	if err := m.do(ctx, slices.Concat([]string{"join", "--worker"}, switchTo, r.joinFlags(t.Machine))...); err != nil {
-		return err
-	}
-	end := slices.Concat([]string{"maintenance", "end", "--yes"}, r.Flags.Maintenance, []string{t.Machine})
-	_, err = remote.Hactl(ctx, lead.host, remote.Command{Args: end, Outlives: true, Stderr: m.progress}) // no Scratch: several run at once
-	return err
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 )
 
 // diary is all machines. It notes their commands, and fails those that contain a word.
@@ -34,6 +35,9 @@ func (d *diary) Run(_ context.Context, c remote.Command) error {
 	if strings.HasPrefix(line, "maintenance end") && !c.Outlives {
 		return errors.New("a lost connection would leave the node cordoned")
 	}
+	if strings.HasPrefix(line, "maintenance begin") && !slices.Contains(c.Args, roster.LapseEnv) {
+		return errors.New("a lost connection would leave the node cordoned")
+	}
 	if d.ran = append(d.ran, line); d.fails != "" && strings.Contains(line, d.fails) {
 		return errors.New("it fails")
 	}
@@ -45,6 +49,7 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 		mirror = "https://mirror.example.com/release"
 		get    = "install hactl.deb; kube get --from=" + mirror + " --kubelet v1.37.4"
 		drain  = "; maintenance begin --timeout=1h w1; install node.deb; systemctl try-restart kubelet; join --worker"
+		stays  = "; maintenance renew --lapse=0 w1"
 	)
 	for name, c := range map[string]struct {
 		diary
@@ -53,8 +58,8 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 	}{
 		"all goes well":        {diary{help: "--kubelet"}, mirror, get + drain + " --kubelet v1.37.4; maintenance end --timeout=1h w1", false},
 		"the download fails":   {diary{help: "--kubelet", fails: "kube get"}, mirror, get, true},
-		"the drain fails":      {diary{help: "--kubelet", fails: "begin"}, mirror, get + "; maintenance begin --timeout=1h w1", true},
-		"the kubelet fails":    {diary{help: "--kubelet", fails: "join"}, mirror, get + drain + " --kubelet v1.37.4", true},
+		"the drain fails":      {diary{help: "--kubelet", fails: "begin"}, mirror, get + "; maintenance begin --timeout=1h w1" + stays, true},
+		"the kubelet fails":    {diary{help: "--kubelet", fails: "join"}, mirror, get + drain + " --kubelet v1.37.4" + stays, true},
 		"its hactl is too old": {diary{}, mirror, "install hactl.deb" + drain + "; maintenance end --timeout=1h w1", false},
 		"a password":           {diary{help: "--kubelet"}, "https://ada:secret@mirror.example.com", "install hactl.deb", true},
 	} {

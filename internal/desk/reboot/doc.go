@@ -8,7 +8,7 @@
 // can do without it.
 //
 // The only state is the maintenance record in etcd, and a mark on each machine that has had its turn. So a run
-// that was killed continues from any desk.
+// that was killed continues from any desk. If none does, the maintenance lapses: see roster.Attend.
 //
 // Invariants:
 //

@@ -12,12 +12,16 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
 // ownReason begins the reason of each maintenance that this package begins.
 const ownReason = "hactl reboot"
+
+// renewLimit leaves time for another master, if the first one hangs.
+const renewLimit = 12 * time.Second
 
 // listing is what hactl maintenance ls prints.
 type listing struct {
@@ -27,7 +31,7 @@ type listing struct {
 }
 
 func (r *run) list(ctx context.Context) (*listing, error) {
-	out, err := r.ask(ctx, "", callLimit, "ls", "--all", "-o", "json")
+	out, err := r.ask(ctx, "", r.lines(""), callLimit, "ls", "--all", "-o", "json")
 	if err != nil {
 		return nil, err
 	}
@@ -53,22 +57,27 @@ func (r *run) maintenance(ctx context.Context, m *machine, verb string) error {
 	}
 	var err error
 	steps.Wait{Every: pause, Patience: max(r.Timeout, time.Nanosecond)}.For(ctx, func(ctx context.Context) bool {
-		_, err = r.ask(ctx, m.Name, r.Timeout+callLimit, append(args, m.Name)...)
+		_, err = r.ask(ctx, m.Name, r.lines(m.Name), r.Timeout+callLimit, append(args, m.Name)...)
 		return exitcode.Of(err) != exitcode.Unreachable
 	})
 	return err
 }
 
+// askQuietly is ask for a command whose failure does not matter. Its last argument is a machine.
+func (r *run) askQuietly(ctx context.Context, args ...string) {
+	_, _ = r.ask(ctx, args[len(args)-1], &lines{say: func(string) {}}, renewLimit, args...)
+}
+
 // ask runs hactl maintenance on the first master that reaches the cluster, and returns its output. Any master can
 // continue what another has left half done. The machine that it is about is asked last.
-func (r *run) ask(ctx context.Context, about string, limit time.Duration, args ...string) ([]byte, error) {
+func (r *run) ask(ctx context.Context, about string, progress *lines, limit time.Duration, args ...string) ([]byte, error) {
 	masters := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool { return !m.Master })
 	if i := slices.IndexFunc(masters, func(m config.Machine) bool { return m.Name == about }); i >= 0 {
 		masters = slices.Concat(masters[i+1:], masters[:i+1])
 	}
 	var failures []error
 	for _, m := range masters {
-		out, err := r.askMaster(ctx, m, limit, args, r.lines(about))
+		out, err := r.askMaster(ctx, m, limit, args, progress)
 		switch {
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
@@ -95,7 +104,7 @@ func (r *run) askMaster(ctx context.Context, m config.Machine, limit time.Durati
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	progress.except = `{"error":`
-	c := remote.Command{Args: append([]string{"maintenance"}, args...), Outlives: args[0] == "end", Stderr: progress}
+	c := remote.Command{Args: append([]string{"maintenance"}, args...), Outlives: args[0] == "end", Urgent: args[0] == "renew", Stderr: progress}
 	// An older hactl would refuse the flag --wait-for-workloads, but ignores its variable.
-	return remote.Hactl(ctx, host, c, "HACTL_WAIT_FOR_WORKLOADS=true")
+	return remote.Hactl(ctx, host, c, "HACTL_WAIT_FOR_WORKLOADS=true", roster.LapseEnv)
 }

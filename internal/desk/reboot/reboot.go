@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
@@ -144,9 +145,14 @@ func (r *run) all(ctx context.Context, machines []*machine, batches [][]*machine
 // turn takes m through its maintenance, and notes the outcome.
 func (r *run) turn(ctx context.Context, m *machine) error {
 	began := time.Now()
-	err := r.restart(ctx, m)
+	err := r.await(ctx, m, "") // it may be on its way up; or somebody else has rebooted it since the survey
 	if err == nil {
-		err = r.maintenance(ctx, m, "end")
+		err = roster.Attend(ctx, m.Name, r.askQuietly, func() error {
+			if err := r.restart(ctx, m); err != nil {
+				return err
+			}
+			return r.maintenance(ctx, m, "end")
+		})
 	}
 	m.outcome.Seconds = time.Since(began).Seconds()
 	if err == nil {
@@ -164,9 +170,8 @@ func (r *run) turn(ctx context.Context, m *machine) error {
 
 // restart returns nil when m has been rebooted, by this run or by one that it continues.
 func (r *run) restart(ctx context.Context, m *machine) error {
-	// It may be on its way up; or somebody else has rebooted it since the survey.
-	if err := r.await(ctx, m, ""); err != nil || m.rebooted() {
-		return err
+	if m.rebooted() {
+		return nil
 	}
 	if err := r.maintenance(ctx, m, "begin"); err != nil {
 		return err

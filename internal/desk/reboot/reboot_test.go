@@ -258,6 +258,28 @@ func TestKilledAtEachStepWithASecondFailure(t *testing.T) {
 	}
 }
 
+func TestALongCommandKeepsItsMaintenance(t *testing.T) {
+	story(t, "while the master that is asked first hangs", func(t *testing.T, w *world) {
+		var renewals atomic.Int64
+		w.around = func(ctx context.Context, host, what string, c remote.Command, do func() error) error {
+			switch {
+			case what == "run":
+				time.Sleep(time.Hour)
+			case what == "renew w1" && host == "m1":
+				<-ctx.Done()
+				return context.Cause(ctx)
+			case what == "renew w1" && c.Urgent:
+				renewals.Add(1)
+			}
+			return do()
+		}
+		expect(t, w, Options{Machines: []string{"w1"}, Command: patch.Command}, exitcode.OK, "", "00010")
+		if renewals.Load() < 30 {
+			t.Errorf("%d renewals in an hour", renewals.Load())
+		}
+	})
+}
+
 func TestTheMasterThatIsAskedIsLost(t *testing.T) {
 	story(t, "it hangs, and the next one loses etcd", func(t *testing.T, w *world) {
 		w.around = func(ctx context.Context, host, what string, _ remote.Command, do func() error) error {

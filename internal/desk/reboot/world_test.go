@@ -16,6 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/identity"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/status"
 )
 
@@ -117,7 +118,7 @@ func (h host) Run(ctx context.Context, c remote.Command) error {
 		}
 	}
 	if c.Args[0] == "env" {
-		what = strings.TrimSuffix(c.Args[5]+" "+c.Args[len(c.Args)-1], " json")
+		what = strings.TrimSuffix(c.Args[slices.Index(c.Args, "maintenance")+1]+" "+c.Args[len(c.Args)-1], " json")
 	}
 	do := func() error { return h.do(ctx, what, c) }
 	if h.around != nil {
@@ -194,7 +195,10 @@ func (h host) maintenance(ctx context.Context, what string, c remote.Command) er
 			return exitcode.Errorf(exitcode.Refused, "%s may not go down: %s is away", name, other).WithHint("hactl status")
 		}
 		if !away {
-			h.records[name] = strings.TrimPrefix(c.Args[7], "--reason=")
+			h.records[name] = strings.TrimPrefix(c.Args[slices.Index(c.Args, "begin")+2], "--reason=")
+		}
+		if !slices.Contains(c.Args, roster.LapseEnv) {
+			h.harm = append(h.harm, "a lost connection would leave "+name+" in maintenance")
 		}
 		h.mostAway = max(h.mostAway, len(h.records))
 		fmt.Fprintln(c.Stderr, "claim: "+name+" is in maintenance")

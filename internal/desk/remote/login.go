@@ -26,6 +26,7 @@ type Host struct {
 	machine config.Machine
 	socket  string
 	running chan struct{} // the commands under way
+	urgent  chan struct{} // the same for those that are Urgent
 
 	mu      sync.Mutex
 	conn    *connection

@@ -31,6 +31,8 @@ type Command struct {
 	// Scratch, for a command that Outlives, names a directory on the machine; empty: none. The command waits for the
 	// flock on the directory, holds it, and gets SIGTERM if the directory is removed.
 	Scratch string
+	// Urgent makes a short command pass those that wait for their turn on this machine.
+	Urgent bool
 }
 
 // interruptWait is how long ssh may take to deliver the interruption of a command that would outlive it.
@@ -39,9 +41,13 @@ const interruptWait = 5 * time.Second
 // Run runs c. It returns an *ExitError if c fails, and otherwise an error that wraps ErrUnreachable
 // or ErrLogin. After ErrUnreachable, c may or may not have run.
 func (h *Host) Run(ctx context.Context, c Command) error {
+	lane := h.running
+	if c.Urgent {
+		lane = h.urgent
+	}
 	select {
-	case h.running <- struct{}{}:
-		defer func() { <-h.running }()
+	case lane <- struct{}{}:
+		defer func() { <-lane }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}

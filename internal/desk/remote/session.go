@@ -86,7 +86,7 @@ func (s *Session) Host(m config.Machine) *Host {
 	defer s.mu.Unlock()
 	if s.hosts[m] == nil {
 		s.hosts[m] = &Host{session: s, machine: m, socket: s.dir + "/" + strconv.Itoa(len(s.hosts))}
-		s.hosts[m].running = make(chan struct{}, commandsAtOnce)
+		s.hosts[m].running, s.hosts[m].urgent = make(chan struct{}, commandsAtOnce), make(chan struct{}, 1)
 	}
 	return s.hosts[m]
 }
@@ -104,7 +104,7 @@ func (s *Session) loginsThrough(jump string) chan struct{} {
 // loginsAtOnce is below the ten of sshd's MaxStartups, beyond which it drops connections.
 const loginsAtOnce = 8
 
-// commandsAtOnce is below the ten of sshd's MaxSessions, beyond which it refuses commands on a connection.
+// commandsAtOnce, and an urgent one, are below the ten of sshd's MaxSessions, beyond which it refuses commands on a connection.
 const commandsAtOnce = 8
 
 // Close ends all connections.

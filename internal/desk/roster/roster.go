@@ -1,5 +1,6 @@
 // Package roster asks a master which nodes the cluster has, and which it has revoked. A worker cannot be asked that: it may
-// lie, and even a login gives it something, such as sudo's password.
+// lie, and even a login gives it something, such as sudo's password. It also keeps a machine in maintenance for as
+// long as the desk works on it.
 package roster
 
 import (

@@ -100,7 +100,11 @@ func (s *session) refusal(why []string, hint string) error {
 // claim adds the record. For a master it holds the restart lock, and looks again under it.
 func (s *session) claim(ctx context.Context, f *facts) (string, error) {
 	if own, begun := f.roster.Of(s.Machine); begun && own.State != status.Ending {
-		return "continuing: " + own.String(), nil
+		var err error
+		if own.Lapse != 0 || s.Lapse != 0 {
+			_, err = s.renew(ctx)
+		}
+		return "continuing: " + own.String(), err
 	}
 	if f.role != status.AsWorker {
 		var lock *restart.Lock
@@ -125,6 +129,7 @@ func (s *session) claim(ctx context.Context, f *facts) (string, error) {
 			return "", err
 		}
 		r.Maintenance = status.Maintenance{Machine: s.Machine, Role: f.role, State: status.Draining, Reason: s.Reason, By: s.By, Since: time.Now().UTC().Truncate(time.Second)}
+		r.Lapse = s.Lapse
 		if !begun && f.node != nil {
 			r.DaemonSets = readyDaemonSets(f.pods)
 			if r.Workloads, err = s.readyWorkloads(ctx, f.pods); err != nil {

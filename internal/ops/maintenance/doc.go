@@ -2,6 +2,7 @@
 //
 //	begin.go   claim ──▶ draining ──▶ withdrawing ──▶ ready     the machine may go down
 //	end.go                                            ending ──▶ no record
+//	lapse.go   a maintenance that ends unless it is renewed
 //	judge.go   what speaks against it; pure, and shared with check.go
 //
 // The state is a record in etcd (status/downtime), so any master can continue an interrupted command. The commands

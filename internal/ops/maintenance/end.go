@@ -76,7 +76,7 @@ func (s *session) serve(ctx context.Context, role string) (string, error) {
 	err := s.until(ctx, s.command("end"), func(ctx context.Context) (string, error) {
 		all, err := downtime.Read(ctx, s.etcd)
 		r, begun := all.Of(s.Machine)
-		if err != nil || !begun || r.State == status.Ending {
+		if err != nil || !begun || r.State == status.Ending || s.lapsed {
 			return "", err
 		}
 		r.State = status.Ending

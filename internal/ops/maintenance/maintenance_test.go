@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -51,6 +52,26 @@ var stories = map[string]func(*world){
 		if r := w.must(end, w1); r.Changed {
 			w.Errorf("repeated: %+v", r)
 		}
+	},
+	"a lapse ends it, unless a renewal or a user comes between": func(w *world) {
+		renew, attended := (*session).renew, Options{Machine: "w1", Lapse: time.Minute}
+		read := func() downtime.Roster { return must.Get(downtime.Read(w.Context(), w.etcd))(w.T) }
+		lapsed := func(seen downtime.Roster) func(*session, context.Context) (*Result, error) {
+			return func(s *session, ctx context.Context) (*Result, error) { return s.endLapsed(ctx, seen) }
+		}
+		w.fails(exitcode.Refused, "not in maintenance")(w.do(renew, attended, ""))
+		w.must(begin, attended)
+		seen := read()
+		w.must(renew, attended)
+		w.must(lapsed(seen), w1)
+		w.want("w1:ready w1:cordoned network")
+		if w.must(begin, w1); seen.Records[0].Lapse != time.Minute || read().Records[0].Lapse != 0 {
+			w.Errorf("the desk has left %+v, and the user %+v", seen.Records, read().Records)
+		}
+		begunAgain := func(s *session, ctx context.Context) (*Result, error) { s.lapsed = true; return s.end(ctx) }
+		w.fails(exitcode.Failed, "begun the maintenance of w1 again")(w.do(begunAgain, w1, ""))
+		w.must(lapsed(read()), w1)
+		w.want("network")
 	},
 	"a record outlasts its node, and is not listed as one": func(w *world) {
 		w.must(begin, w1)

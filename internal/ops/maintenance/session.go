@@ -34,6 +34,8 @@ type Options struct {
 	DryRun bool
 	// AwaitWorkloads makes End also wait until the workloads that Begin has evicted are ready again.
 	AwaitWorkloads bool
+	// Lapse, for Begin and Renew, makes the maintenance end by itself after that time without a change; 0: never.
+	Lapse time.Duration
 
 	Reason, By string
 	Timeout    time.Duration // for the whole command; 0: none
@@ -61,6 +63,7 @@ type session struct {
 	report  func(context.Context) (*status.Report, error)
 	pause   time.Duration // between two attempts
 	detach  time.Duration // how long Begin waits for volumes
+	lapsed  bool          // this End yields to a Begin that comes meanwhile
 	result  Result
 }
 

@@ -28,11 +28,16 @@ type Record struct {
 	DaemonSets []string `json:"daemonSets,omitempty"` // those whose pod was ready there before, as NAMESPACE/NAME
 	// Workloads are the controllers of its pods, as NAMESPACE/KIND/NAME, with how many ready pods each had before.
 	Workloads map[string]int `json:"workloads,omitempty"`
+	// Lapse is how long the record may stay unchanged before an agent ends the maintenance; 0: for ever.
+	Lapse time.Duration `json:"lapse,omitempty"`
 	// Cluster is etcd's cluster ID. A record with another one has come out of a backup.
 	Cluster uint64 `json:"cluster,string"`
 
 	revision int64 // of its last change; 0: it is new
 }
+
+// Revision identifies the record's last change.
+func (r Record) Revision() int64 { return r.revision }
 
 // Roster is all records at one moment.
 type Roster struct {
