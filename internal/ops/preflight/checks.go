@@ -72,44 +72,92 @@ const (
 	CheckMemory     = "Memory"
 	CheckCPU        = "CPU"
 	CheckSwap       = "Swap"
+	CheckKubelet    = "Kubelet"
+	CheckForwarding = "Forwarding"
+	CheckRuntime    = "Runtime"
+	CheckPlugins    = "CNIPlugins"
+	CheckKubeProxy  = "KubeProxy"
+	CheckModules    = "Modules"
+	CheckResolver   = "Resolver"
+	CheckFencing    = "Fencing"
+	CheckPackages   = "Packages"
 	portPrefix      = "Port-"
 )
 
-// check is one check of the report. void returns why it does not apply; empty or nil: it applies, and
-// judge adds its findings.
+// scope says where a check runs.
+type scope int
+
+const (
+	nowhere    scope = 0
+	onMaster   scope = 1
+	onNode     scope = 2
+	withAddons scope = 4 // on a node, once the cluster's add-ons are known
+)
+
+func (s scope) onlyIf(applies bool) scope {
+	if applies {
+		return s
+	}
+	return nowhere
+}
+
+// check is one check of the report.
 type check struct {
 	name  string
-	void  func(*Facts) string
+	scope scope
+	void  func(*Facts) string // says why the check cannot be done; nil or empty: it can
 	judge func(*Facts, *verdict)
 }
 
-// checks are all checks for masters, in the order of the report. Those on which others depend come
-// first. A single entry stands for the checks of all ports.
-var checks = []check{
-	{CheckConfig, nil, judgeConfig},
-	{CheckName, withoutConfig, judgeName},
-	{CheckAddress, withoutMaster, judgeAddress},
-	{CheckRoot, nil, judgeRoot},
-	{CheckKernel, nil, judgeKernel},
-	{CheckSystemd, nil, judgeSystemd},
-	{CheckDBus, withoutSystemd, judgeDBus},
-	{portPrefix, withoutMaster, judgePorts},
-	{CheckLocalPorts, withoutMaster, judgeLocalPorts},
-	{CheckOld, nil, judgeOld},
-	{CheckToken, withoutConfig, judgeToken},
-	{CheckPrograms, nil, judgePrograms},
-	{CheckKubernetes, withoutConfig, judgeKubernetes},
-	{CheckFlags, withoutAnswer, judgeFlags},
-	{CheckCgroups, nil, judgeCgroups},
-	{CheckFsync, nil, judgeFsync},
-	{CheckSpace, withoutConfig, judgeSpace},
-	{CheckFiles, nil, judgeFiles},
-	{CheckFirewall, withoutPeers, judgeFirewall},
-	{CheckSkew, withoutPeers, judgeSkew},
-	{CheckClock, nil, judgeClock},
-	{CheckMemory, nil, judgeMemory},
-	{CheckCPU, nil, judgeCPU},
-	{CheckSwap, nil, judgeSwap},
+// allChecks is the table of checks, in the order of the report. Those on which others depend come first. A name
+// has two rows if masters and nodes are judged differently. w has a node's own facts, and is zero for a master.
+func allChecks(w worker) []check {
+	return []check{
+		{CheckConfig, onMaster, nil, judgeConfig},
+		{CheckName, onMaster, withoutConfig, judgeName},
+		{CheckAddress, onMaster, withoutMaster, judgeAddress},
+		{CheckRoot, onMaster | onNode, nil, judgeRoot},
+		{CheckKernel, onMaster, nil, judgeKernel},
+		{CheckSystemd, onMaster | onNode, nil, judgeSystemd},
+		{CheckDBus, onMaster | onNode, withoutSystemd, judgeDBus},
+		{portPrefix, onMaster, withoutMaster, judgePorts}, // stands for the checks of all ports
+		{portPrefix, onNode, nil, w.judgePorts},
+		{CheckLocalPorts, onMaster, withoutMaster, judgeLocalPorts},
+		{CheckOld, onMaster, nil, judgeOld},
+		{CheckToken, onMaster, withoutConfig, judgeToken},
+		{CheckPrograms, onMaster, nil, judgePrograms},
+		{CheckKubernetes, onMaster, withoutConfig, judgeKubernetes},
+		{CheckFlags, onMaster, withoutAnswer, judgeFlags},
+		{CheckKubelet, onNode, nil, w.judgeKubelet},
+		{CheckCgroups, onMaster, nil, judgeCgroups},
+		{CheckCgroups, onNode, nil, w.judgeCgroups},
+		{CheckForwarding, onNode, nil, w.judgeForwarding},
+		{CheckFsync, onMaster, nil, judgeFsync},
+		{CheckSpace, onMaster, withoutConfig, judgeSpace},
+		{CheckFiles, onMaster, nil, judgeFiles},
+		{CheckFirewall, onMaster, withoutPeers, judgeFirewall},
+		{CheckSkew, onMaster, withoutPeers, judgeSkew},
+		{CheckClock, onMaster | onNode, nil, judgeClock},
+		{CheckMemory, onMaster, nil, judgeMemory},
+		{CheckCPU, onMaster, nil, judgeCPU},
+		{CheckSwap, onMaster, nil, judgeSwap},
+		{CheckSwap, onNode, nil, w.judgeSwap},
+		{CheckMemory, onNode, nil, w.judgeMemory},
+		{CheckSpace, onNode, nil, w.judgeDisks},
+		{CheckRuntime, onNode, w.withoutContainerd, w.judgeRuntime},
+		{CheckAddress, onNode.onlyIf(len(w.cfg.Addresses) > 0), nil, w.judgeAddresses},
+		{CheckPlugins, onNode.onlyIf(w.cfg.Master != nil), nil, w.judgePlugins},
+		{CheckModules, withAddons, nil, w.judgeModules},
+		{CheckResolver, withAddons, nil, w.judgeResolver},
+		{CheckFencing, withAddons.onlyIf(w.cfg.Fence), nil, w.judgeFencing},
+		{CheckKubeProxy, withAddons.onlyIf(w.cfg.NFTables), nil, judgeKubeProxy},
+		{CheckPackages, nowhere, nil, nil}, // hactl apply does it; see Unresolved
+	}
+}
+
+// checksFor returns the checks that run in any of the scopes.
+func checksFor(scopes scope, w worker) []check {
+	return slices.DeleteFunc(allChecks(w), func(c check) bool { return c.scope&scopes == nowhere })
 }
 
 func withoutConfig(f *Facts) string {
@@ -189,12 +237,16 @@ func names(f *Facts, checks []check) []string {
 // CheckIgnore returns an error if one of the names is not a check, with the list of all checks.
 // Case does not matter.
 func CheckIgnore(ignore []string) error {
-	var known []string
-	for _, c := range checks {
-		known = append(known, c.name)
-	}
-	known = append(known, CheckKubelet, CheckForwarding, CheckRuntime, CheckPlugins, CheckKubeProxy, CheckModules, CheckResolver, CheckFencing, CheckPackages)
-	known[slices.Index(known, portPrefix)] = portPrefix + "NUMBER"
 	ports := func(name string) bool { return portName.MatchString(name) }
-	return finding.CheckIgnore(slices.DeleteFunc(slices.Clone(ignore), ports), known)
+	return finding.CheckIgnore(slices.DeleteFunc(slices.Clone(ignore), ports), knownNames())
+}
+
+func knownNames() (known []string) {
+	for _, c := range allChecks(worker{}) {
+		if !slices.Contains(known, c.name) {
+			known = append(known, c.name)
+		}
+	}
+	known[slices.Index(known, portPrefix)] = portPrefix + "NUMBER"
+	return known
 }

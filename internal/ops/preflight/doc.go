@@ -7,6 +7,9 @@
 // judges them and accesses nothing. If something could not be examined, that is a fact, too, and
 // results in a warning.
 //
+// To add a check, write its judge, give it a row in allChecks (checks.go) and one in README.md, and test it. If it
+// needs a new fact, add that to Facts and Gather (gather.go); or for a node, to worker and lookWorker (worker.go).
+//
 // Guarantees:
 //
 //   - Nothing is changed: measuring the disk uses an unnamed file, ports are bound without

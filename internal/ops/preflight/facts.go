@@ -1,72 +1,12 @@
 package preflight
 
 import (
-	"net/netip"
 	"strconv"
 	"time"
 
 	"github.com/hactl/hactl/internal/config"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
-	"github.com/hactl/hactl/internal/kube"
 )
-
-// Facts is what was found out about a machine. If something could not be examined, the error is
-// in a field beside it.
-type Facts struct {
-	Layout layout.Layout // where the files were looked for
-
-	Restoring bool // see Config
-
-	Cluster   *config.Cluster // nil: it could not be read or is invalid; ConfigErr says why
-	ConfigErr error
-
-	Misnamed []*config.FieldError // drop-ins that are ignored
-	// NetworkFaults and NetworkWarnings are changes that the running cluster cannot bear.
-	NetworkFaults, NetworkWarnings []*config.FieldError
-	Wanted                         string        // the name that the user gave; empty: Self determines it
-	Master                         config.Master // which master this machine is; zero: unknown
-	Hostname                       string
-	Addresses                      []netip.Addr // of every interface that is up
-	Machine                        string       // distinguishes machines (Peer.Machine); empty: unknown
-
-	UID     int
-	Kernel  Kernel
-	Systemd Systemd
-	Ports   []PortUse
-	// Duplicates are the hardware addresses of other machines that also use Master.Address.
-	Duplicates    []string
-	DuplicatesErr error
-	VIPs          []VIP
-	Networks      []netip.Prefix // of the interfaces
-	Gateways      []netip.Addr
-
-	Peers          []Peer
-	Closed         []BlockedPort // ports of Peers that cannot be reached from here
-	Unsynchronised bool          // the kernel's clock is not synchronized with a time server
-	ClockErr       error
-
-	Fsync   Fsync
-	Volumes []Volume
-
-	OpenFiles    uint64 // the maximum for a unit
-	OpenFilesErr error
-	Memory, Swap uint64 // bytes
-	MemoryErr    error
-	CPUs         int
-
-	Programs []Program
-	Release  string // hactl's own version
-	Kubelet  string // version of the installed kubelet; empty: none
-	Serving  string // version of this master's running API server; empty: none is running
-	// Refusals are the errors of the Kubernetes binaries about their configured flags.
-	Refusals    []kube.Refusal
-	RefusalsErr error
-
-	TokenErr error // nil: the token exists, is private and valid, and has not expired
-
-	Old Old
-}
 
 // Kernel is the configuration of the machine's kernel.
 type Kernel struct {

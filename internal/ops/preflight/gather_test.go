@@ -378,7 +378,7 @@ func insideDisk(options string) func() (any, error) {
 		}
 		l := layout.Layout{Root: "/mnt"}
 		f := Facts{Cluster: config.Default(), Fsync: measureFsync(context.Background(), l.EtcdData(), 20, time.Second), Volumes: lookVolumes(l, nil)}
-		return evaluate(&f, []check{{CheckFsync, nil, judgeFsync}, {CheckSpace, nil, judgeSpace}}), nil
+		return evaluate(&f, checksNamed(CheckFsync, CheckSpace)), nil
 	}
 }
 
@@ -392,7 +392,7 @@ func insideNoexec() (any, error) {
 		return nil, err
 	}
 	f := Facts{Programs: []Program{lookProgram(context.Background(), "/mnt/kube/kube-apiserver", true)}}
-	return evaluate(&f, []check{{CheckPrograms, nil, judgePrograms}}), nil
+	return evaluate(&f, checksNamed(CheckPrograms)), nil
 }
 
 func TestNoSystemdOrNoDBus(t *testing.T) {
@@ -410,7 +410,7 @@ func insideSystemd(commands ...string) func() (any, error) {
 			return nil, err
 		}
 		f := Facts{Systemd: lookSystemd(context.Background())}
-		return evaluate(&f, []check{{CheckSystemd, nil, judgeSystemd}, {CheckDBus, withoutSystemd, judgeDBus}}), nil
+		return evaluate(&f, checksNamed(CheckSystemd, CheckDBus)), nil
 	}
 }
 
@@ -604,7 +604,7 @@ func insideOldCluster() (any, error) {
 		return nil, fmt.Errorf("somebody else's API server counts as ours: %q", v)
 	}
 	f := Facts{Old: lookOld(layout.Layout{Root: "/mnt"})}
-	return evaluate(&f, []check{{CheckOld, nil, judgeOld}}), nil
+	return evaluate(&f, checksNamed(CheckOld)), nil
 }
 
 // If a process releases a port while preflight looks for it, like an agent that restarts, the

@@ -22,6 +22,12 @@ import (
 	"github.com/hactl/hactl/test/must"
 )
 
+var checks = checksFor(onMaster, worker{})
+
+func checksNamed(names ...string) []check {
+	return slices.DeleteFunc(slices.Clone(checks), func(c check) bool { return !slices.Contains(names, c.name) })
+}
+
 // good returns the facts of a machine without any problem.
 func good(t *testing.T) Facts {
 	t.Helper()
@@ -387,6 +393,15 @@ func TestSelfOnLoopbackNeedsTheName(t *testing.T) {
 	c.Masters = []config.Master{{Name: "m1", Address: "127.0.1.1"}, {Name: "m2", Address: "127.0.1.2"}}
 	if m, err := Self(c, "", "pc", nil); err == nil {
 		t.Errorf("guessed %s", m.Name)
+	}
+}
+
+func TestEveryCheckIsDescribed(t *testing.T) {
+	page := must.ReadFile(t, "README.md")
+	for _, name := range knownNames() {
+		if !strings.Contains(page, "`"+strings.Replace(name, "NUMBER", "…", 1)+"`") {
+			t.Errorf("README.md does not say what %s reports", name)
+		}
 	}
 }
 

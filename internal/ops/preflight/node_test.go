@@ -29,6 +29,15 @@ func TestAMasterThatWillBeANode(t *testing.T) {
 	}
 }
 
+func TestAWorkerPostponesOnlyTheChecksForAddons(t *testing.T) {
+	w := worker{cfg: WorkerConfig{AsksLater: true, Fence: true}}
+	now, later := names(&Facts{}, w.checks()), names(&Facts{}, checksFor(withAddons, w))
+	w.cfg.AsksLater = false
+	if !slices.Contains(now, CheckKubelet) || !slices.Contains(later, CheckFencing) || !slices.Equal(append(now, later...), names(&Facts{}, w.checks())) {
+		t.Errorf("now %v, later %v", now, later)
+	}
+}
+
 func TestFirewallRulesForNodes(t *testing.T) {
 	c := config.DefaultV1()
 	c.Masters = []config.Master{{Name: "m1", Address: "10.0.0.11", SecondAddress: "fd00::11"}}

@@ -33,6 +33,10 @@ type NotChecked struct {
 // NewReport evaluates the facts. Errors of the checks named in ignore become warnings; All means
 // every check. CheckIgnore finds wrong names.
 func NewReport(f Facts, ignore []string) *Report {
+	return newReport(f, checksFor(onMaster, worker{}), ignore)
+}
+
+func newReport(f Facts, checks []check, ignore []string) *Report {
 	r := &Report{Master: f.Master.Name, Address: f.Master.Address, Passed: []string{}, NotChecked: []NotChecked{}}
 	if f.Cluster != nil {
 		r.Cluster = f.Cluster.Name

@@ -25,12 +25,16 @@ func faulty(t *testing.T) Facts {
 	return f
 }
 
+// The golden files show the format with a fixed choice of checks, so that a new check leaves them alone.
 func TestReportsAreAsDocumented(t *testing.T) {
+	report := func(f Facts, ignore []string) *Report {
+		return newReport(f, checksNamed(CheckConfig, CheckName, CheckAddress, CheckSystemd, CheckDBus, portPrefix, CheckKubernetes, CheckFirewall, CheckSwap), ignore)
+	}
 	reports := map[string]*Report{
-		"faulty":  NewReport(faulty(t), nil),
-		"ignored": NewReport(faulty(t), []string{"port-6443", "DBus", "KubernetesVersion"}),
-		"good":    NewReport(good(t), nil),
-		"unknown": NewReport(Facts{ConfigErr: errors.New("read the configuration: no such file"), CPUs: 2, OpenFiles: 1 << 20, Memory: 4 << 30}, nil),
+		"faulty":  report(faulty(t), nil),
+		"ignored": report(faulty(t), []string{"port-6443", "DBus", "KubernetesVersion"}),
+		"good":    report(good(t), nil),
+		"unknown": report(Facts{ConfigErr: errors.New("read the configuration: no such file"), CPUs: 2, OpenFiles: 1 << 20, Memory: 4 << 30}, nil),
 	}
 	for name, r := range reports {
 		var table, js strings.Builder

@@ -15,18 +15,6 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 )
 
-// Names of checks that are only for workers.
-const (
-	CheckKubelet    = "Kubelet"
-	CheckForwarding = "Forwarding"
-	CheckRuntime    = "Runtime"
-	CheckPlugins    = "CNIPlugins"
-	CheckKubeProxy  = "KubeProxy"
-	CheckModules    = "Modules"
-	CheckResolver   = "Resolver"
-	CheckPackages   = "Packages" // only hactl apply has it; see Unresolved
-)
-
 // WorkerConfig describes the machine that should become a worker.
 type WorkerConfig struct {
 	Layout layout.Layout
@@ -153,48 +141,12 @@ func Worker(ctx context.Context, cfg WorkerConfig, ignore []string) (r *Report, 
 	return r, w.kubelet.Version
 }
 
-func (w worker) checks() []check {
-	all := []check{
-		{CheckRoot, nil, judgeRoot},
-		{CheckSystemd, nil, judgeSystemd},
-		{CheckDBus, withoutSystemd, judgeDBus},
-		{portPrefix, nil, w.judgePorts},
-		{CheckKubelet, nil, w.judgeKubelet},
-		{CheckCgroups, nil, w.judgeCgroups},
-		{CheckForwarding, nil, w.judgeForwarding},
-		{CheckClock, nil, judgeClock},
-		{CheckSwap, nil, w.judgeSwap},
-		{CheckMemory, nil, w.judgeMemory},
-		{CheckSpace, nil, w.judgeDisks},
-		{CheckRuntime, w.withoutContainerd, w.judgeRuntime},
-	}
-	if len(w.cfg.Addresses) > 0 {
-		all = append(all, check{CheckAddress, nil, w.judgeAddresses})
-	}
-	if w.cfg.Master != nil {
-		all = append(all, check{CheckPlugins, nil, w.judgePlugins})
-	}
-	if w.cfg.AsksLater {
-		return all
-	}
-	return append(all, w.addonChecks()...)
-}
-
-func (w worker) addonChecks() []check {
-	all := []check{{CheckModules, nil, w.judgeModules}, {CheckResolver, nil, w.judgeResolver}}
-	if w.cfg.Fence {
-		all = append(all, check{CheckFencing, nil, w.judgeFencing})
-	}
-	if w.cfg.NFTables {
-		all = append(all, check{CheckKubeProxy, nil, judgeKubeProxy})
-	}
-	return all
-}
+func (w worker) checks() []check { return checksFor(onNode|withAddons.onlyIf(!w.cfg.AsksLater), w) }
 
 // ForAddons runs only those checks of Worker that depend on the cluster's add-ons. They read nothing but files.
 func ForAddons(cfg WorkerConfig, ignore []string) *Report {
 	r := &Report{}
-	r.judge(&Facts{Kernel: lookKernel(cfg.Layout.Root)}, lookWorker(cfg).addonChecks(), ignore)
+	r.judge(&Facts{Kernel: lookKernel(cfg.Layout.Root)}, checksFor(withAddons, lookWorker(cfg)), ignore)
 	return r
 }
 

@@ -5,9 +5,6 @@ import (
 	"slices"
 )
 
-// CheckFencing is the check for nodeFailover: fence.
-const CheckFencing = "Fencing"
-
 // lookWatchdogs returns how many watchdog devices the machine has, or can get by loading softdog.
 func lookWatchdogs(root files) int {
 	n := len(root.glob("/dev/watchdog[0-9]*"))
