@@ -27,9 +27,13 @@ func TestResticIsInstalledAndItsVersionChecked(t *testing.T) {
 			m := fakePrograms(t, map[string]string{c.manager: c.script, "restic": c.restic, "apt-mark": "", "dpkg": ""})
 			args := shell("install", "restic")
 			args[2] = strings.TrimSuffix(args[2], `"$@"`) + fmt.Sprintf(`cache=%s; has() { [ $1 = %s ]; }; "$@"`, t.TempDir(), c.manager)
-			_, err := remote.Output(t.Context(), m.host, remote.Command{Args: args})
-			if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
-				t.Errorf("%v, want %q", err, c.want)
+			out, err := remote.Output(t.Context(), m.host, remote.Command{Args: args})
+			said, onlyWarns := string(out), strings.Contains(c.want, "too old")
+			if err != nil {
+				said = err.Error()
+			}
+			if (said == "") != (c.want == "") || !strings.Contains(said, c.want) || (len(out) > 0) != onlyWarns {
+				t.Errorf("%q, %v; want %q", out, err, c.want)
 			}
 		})
 	}

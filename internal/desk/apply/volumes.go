@@ -40,8 +40,12 @@ func (r *run) protectVolumes(ctx context.Context) error {
 		return !asked || facts.Down || r.plan.Skipped[m.Name] != "" || m.Master && !r.Cluster.MastersAreNodes()
 	})
 	err := each(r.Parallel, nodes, func(m config.Machine) error {
-		if _, err := r.machines[m.Name].call(ctx, strings.NewReader(""), "install", "restic"); err != nil {
+		warning, err := r.machines[m.Name].call(ctx, strings.NewReader(""), "install", "restic")
+		if err != nil {
 			return fault(m.Name, fmt.Errorf("addons.storage.backup needs restic 0.14 or later; install it there, and run the same command again: %w", err))
+		}
+		if len(warning) > 0 {
+			fmt.Fprintln(r.Progress, plain.Line("warning: "+m.Name+": "+strings.TrimSpace(string(warning))))
 		}
 		return nil
 	})

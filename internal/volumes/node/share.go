@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
 	"regexp"
 	"slices"
@@ -15,10 +16,17 @@ func (j *job) checkShare() error {
 	if isOwnDisk {
 		return fmt.Errorf("%s is missing, or on this node's own disk: mount the share there", j.URL)
 	}
-	if isMountPoint := device != j.diskOf(j.URL+"/..").device; !isMountPoint && isPartition(mountOf(j.URL)) {
+	isMountPoint := device != j.diskOf(j.URL+"/..").device
+	if !isMountPoint && isPartition(mountOf(j.URL)) && !hasRepositories(j.URL) {
 		return fmt.Errorf("%s is on one of this node's own disks: mount the share there; or if that disk is meant, bind-mount the directory onto itself", j.URL)
 	}
 	return nil
+}
+
+// hasRepositories reports whether dir is in use as a destination. Release 0.5.0 has accepted a local partition, and those copies go on.
+func hasRepositories(dir string) bool {
+	found, _ := fs.Glob(os.DirFS(dir), "pvc-*/*/config") // the pattern is valid
+	return len(found) > 0
 }
 
 var mountID = regexp.MustCompile(`mnt_id:\s*(\d+)`)

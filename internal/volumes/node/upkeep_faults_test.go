@@ -126,6 +126,7 @@ func TestAShareThatIsNotMountedIsRefusedOnAnyPartition(t *testing.T) {
 				{"mount -t tmpfs share backups", "link", true},
 				{"mount --bind host backups", "backups/volumes", true},
 				{"mount --bind backups backups", "backups", true},
+				{"mkdir -p used/pvc-2/key; touch used/pvc-2/key/config", "used", true},
 			} {
 				s.URL = partition + "/" + c.dir
 				s.sh(partition, c.mount)

@@ -1,4 +1,4 @@
-# install PACKAGE… writes to a log, so that it finishes even if the connection ends. restic comes from the distribution.
+# install PACKAGE… writes to a log, so that it finishes even if the connection ends. restic comes from the distribution; what is printed about it is a warning.
 install() {
 	[ "$1" = restic ] || { install_as "$1" "$@"; return; }
 	case :$PATH: in *:/usr/local/bin:*) ;; *) PATH=/usr/local/bin:$PATH ;; esac # sudo may leave it out, and systemd does not
@@ -11,7 +11,7 @@ install() {
 		else fail "it has neither apt, dnf nor zypper: $by_hand"; fi
 	fi
 	version=$(restic version | cut -d ' ' -f 2)
-	case $version in 0.[0-9].* | 0.1[0-3].*) fail "its restic $version is too old: $by_hand" ;; esac
+	case $version in 0.[0-9].* | 0.1[0-3].*) echo "its restic $version is too old to restore the copies of other nodes: $by_hand" ;; esac
 }
 install_as() { # FORMAT PACKAGE…
 	format=$1
