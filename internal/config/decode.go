@@ -200,7 +200,10 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 				return
 			}
 			msg := "unknown field"
-			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && (key.Value == "files" || key.Value == "helm" || key.Value == "chart") {
+			if name, ok := strings.CutPrefix(path, "addons."); ok && !strings.Contains(name, ".") && v.Type() != reflect.TypeFor[OwnAddon]() && sourceOf(n) != "" {
+				if key.Value != sourceOf(n) {
+					return // under another name, this field may be right
+				}
 				msg = name + " is built in: give your own add-on another name; a chart's release keeps this one with release: " + name
 			} else if first, rest, dotted := strings.Cut(key.Value, "."); dotted && slices.Contains(names, first) {
 				msg += "; a dot stands for nesting: write " + first + ": {" + strings.ReplaceAll(rest, ".", ": {") + ": …" + strings.Repeat("}", strings.Count(key.Value, "."))

@@ -13,6 +13,9 @@ func (k *checker) fit(c *Cluster) {
 		if spare := bits - pods.Bits(); fix != "" && spare >= 0 && spare < 30 && 1<<spare < len(nodes) {
 			k.bad("kubernetes.clusterCIDR", pods, "too small: only %d of the %d nodes get a /%d for their pods; %s", 1<<spare, len(nodes), bits, fix)
 		}
+		if hostBits := pods.Addr().BitLen() - bits; c.Addons.Network.Enabled && fix != "" && hostBits >= 2 && hostBits < 30 {
+			k.maxPods(c, nodes, 1<<hostBits-3) // without the first address, the last, and the bridge's
+		}
 	}
 	for _, s := range [][2]string{{AddonLogging, c.Addons.Logging.Storage.Node}, {AddonMonitoring, c.Addons.Monitoring.Storage.Node}} {
 		if s[1] != "" && len(c.Workers) > 0 && !slices.ContainsFunc(c.machines(), func(m machine) bool { return m.name == s[1] }) {
@@ -37,6 +40,20 @@ func (k *checker) fit(c *Cluster) {
 			if vip.String() == m.second {
 				k.bad("frontDoor.vip", vip, "is %s.secondAddress: choose a free address", m.at)
 			}
+		}
+	}
+}
+
+// maxPods warns of the first node that takes more pods than it has addresses for.
+func (k *checker) maxPods(c *Cluster, nodes []machine, addresses int) {
+	for _, m := range nodes {
+		if limit, _ := c.With(m.Tuning).Kubelet["maxPods"].(float64); int(limit) > addresses {
+			at := "kubelet.maxPods"
+			if m.Kubelet["maxPods"] != nil {
+				at = m.at + "." + at
+			}
+			k.bad(at, int(limit), "a node has addresses for %d pods, and further ones do not start; lower it, or kube-controller-manager's node-cidr-mask-size", addresses)
+			return
 		}
 	}
 }

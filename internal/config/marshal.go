@@ -142,6 +142,9 @@ func empty(v reflect.Value) bool {
 func scalarNode(tag, value string) *yaml.Node {
 	n := &yaml.Node{Kind: yaml.ScalarNode}
 	n.SetString(value) // adds quotes if the text would be read as something else
+	if n.Style == yaml.LiteralStyle && strings.HasPrefix(value, "\t") {
+		n.Style = yaml.DoubleQuotedStyle // in a block, the tab would count as indentation
+	}
 	n.Tag = tag
 	return n
 }

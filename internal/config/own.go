@@ -56,6 +56,16 @@ func foreignAddonField(name string) string {
 	return ""
 }
 
+// sourceOf returns the field that makes an entry of addons one of the user's own; empty: it has none.
+func sourceOf(entry *yaml.Node) string {
+	for _, field := range []string{"files", "helm", "chart"} {
+		if valueOf(entry, field) != nil {
+			return field
+		}
+	}
+	return ""
+}
+
 // ownAddon decodes an entry of addons that is none of builtIn. It reports false for what is rather a misspelt
 // built-in add-on.
 func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, path string) bool {
@@ -65,7 +75,7 @@ func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, pat
 		a.Own = slices.Delete(a.Own, i, i+1)
 		return true
 	case i >= 0:
-	case nearest(key.Value, builtIn) != "" && valueOf(val, "files") == nil && valueOf(val, "helm") == nil && valueOf(val, "chart") == nil:
+	case nearest(key.Value, builtIn) != "" && sourceOf(val) == "":
 		return false
 	case val.Kind != yaml.MappingNode && val.ShortTag() != "!!null" && len(placesOf(path)) > 0:
 		d.fault(key, path, "", errors.New("unknown field; indent it below the name of its add-on"))

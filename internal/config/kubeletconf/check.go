@@ -33,7 +33,8 @@ func CheckFields(settings Settings) (ignored []string, err error) {
 func (c *fieldCheck) fields(path, pattern string, settings Settings) {
 	known := namesBelow(pattern)
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		switch at := slices.IndexFunc(known, func(field string) bool { return field == "*" || strings.EqualFold(field, name) }); {
+		joined := strings.NewReplacer("-", "", "_", "").Replace(name) // it may be spelled like a flag
+		switch at := slices.IndexFunc(known, func(field string) bool { return field == "*" || strings.EqualFold(field, joined) }); {
 		case at < 0:
 			c.ignored = append(c.ignored, path+name+" is no field of KubeletConfiguration that hactl knows; a kubelet that does not know it ignores it")
 		case known[at] != name && known[at] != "*":
