@@ -29,6 +29,7 @@ func workerFlags() []cli.Flag {
 		envFile("runtime-socket", "with --worker: the container runtime's `SOCKET`; empty: the one found"),
 		&cli.StringFlag{Name: "kubelet", Usage: "with --worker: switch to the kubelet of `VERSION`, from hactl-node or hactl kube get --kubelet; drain the node first"},
 		envBool("no-wait", "with --worker: do not wait until the node is ready"),
+		&cli.BoolFlag{Name: "register-only", Hidden: true, Usage: "for hactl apply: only wait until the node is registered"},
 	}
 }
 
@@ -63,6 +64,7 @@ func joinWorker(c *cli.Context, e *env) error {
 		return err
 	}
 	cfg.Name, cfg.Socket, cfg.NoWait = c.String("name"), c.String("runtime-socket"), c.Bool("no-wait")
+	cfg.RegisterOnly = c.Bool("register-only")
 	cfg.Labels, cfg.Taints, cfg.NodeIP, cfg.Kubelet = c.StringSlice("label"), c.StringSlice("taint"), c.String("node-ip"), c.String("kubelet")
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()

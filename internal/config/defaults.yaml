@@ -102,10 +102,10 @@ masters:
 #-       s3:                      # as etcd.backup.s3, but with keys of its own
 #-         endpoint: https://s3.example.com:9000
 #-         region: eu-central-1
-#-         caFile: /etc/hactl/s3-ca.crt
+#-         caFile: s3-ca.crt
 #-         proxy: http://proxy.example.com:3128
 #-         addressing: path
-#-         credentialsFile: /etc/hactl/volumes-credentials
+#-         credentialsFile: ./volumes-credentials
 #-   loadBalancer:                # MetalLB: addresses for Services of the type LoadBalancer
 #-     enabled: true              # the default if there are addresses
 #-     addresses: [10.245.1.50-10.245.1.60]
@@ -167,21 +167,22 @@ kubernetes:
   #- schedulerStandby: auto       # warm: every master keeps a scheduler's caches full; cold saves that memory
   #- shutdownGracePeriod: 30s     # a shutdown ends a node's pods for good; default: they restart in place
 
+# hactl apply copies a file with a relative path to the masters. An absolute path is one on the masters.
 apiServer:
   port: 6444                      # behind the balancers
   authorizationModes: [Node, RBAC] # in this order; also ABAC, Webhook
-  #- abacPolicyFile: /etc/hactl/abac.jsonl   # with ABAC in authorizationModes
-  #- tokenAuthFile: /etc/hactl/tokens.csv    # static tokens
+  #- abacPolicyFile: ./abac.jsonl # with ABAC in authorizationModes
+  #- tokenAuthFile: tokens.csv    # static tokens
   #- oidc:
   #-   issuerURL: https://login.example.com
   #-   clientID: kubernetes
-  #-   caFile: /etc/hactl/oidc-ca.crt        # default: the system's CAs
+  #-   caFile: oidc-ca.crt        # default: the system's CAs
   #-   usernameClaim: sub
   #-   usernamePrefix: "oidc:"               # "-": none
   #-   groupsClaim: groups                   # default: no groups
   #-   groupsPrefix: "oidc:"
-  #- authenticationFile: /etc/hactl/authentication.yaml # Kubernetes' AuthenticationConfiguration, instead of oidc
-  #- authorizationFile: /etc/hactl/authorization.yaml   # its AuthorizationConfiguration, instead of authorizationModes
+  #- authenticationFile: authentication.yaml # Kubernetes' AuthenticationConfiguration, instead of oidc
+  #- authorizationFile: authorization.yaml   # its AuthorizationConfiguration, instead of authorizationModes
   egress:                         # the way to webhooks and aggregated APIs
     mode: auto                    # tunnel: through nodes; direct; auto: tunnel with hactl/v1 and mastersAsNodes: none
     port: 8132                    # where masters accept nodes' tunnels
@@ -223,10 +224,10 @@ etcd:
     #- s3:
     #-   endpoint: https://s3.example.com:9000
     #-   region: us-east-1
-    #-   caFile: /etc/hactl/s3-ca.crt
+    #-   caFile: s3-ca.crt
     #-   addressing: path         # or host
     #-   proxy: http://proxy.example.com:3128
-    #-   credentialsFile: /etc/hactl/s3-credentials # like ~/.aws/credentials; default: the AWS environment variables
+    #-   credentialsFile: ./s3-credentials # like ~/.aws/credentials; default: the AWS environment variables
 
 loadBalancer:
   check:                          # health check of each API server's /readyz

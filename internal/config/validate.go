@@ -95,6 +95,7 @@ func (k *checker) header(c *Cluster) {
 	}
 	k.label("name", c.Name, "the cluster's name")
 	k.file("token.file", c.Token.File, true)
+	k.mastersFiles(c)
 }
 
 // label checks a name that becomes part of host names, certificates and units.

@@ -34,10 +34,6 @@ func (k *checker) apiServer(a APIServer) {
 	k.authorizers(a)
 	k.egress(a)
 	k.podAccess(a)
-	k.file("apiServer.abacPolicyFile", a.ABACPolicyFile, false)
-	k.file("apiServer.tokenAuthFile", a.TokenAuthFile, false)
-	k.file("apiServer.authenticationFile", a.AuthenticationFile, false)
-	k.file("apiServer.authorizationFile", a.AuthorizationFile, false)
 	if a.OIDC != nil {
 		k.oidc(*a.OIDC)
 	}
@@ -108,7 +104,6 @@ func (k *checker) oidc(o OIDC) {
 	if o.ClientID == "" {
 		k.bad("apiServer.oidc.clientID", "", "missing: the audience of the tokens")
 	}
-	k.file("apiServer.oidc.caFile", o.CAFile, false)
 }
 
 func (k *checker) extraArgs(path string, args map[string]string) {

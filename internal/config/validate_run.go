@@ -98,11 +98,6 @@ func (k *checker) s3(at string, s S3) {
 		k.bad(at+"proxy", p, "must be http://HOST:PORT")
 	}
 	k.s3Endpoint(at, s.Endpoint)
-	for _, f := range []struct{ field, file string }{{"caFile", s.CAFile}, {"credentialsFile", s.CredentialsFile}} {
-		if f.file != "" && !path.IsAbs(f.file) {
-			k.bad(at+f.field, f.file, "must be an absolute path")
-		}
-	}
 	if a := s.Addressing; a != "" && a != S3PathStyle && a != S3HostStyle {
 		k.bad(at+"addressing", a, "want %s or %s", S3PathStyle, S3HostStyle)
 	}

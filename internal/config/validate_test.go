@@ -122,25 +122,22 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { args(c, "authorization-webhook-config-file", "/w") }, "apiServer.extraArgs.authorization-webhook-config-file", "/w", "add Webhook"},
 		{func(c *Cluster) { args(c, "authorization-policy-file", "/p") }, "apiServer.extraArgs.authorization-policy-file", "/p", "add ABAC"},
 		{func(c *Cluster) { args(c, "authorization-mode", "Node,ABAC") }, "apiServer.abacPolicyFile", "", "has ABAC"},
-		{func(c *Cluster) { c.APIServer.AuthorizationFile = "a.yaml" }, "apiServer.authorizationFile", "a.yaml", "absolute"},
 		{func(c *Cluster) { c.APIServer.AuthorizationFile = "/a"; args(c, "authorization-config", "/b") }, "apiServer.extraArgs.authorization-config", "/b", "either"},
 		{func(c *Cluster) { c.APIServer.AuthorizationFile = "/a"; args(c, "authorization-mode", "RBAC") }, "apiServer.extraArgs.authorization-mode", "RBAC", "apiServer.authorizationFile has the authorizers"},
 		{func(c *Cluster) {
 			c.APIServer.AuthorizationModes = []string{"RBAC"}
 			args(c, "authorization-config", "/b")
 		}, "apiServer.authorizationModes", "RBAC", "leave this out"},
-		{func(c *Cluster) { c.APIServer.AuthenticationFile = "a.yaml" }, "apiServer.authenticationFile", "a.yaml", "absolute"},
 		{func(c *Cluster) {
 			c.APIServer.AuthenticationFile, c.APIServer.OIDC = "/a", &OIDC{IssuerURL: "https://a", ClientID: "k"}
 		}, "apiServer.authenticationFile", "/a", "one of the file's"},
 		{func(c *Cluster) { c.APIServer.AuthenticationFile = "/a"; args(c, "authentication-config", "/b") }, "apiServer.authenticationFile", "/a", "either"},
-		{func(c *Cluster) { c.APIServer.TokenAuthFile = "t.csv" }, "apiServer.tokenAuthFile", "t.csv", "absolute"},
 		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{ClientID: "k"} }, "apiServer.oidc.issuerURL", "", "missing"},
 		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "http://a", ClientID: "k"} }, "apiServer.oidc.issuerURL", "http://a", "https://"},
 		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "https://", ClientID: "k"} }, "apiServer.oidc.issuerURL", "https://", "https://"},
 		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "https://a/?q", ClientID: "k"} }, "apiServer.oidc.issuerURL", "https://a/?q", "path only"},
 		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "https://a"} }, "apiServer.oidc.clientID", "", "audience"},
-		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "https://a", ClientID: "k", CAFile: "ca"} }, "apiServer.oidc.caFile", "ca", "absolute"},
+		{func(c *Cluster) { c.APIServer.OIDC = &OIDC{IssuerURL: "https://a", ClientID: "k", CAFile: "A\nB"} }, "apiServer.oidc.caFile", "", "a path"},
 		{func(c *Cluster) { c.APIServer.ExtraArgs = map[string]string{"--v": "2"} }, "apiServer.extraArgs.--v", "2", "leave the dashes out: v"},
 		{func(c *Cluster) { c.APIServer.ExtraArgs = map[string]string{"v=2": ""} }, "apiServer.extraArgs.v=2", "", "flag's"},
 		{func(c *Cluster) { c.APIServer.ExtraArgs = map[string]string{"": "2"} }, "apiServer.extraArgs.", "2", "flag's"},
@@ -198,7 +195,6 @@ func TestEachFault(t *testing.T) {
 		{func(c *Cluster) { c.Etcd.Backup.S3.Proxy = "proxy:3128" }, "etcd.backup.s3.proxy", "proxy:3128", "http://"},
 		{func(c *Cluster) { c.Etcd.Backup.S3.Proxy = "http://me:secret@proxy:3128" }, "etcd.backup.s3.proxy", "", "proxy_password"},
 		{func(c *Cluster) { c.Etcd.Backup.To = []string{"s3://id:se/cret@bucket"} }, "etcd.backup.to[0]", "", "credentialsFile"},
-		{func(c *Cluster) { c.Etcd.Backup.S3.CAFile = "ca.crt" }, "etcd.backup.s3.caFile", "ca.crt", "absolute"},
 		{func(c *Cluster) { c.Etcd.Backup.S3.Addressing = "dns" }, "etcd.backup.s3.addressing", "dns", "path or host"},
 
 		{func(c *Cluster) { c.LoadBalancer.Check.Rise = 0 }, "loadBalancer.check.rise", "0", "from 1"},

@@ -17,7 +17,7 @@ func TestVolumeBackup(t *testing.T) {
 		`to: "s3://bucket", s3: {credentialsFile: /own}`:      "must be apart",
 		`to: "dir:///mnt"`:                                    "must be apart",
 		`to: "dir:///opt/local-path-provisioner/copies"`:      "must be apart",
-		`to: "s3://bucket/v", s3: {credentialsFile: ./local}`: "addons.storage.backup.s3.credentialsFile",
+		`to: "s3://bucket/v", s3: {credentialsFile: ./local}`: "<nil>",
 		`every: 1h`: "addons.storage.backup.to",
 	} {
 		c, err := Parse("cluster.yaml", fmt.Appendf(nil, file, setting))

@@ -139,6 +139,8 @@ func (q question) ask(ctx context.Context, l layout.Layout) (string, error) {
 		return "", err
 	case strings.Contains(why, absent):
 		return "", nil // it got to its first connection
+	case q.program == config.KubeScheduler && strings.Contains(why, layout.Layout{}.Kubeconfig("scheduler")+": no such file"):
+		return "", nil // likewise: its own configuration names the kubeconfig that a new master has yet to get
 	case cmd.ProcessState.ExitCode() == fatalExit && strings.Contains(string(out), absent+": no such file"):
 		return "", nil // likewise, in JSON logs, where a fatal line looks like any other
 	case why == "":

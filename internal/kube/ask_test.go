@@ -84,6 +84,17 @@ exit 1`)
 	}
 }
 
+// A scheduler with a configuration of its own takes its kubeconfig from there, and not from the flag.
+func TestANewMasterLacksTheSchedulersKubeconfig(t *testing.T) {
+	for file, want := range map[string]int{"/etc/kubernetes/scheduler.conf": 2, "/etc/other.conf": 3} {
+		c := three()
+		program(t, c, "echo 'Error: stat "+file+": no such file or directory'; exit 1")
+		if refusals, err := Ask(t.Context(), c, "m1"); err != nil || len(refusals) != want {
+			t.Errorf("%s: %+v, %v", file, refusals, err)
+		}
+	}
+}
+
 // The API server ends with klog.Fatal at its first connection, and may still log afterwards.
 func TestALateLineIsNoRefusal(t *testing.T) {
 	const missing = `Error creating leases: open $cert: no such file or directory`

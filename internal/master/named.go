@@ -121,22 +121,15 @@ func References(c *config.Cluster, from FileSource) []Reference {
 }
 
 func directReferences(c *config.Cluster) []Reference {
-	a, s3 := c.APIServer, c.Etcd.Backup.S3
+	a := c.APIServer
 	all := []Reference{
-		{a.ABACPolicyFile, "apiServer.abacPolicyFile", slices.Contains(a.Authorizers(), "ABAC")},
-		{a.TokenAuthFile, "apiServer.tokenAuthFile", true},
-		{a.AuthenticationFile, "apiServer.authenticationFile", true},
-		{a.AuthorizationFile, "apiServer.authorizationFile", true},
-		{s3.CAFile, "etcd.backup.s3.caFile", false},
-		{s3.CredentialsFile, "etcd.backup.s3.credentialsFile", false},
-		{c.Addons.Storage.Backup.S3.CAFile, "addons.storage.backup.s3.caFile", false},
-		{c.Addons.Storage.Backup.S3.CredentialsFile, "addons.storage.backup.s3.credentialsFile", false},
 		{config.OnMachine(c.Images.CAFile), "images.caFile", false},
 		{config.OnMachine(c.Images.CredentialsFile), "images.credentialsFile", false},
 		{config.OnMachine(c.Proxy.CredentialsFile), "proxy.credentialsFile", false},
 	}
-	if a.OIDC != nil {
-		all = append(all, Reference{a.OIDC.CAFile, "apiServer.oidc.caFile", true})
+	for _, f := range c.MastersFiles() {
+		unused := f.Name == "apiServer.abacPolicyFile" && !slices.Contains(a.Authorizers(), "ABAC")
+		all = append(all, Reference{*f.Path, f.Name, strings.HasPrefix(f.Name, "apiServer.") && !unused})
 	}
 	flags := func(by string, args map[string]string) {
 		for _, flag := range slices.Sorted(maps.Keys(args)) {
@@ -218,34 +211,36 @@ func editPaths(file string, text []byte, edit func(key, path string) string) (do
 		return nil
 	}
 	edited := false
-	var walk func(parent string, node any)
-	walk = func(parent string, node any) {
-		switch node := node.(type) {
-		case []any:
-			for _, item := range node {
-				walk(parent, item)
+	walkKeys("", doc, func(parent, key string, in map[string]any) {
+		if path, _ := in[key].(string); path != "" && namesFile(parent, key) {
+			if !filepath.IsAbs(path) {
+				path = filepath.Join(filepath.Dir(file), path)
 			}
-		case map[string]any:
-			for key, value := range node {
-				if path, _ := value.(string); path != "" && namesFile(parent, key) {
-					if !filepath.IsAbs(path) {
-						path = filepath.Join(filepath.Dir(file), path)
-					}
-					node[key], edited = edit(key, path), true
-				} else if parent == "user" && key == "exec" {
-					delete(node, key)
-					edited = true
-				} else {
-					walk(key, value)
-				}
-			}
+			in[key], edited = edit(key, path), true
+		} else if parent == "user" && key == "exec" {
+			delete(in, key)
+			edited = true
 		}
-	}
-	walk("", doc)
+	})
 	if !edited {
 		return nil
 	}
 	return doc
+}
+
+// walkKeys calls visit for each key of each mapping in a document, before it descends into the key's value.
+func walkKeys(parent string, node any, visit func(parent, key string, in map[string]any)) {
+	switch node := node.(type) {
+	case []any:
+		for _, item := range node {
+			walkKeys(parent, item, visit)
+		}
+	case map[string]any:
+		for key := range node {
+			visit(parent, key, node)
+			walkKeys(key, node[key], visit)
+		}
+	}
 }
 
 // issued reports whether each master issues the file at path for itself.

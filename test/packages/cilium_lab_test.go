@@ -106,7 +106,7 @@ securityContext:
     ciliumAgent: [CHOWN, KILL, NET_ADMIN, NET_RAW, SYS_ADMIN, DAC_OVERRIDE, FOWNER, SETGID, SETUID]
     cleanCiliumState: [NET_ADMIN, SYS_ADMIN]`
 
-// ciliumRecipe creates the cluster, with the chart of Cilium's module. A second run has nothing to do.
+// ciliumRecipe creates the cluster, with a release of the chart of Cilium's module. A second run has nothing to do.
 func (j *journey) ciliumRecipe(s site, version string) {
 	entries := regexp.MustCompile("(?ms)^### Cilium$.*?^```yaml\n(.*?)^```$").FindStringSubmatch(readFile(s.t, "docs/workers.md"))[1]
 	entries = strings.Replace(entries, "cilium/cilium, version: "+strings.TrimPrefix(version, "v"), "/srv/cilium", 1)

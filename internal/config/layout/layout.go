@@ -37,6 +37,9 @@ func (l Layout) ConfigDropIns() string { return l.path("etc/hactl/cluster.yaml.d
 // others there, so the name is one that no administrator would have chosen.
 func (l Layout) AppliedFiles() string { return l.path("etc/hactl/applied") }
 
+// MastersCopies has those of AppliedFiles that only masters get, in a directory for each setting.
+func (l Layout) MastersCopies() string { return l.path("etc/hactl/applied/masters") }
+
 // TokenFile is the default path of the token.
 func (l Layout) TokenFile() string { return l.path("etc/hactl/token") }
 

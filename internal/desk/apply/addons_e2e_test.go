@@ -251,7 +251,7 @@ func (w *workplace) cilium(chart string) {
 	w.check(err)
 	_, values, _ := strings.Cut(string(page), "cat > cilium.yaml <<'END'\n")
 	values, _, _ = strings.Cut(values, "END\n")
-	w.entries = "cilium: {chart: '" + chart + "', values: cilium.yaml, namespace: kube-system}"
+	w.entries = "cilium: {wait: false, helm: '" + chart + "', values: cilium.yaml, namespace: kube-system}"
 	w.write("cilium.yaml", values)
 	w.changes(true)
 	w.changes(false)

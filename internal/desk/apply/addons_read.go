@@ -102,8 +102,8 @@ func readAddon(entry config.OwnAddon, dir string) (*ownAddon, error) {
 	}
 	var values []string
 	for _, file := range entry.Values {
-		values = append(values, localPath(file, dir))
-		if _, err := helm.ReadValues(localPath(file, dir)); err != nil {
+		values = append(values, config.AtDesk(file, dir))
+		if _, err := helm.ReadValues(config.AtDesk(file, dir)); err != nil {
 			return nil, exitcode.Errorf(exitcode.Usage, "values: %w", err).WithHint("name a plain YAML file on this machine; a relative path begins at %s", dir)
 		}
 	}
@@ -125,7 +125,7 @@ func (o *ownAddon) readFiles(files []string, dir string) error {
 	paths := slices.Clone(files)
 	for i, path := range paths {
 		if !strings.Contains(path, "://") { // Read says that it fetches none
-			paths[i] = localPath(path, dir)
+			paths[i] = config.AtDesk(path, dir)
 		}
 	}
 	set, err := manifest.Read(paths, nil)

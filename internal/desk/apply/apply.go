@@ -61,7 +61,7 @@ const DefaultParallel = 32
 type run struct {
 	Config
 	machines map[string]machine
-	copies   map[string][]string // what each machine has of the Files
+	copies   map[string]checksums // what each machine has of the Files
 	input    plan.Input
 	plan     *plan.Plan
 	board    *board
@@ -79,7 +79,7 @@ func Run(ctx context.Context, cfg Config) (*Result, error) {
 	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
 	r := &run{
 		Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
-		copies: map[string][]string{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
+		copies: map[string]checksums{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
 	}
 	r.board.adapt = cfg.Adapt
 	defer r.releases.close()
@@ -112,6 +112,7 @@ func (r *run) apply(ctx context.Context) (err error) {
 		return err
 	}
 	r.result.planned(r.plan)
+	r.showFiles()
 	r.showSettings()
 	r.board.show(r.plan, r.DryRun)
 	r.result.setHealth(r.input.Lead(), r.input.Status)
@@ -137,6 +138,9 @@ func (r *run) apply(ctx context.Context) (err error) {
 		return err
 	}
 	if err := r.applyAddons(ctx); err != nil {
+		return err
+	}
+	if err := r.awaitWorkers(ctx); err != nil {
 		return err
 	}
 	return r.finish(ctx)
@@ -206,7 +210,7 @@ func (r *run) survey(ctx context.Context, machines []config.Machine) error {
 	var mu sync.Mutex
 	return each(r.Parallel, machines, func(m config.Machine) error {
 		f, copies, err := r.machines[m.Name].survey(ctx, r.Cluster)
-		f.Current = f.Current && slices.Equal(copies, r.Files.checksums())
+		f.Current = f.Current && r.Files.on(m.Master).match(copies)
 		if errors.Is(err, remote.ErrUnreachable) {
 			r.machines[m.Name].say("%v", err)
 			f, err = plan.Facts{Down: true}, nil
@@ -277,7 +281,7 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 	if err != nil {
 		return false, err
 	}
-	if err := r.withCopies(ctx, r.Files.bring); err != nil {
+	if err := r.withCopies(ctx, NamedFiles.bring); err != nil {
 		return false, err
 	}
 	var failed []error
@@ -289,7 +293,7 @@ func (r *run) runStages(ctx context.Context) (through bool, _ error) {
 		}
 	}
 	r.tidy(ctx)
-	failed = append(failed, r.withCopies(ctx, r.Files.removeOthers)) // only now, when no setting names them
+	failed = append(failed, r.withCopies(ctx, NamedFiles.removeOthers)) // only now, when no setting names them
 	r.result.setHealth("", nil)
 	if r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
 		r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/hactl/hactl/internal/addons/manifest"
 	"github.com/hactl/hactl/internal/base/ondisk"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/helm"
 )
 
@@ -39,7 +40,7 @@ const (
 
 // findChart returns helm's argument for a chart: its absolute path on this machine, or what helm downloads. Errors begin with field.
 func findChart(field, chart, version, dir string) (string, error) {
-	path := localPath(chart, dir)
+	path := config.AtDesk(chart, dir)
 	switch info, err := os.Stat(path); {
 	case err == nil && !isMereNamesake(chart, version, path):
 		absolute, err := filepath.Abs(path)

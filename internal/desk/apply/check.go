@@ -167,7 +167,7 @@ func (r *run) preflight(ctx context.Context, in *inspection) ([]finding.Finding,
 	if !in.of.Master {
 		args, c = append(args, "--worker"), forWorker(c, in.of.Name)
 	}
-	if err := in.putConfig(ctx, file, c); err != nil {
+	if err := r.filesOf(in.of.Name).putForCheck(ctx, in.machine, r.copies[in.of.Name], in.dir, c); err != nil {
 		return nil, err
 	}
 	out, err := in.output(ctx, append(args, r.Flags.Preflight...)...)

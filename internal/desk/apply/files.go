@@ -1,6 +1,7 @@
 package apply
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -8,30 +9,42 @@ import (
 	"maps"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/kube/images"
+	"github.com/hactl/hactl/internal/master"
 )
 
-// NamedFiles are the files that proxy and images name in cluster.yaml. Every machine gets a copy.
+// NamedFiles are the files on this machine that cluster.yaml names. All machines get those of proxy and images, and
+// only the masters get the others.
 type NamedFiles struct {
-	content map[string][]byte // by their names in layout.AppliedFiles
-	proxy   []string          // the variables for the proxy, with its password
+	copies map[string]master.Copy // by their paths on the machines
+	proxy  []string               // the variables for the proxy, with its password
+	// keepsOld means that the masters keep the copies of earlier runs. A cluster.yaml from a master names some of those,
+	// and so does the one that an undone restore brings back.
+	keepsOld bool
 }
+
+// checksums are those of the copies that a machine has, by their paths.
+type checksums map[string]string
 
 // ReadNamedFiles reads and checks the files, and changes their paths in c to those of the copies. Relative paths
 // begin at dir.
 func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
-	n.content = map[string][]byte{}
+	n.keepsOld = slices.ContainsFunc(master.References(c, master.Archived{}), func(r master.Reference) bool { return isForMasters(r.Path) })
+	if n.copies, err = master.CopyNamed(c, dir); err != nil {
+		return n, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("name a file on this machine by its path from %s, or one on the masters by its absolute path", dir)
+	}
 	via := c.ProxyConfig()
-	via.CredentialsFile = localPath(c.Proxy.CredentialsFile, dir)
+	via.CredentialsFile = config.AtDesk(c.Proxy.CredentialsFile, dir)
 	for _, f := range []struct {
 		field, name string
 		path        *string
@@ -44,72 +57,122 @@ func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
 		if *f.path == "" {
 			continue
 		}
-		source := localPath(*f.path, dir)
+		source := config.AtDesk(*f.path, dir)
 		text, err := os.ReadFile(source)
 		if err != nil {
 			return n, exitcode.Errorf(exitcode.Usage, "%s: %w", f.field, err).WithHint("name a file on this machine; a relative path begins at %s", dir)
 		}
-		if n.content[f.name], err = f.check(text); err != nil {
+		if text, err = f.check(text); err != nil {
 			return n, exitcode.Errorf(exitcode.Usage, "%s: %s: %w", f.field, source, err).WithHint("correct the file; docs/images.md has examples")
 		}
 		*f.path = copyOf(f.name)
+		n.copies[*f.path] = master.Copy{Source: source, Content: text}
 	}
 	n.proxy, err = via.Environ()
 	return n, err
 }
 
-func localPath(file, dir string) string {
-	if home, err := os.UserHomeDir(); err == nil && strings.HasPrefix(file, "~/") {
-		return filepath.Join(home, file[2:])
-	}
-	if file == "" || filepath.IsAbs(file) {
-		return file
-	}
-	return filepath.Join(dir, file)
-}
-
 func copyOf(name string) string { return path.Join(layout.Layout{}.AppliedFiles(), name) }
 
-func (n NamedFiles) names() []string { return slices.Sorted(maps.Keys(n.content)) }
-
-// checksums returns what survey says of a machine that has these files, and no others.
-func (n NamedFiles) checksums() (all []string) {
-	for _, name := range n.names() {
-		all = append(all, fmt.Sprintf("%x", sha256.Sum256(n.content[name])), name)
-	}
-	return all
+func isForMasters(file string) bool {
+	return strings.HasPrefix(file, layout.Layout{}.MastersCopies()+"/")
 }
 
-// bring gives a machine the files that it lacks. has is from its survey.
-func (n NamedFiles) bring(ctx context.Context, m machine, has []string) error {
-	for file := range slices.Chunk(n.checksums(), 2) {
-		if i := slices.Index(has, file[1]); i > 0 && has[i-1] == file[0] {
-			continue
-		}
-		if err := m.put(ctx, copyOf(file[1]), "600", n.content[file[1]]); err != nil {
+// on returns the files that a master gets, or a worker.
+func (n NamedFiles) on(isMaster bool) NamedFiles {
+	n.copies = maps.Clone(n.copies)
+	maps.DeleteFunc(n.copies, func(file string, _ master.Copy) bool { return isForMasters(file) && !isMaster })
+	return n
+}
+
+// missing returns the files that a machine lacks, or has with other content.
+func (n NamedFiles) missing(has checksums) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(n.copies)), func(file string) bool {
+		return has[file] == fmt.Sprintf("%x", sha256.Sum256(n.copies[file].Content))
+	})
+}
+
+// unnamed returns a machine's copies that cluster.yaml no longer names.
+func (n NamedFiles) unnamed(has checksums) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(has)), func(file string) bool {
+		_, named := n.copies[file]
+		mayBeNamed := n.keepsOld && isForMasters(file)
+		return named || mayBeNamed
+	})
+}
+
+func (n NamedFiles) match(has checksums) bool { return len(n.missing(has))+len(n.unnamed(has)) == 0 }
+
+// bring gives a machine the files that it lacks.
+func (n NamedFiles) bring(ctx context.Context, m machine, has checksums) error {
+	for _, file := range n.missing(has) {
+		if err := m.put(ctx, file, "600", n.copies[file].Content); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// removeOthers removes the copies that cluster.yaml no longer names. has is from the machine's survey.
-func (n NamedFiles) removeOthers(ctx context.Context, m machine, has []string) error {
-	for file := range slices.Chunk(has, 2) {
-		if name := path.Base(file[len(file)-1]); n.content[name] == nil {
-			if _, err := m.output(ctx, "rm", "-f", copyOf(name)); err != nil {
-				return err
-			}
-		}
+// removeOthers removes the copies that cluster.yaml no longer names.
+func (n NamedFiles) removeOthers(ctx context.Context, m machine, has checksums) (err error) {
+	if others := n.unnamed(has); len(others) > 0 {
+		_, err = m.output(ctx, append([]string{"rm", "-f"}, others...)...)
 	}
-	return nil
+	return err
 }
 
-// withCopies calls do for each machine that has a task, with the checksums of its copies.
-func (r *run) withCopies(ctx context.Context, do func(context.Context, machine, []string) error) error {
+// putForCheck writes dir/cluster.yaml. If the machine lacks one of the masters' files, these are put into dir as well,
+// and named there: the check must read them, and may leave nothing behind.
+func (n NamedFiles) putForCheck(ctx context.Context, m machine, has checksums, dir string, c *config.Cluster) error {
+	var files []string
+	if slices.ContainsFunc(n.missing(has), isForMasters) {
+		files = slices.DeleteFunc(slices.Sorted(maps.Keys(n.copies)), func(file string) bool { return !isForMasters(file) })
+	}
+	put := func(to string, text []byte) error {
+		for _, file := range files {
+			text = bytes.ReplaceAll(text, []byte(file), []byte(dir+file))
+		}
+		return m.put(ctx, dir+to, "600", text)
+	}
+	for _, file := range files {
+		if err := put(file, n.copies[file].Content); err != nil {
+			return err
+		}
+	}
+	text, err := config.BriefWithVersion(c)
+	if err != nil {
+		return err
+	}
+	return put("/cluster.yaml", text)
+}
+
+// filesOf returns the files that a machine gets.
+func (r *run) filesOf(name string) NamedFiles {
+	_, isMaster := r.Cluster.MasterByName(name)
+	n := r.Files.on(isMaster)
+	n.keepsOld = n.keepsOld || r.Backup != nil
+	return n
+}
+
+// withCopies calls do for each machine that has a task.
+func (r *run) withCopies(ctx context.Context, do func(NamedFiles, context.Context, machine, checksums) error) error {
 	return each(r.Parallel, slices.Sorted(maps.Keys(r.tasksByMachine())), func(name string) error {
-		return fault(name, do(ctx, r.machines[name], r.copies[name]))
+		return fault(name, do(r.filesOf(name), ctx, r.machines[name], r.copies[name]))
 	})
+}
+
+// showFiles prints which files the run copies.
+func (r *run) showFiles() {
+	machines := map[string][]string{} // by the file's path on this machine
+	for _, name := range slices.Sorted(maps.Keys(r.tasksByMachine())) {
+		for _, file := range r.filesOf(name).missing(r.copies[name]) {
+			source := r.Files.copies[file].Source
+			machines[source] = slices.Compact(append(machines[source], name))
+		}
+	}
+	for _, source := range slices.Sorted(maps.Keys(machines)) {
+		fmt.Fprintln(r.Progress, plain.Line(fmt.Sprintf("file  %s: copy to %s", source, plan.Summarize(machines[source]))))
+	}
 }
 
 // behindProxy returns h with the proxy in the environment of its commands, for apt, dnf and hactl's downloads.

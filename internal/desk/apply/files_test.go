@@ -12,9 +12,11 @@ import (
 	"testing"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -59,16 +61,64 @@ func TestAMachineFollowsTheNamedFiles(t *testing.T) {
 			t.Fatalf("%v, %v", c.Proxy, err)
 		}
 		_, before, err := m.survey(t.Context(), c)
-		if err != nil || slices.Equal(before, n.checksums()) {
+		if err != nil || n.match(before) {
 			t.Fatalf("the survey misses a change: %v, %v", before, err)
 		}
 		must.Do(t, cmp.Or(n.bring(t.Context(), m, before), n.removeOthers(t.Context(), m, before)))
-		if _, after, err := m.survey(t.Context(), c); err != nil || !slices.Equal(after, n.checksums()) {
+		if _, after, err := m.survey(t.Context(), c); err != nil || !n.match(after) {
 			t.Errorf("afterwards: %v, %v", after, err)
 		}
 	}
 	if fi, err := os.Stat(filepath.Join(h.dir, "proxy-login")); err != nil || fi.Mode() != 0o600 || strings.Contains(strings.Join(h.args, " "), "s3cret") {
 		t.Errorf("others can see a password: %v, %v", fi, err)
+	}
+}
+
+func TestOnlyMastersGetTheirFiles(t *testing.T) {
+	desk, h := t.TempDir(), &copiesIn{dir: t.TempDir()}
+	m, c := machine{host: h, progress: io.Discard}, config.DefaultV1()
+	read := func(path, keys string) NamedFiles {
+		must.Do(t, os.WriteFile(filepath.Join(desk, "keys"), []byte(keys), 0o644))
+		c.Etcd.Backup.S3.CredentialsFile = path
+		return must.Get(ReadNamedFiles(c, desk))(t)
+	}
+	apply := func(n NamedFiles) (contents string) {
+		_, has, err := m.survey(t.Context(), c)
+		must.Do(t, cmp.Or(err, n.bring(t.Context(), m, has), n.removeOthers(t.Context(), m, has)))
+		if _, has, err = m.survey(t.Context(), c); err != nil || !n.match(has) {
+			t.Errorf("afterwards: %v, %v", has, err)
+		}
+		for _, file := range must.Get(filepath.Glob(h.dir + "/*/*/*"))(t) {
+			contents += string(must.Get(os.ReadFile(file))(t)) + must.Get(os.Stat(file))(t).Mode().String()
+		}
+		return contents
+	}
+	if got := apply(read("./keys", "old").on(false)); got != "" {
+		t.Errorf("a worker has %s", got)
+	}
+	for _, keys := range []string{"old", "new"} {
+		if got := apply(read("./keys", keys).on(true)); got != keys+"-rw-------" {
+			t.Errorf("a master has %s", got)
+		}
+	}
+	if got := apply(read(c.Etcd.Backup.S3.CredentialsFile, "other").on(true)); got != "new-rw-------" {
+		t.Errorf("after a run with its own cluster.yaml, a master has %q", got)
+	}
+	if got := apply(read("/etc/keys", "").on(true)); got != "" {
+		t.Errorf("a master keeps %s", got)
+	}
+}
+
+func TestACheckReadsFilesThatAreYetToBeCopied(t *testing.T) {
+	desk, dir := t.TempDir(), t.TempDir()
+	must.Do(t, os.WriteFile(desk+"/admission.yaml", []byte("plugins: [{path: limits.yaml}]"), 0o644))
+	must.Do(t, os.WriteFile(desk+"/limits.yaml", []byte("limits: []"), 0o644))
+	c := clusterOf(t, oneMaster+"apiServer: {extraArgs: {admission-control-config-file: admission.yaml}}")
+	n := must.Get(ReadNamedFiles(c, desk))(t)
+	must.Do(t, n.putForCheck(t.Context(), fakePrograms(t, nil), nil, dir, c))
+	named := master.References(must.Get(config.LoadFiles(dir+"/cluster.yaml"))(t), master.Disk{})
+	if len(named) != 2 || slices.ContainsFunc(named, func(r master.Reference) bool { return !strings.HasPrefix(r.Path, dir) || !ondisk.Exists(r.Path) }) {
+		t.Error(named)
 	}
 }
 

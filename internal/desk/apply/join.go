@@ -50,14 +50,22 @@ func (c *cached[T]) get(fetch func() (T, error)) (_ T, err error) {
 
 // joinWorker runs hactl join on a worker. It only gets a token if the cluster has no node of its name, or if the
 // user has said that the machine takes that node's place.
-func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
+func (r *run) joinWorker(ctx context.Context, m machine, task plan.Task) error {
+	name := task.Machine
 	nodes, unknown := r.roster.get(func() (roster.Roster, error) { return r.readRoster(ctx) })
 	f, isNew := r.input.Machines[name], unknown == nil && !nodes.Has(name)
 	if errors.Is(unknown, roster.ErrTooOld) { // without the revocations, a missing node is not enough
 		isNew = !nodes.Has(name) && f.Uncertified && !r.wasListed(name)
 	}
 	join := func(t joining.Ticket) error {
-		_, err := m.hactl(ctx, t.String(), slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.joinFlags(name))...)
+		args := slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, r.joinFlags(name))
+		if task.BeforeNetwork {
+			_, err := m.hactl(ctx, t.String(), append(args, "--register-only")...)
+			if isTooOld := exitcode.Of(err) == exitcode.Usage && strings.Contains(err.Error(), "register-only"); !isTooOld {
+				return err
+			}
+		}
+		_, err := m.hactl(ctx, t.String(), args...)
 		return err
 	}
 	restored := r.Backup != nil && f.Role == plan.None // its node is from the backup
@@ -88,6 +96,14 @@ func (r *run) joinWorker(ctx context.Context, m machine, name string) error {
 			WithHint("the same command again; or with --rejoin %s, if you trust the machine", name)
 	}
 	return needsRejoin(name)
+}
+
+// awaitWorkers waits until the workers are ready that have joined before their network plugin.
+func (r *run) awaitWorkers(ctx context.Context) error {
+	early := slices.DeleteFunc(r.plan.Tasks(), func(t plan.Task) bool { return !t.BeforeNetwork || r.DryRun })
+	return each(r.Parallel, early, func(t plan.Task) error {
+		return fault(t.Machine, r.machines[t.Machine].do(ctx, append([]string{"join", "--worker"}, r.joinFlags(t.Machine)...)...))
+	})
 }
 
 // wasListed reports whether the masters' cluster.yaml may have had the worker before this run.

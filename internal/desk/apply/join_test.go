@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
+	"github.com/hactl/hactl/internal/desk/roster"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/maintenance"
 	"github.com/hactl/hactl/internal/status"
@@ -145,7 +146,7 @@ func (a *admission) run(t *testing.T) *run {
 		installed = clusterOf(t, oneMaster)
 	}
 	r.input.Machines["m1"] = plan.Facts{Role: plan.Master, Config: installed}
-	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role, Uncertified: a.uncertified}, map[string][]string{}
+	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role, Uncertified: a.uncertified}, map[string]checksums{}
 	return r
 }
 
@@ -154,7 +155,7 @@ func (a *admission) join(t *testing.T) error {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	a.cancel = cancel
-	err := r.joinWorker(ctx, machine{r.machines["w1"].host, &a.said}, "w1")
+	err := r.joinWorker(ctx, machine{r.machines["w1"].host, &a.said}, plan.Task{Machine: "w1"})
 	if len(a.valid) > 0 {
 		t.Errorf("these tokens are left: %v", a.valid)
 	}
@@ -286,6 +287,32 @@ func TestTheSurveyJudgesTheKubeletsCertificate(t *testing.T) {
 		f, err2 := parseSurvey(append(out, "end\n"...))
 		if sent := decode(strings.TrimPrefix(string(out), "node-certificate ")); err != nil || err2 != nil || f.Uncertified != c.uncertified || bytes.Contains(sent, []byte("KEY-")) {
 			t.Errorf("%s: uncertified: %v, %v, %v: %s", name, f.Uncertified, err, err2, sent)
+		}
+	}
+}
+
+func TestAWorkerJoinsBeforeItsNetworkPlugin(t *testing.T) {
+	for isOld, want := range map[bool]string{false: "registered, ready", true: "ready, ready"} {
+		var joins []string
+		host := hostFunc(func(c remote.Command) error {
+			switch early := slices.Contains(c.Args, "--register-only"); {
+			case early && isOld:
+				return &remote.ExitError{Code: exitcode.Usage, Stderr: "flag provided but not defined: -register-only"}
+			case early:
+				joins = append(joins, "registered")
+			default:
+				joins = append(joins, "ready")
+			}
+			return nil
+		})
+		task := plan.Task{Machine: "w1", Action: plan.JoinWorker, BeforeNetwork: true}
+		r := planned(configOn(clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]"), host), plan.Stage{Tasks: []plan.Task{task}})
+		r.roster.known, r.directions.known = true, true
+		r.roster.value = must.Get(roster.Ask(t.Context(), admitted{&admission{hasNode: true}, true}, ""))(t)
+		must.Do(t, r.do(t.Context(), task))
+		must.Do(t, r.awaitWorkers(t.Context()))
+		if got := strings.Join(joins, ", "); got != want {
+			t.Errorf("with an old hactl: %t: the joins waited until the node was %s", isOld, got)
 		}
 	}
 }

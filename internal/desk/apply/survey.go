@@ -20,16 +20,17 @@ import (
 	"github.com/hactl/hactl/internal/ops/worker"
 )
 
-// survey asks a machine what it is, and changes nothing. copies has the checksum and the name of each of its
-// NamedFiles. They are not among the Facts, which are shown: a checksum lets one guess a password.
-func (m machine) survey(ctx context.Context, c *config.Cluster) (f plan.Facts, copies []string, err error) {
+// survey asks a machine what it is, and changes nothing. copies describes its NamedFiles.
+// They are not among the Facts, which are shown: a checksum lets one guess a password.
+func (m machine) survey(ctx context.Context, c *config.Cluster) (f plan.Facts, copies checksums, err error) {
 	out, err := m.call(ctx, nil, "survey", c.Kubernetes.BinDir)
 	if err != nil {
 		return f, nil, err
 	}
+	copies = checksums{}
 	for line := range strings.Lines(string(out)) {
-		if file, ok := strings.CutPrefix(line, "copy "); ok {
-			copies = append(copies, strings.Fields(file)...)
+		if words := strings.Fields(line); len(words) == 3 && words[0] == "copy" {
+			copies[copyOf(path.Clean("/"+words[2]))] = words[1]
 		}
 	}
 	f, err = parseSurvey(out)

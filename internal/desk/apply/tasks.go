@@ -43,7 +43,7 @@ func (r *run) do(ctx context.Context, t plan.Task) error {
 	case plan.Finalize:
 		return m.do(ctx, append([]string{"upgrade", "finalize", "--yes"}, r.upgradeFlags(false)...)...)
 	case plan.JoinWorker:
-		return r.joinWorker(ctx, m, t.Machine)
+		return r.joinWorker(ctx, m, t)
 	case plan.UpgradeNode:
 		return r.upgradeNode(ctx, m, t)
 	case plan.Remove:

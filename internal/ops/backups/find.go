@@ -97,7 +97,14 @@ func (f Finder) Open(ctx context.Context, arg string) (name string, r io.ReadClo
 
 func (f Finder) cluster() (*config.Cluster, error) {
 	if f.ConfigFile != "" {
-		return local.LoadConfig(f.ConfigFile, f.Layout)
+		cluster, err := local.LoadConfig(f.ConfigFile, f.Layout)
+		if err != nil {
+			return nil, err
+		}
+		for _, file := range cluster.MastersFiles() {
+			*file.Path = config.AtDesk(*file.Path, filepath.Dir(f.ConfigFile))
+		}
+		return cluster, nil
 	}
 	cluster, err := config.Load(f.Layout)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -109,7 +109,10 @@ func auditLogDirs(c *config.Cluster) []string {
 func agentSecrets(c *config.Cluster, l layout.Layout) []string {
 	hidden := []string{l.Under(c.Token.File)}
 	for _, file := range []string{c.Etcd.Backup.S3.CredentialsFile, c.Addons.Storage.Backup.S3.CredentialsFile, c.APIServer.TokenAuthFile} {
-		if file != "" {
+		if strings.HasPrefix(file, layout.Layout{}.MastersCopies()+"/") {
+			file = filepath.Dir(file) // its name changes with its content, which must not restart the other units
+		}
+		if filepath.IsAbs(file) {
 			hidden = append(hidden, file)
 		}
 	}

@@ -117,3 +117,23 @@ func TestAWorkersBalancer(t *testing.T) {
 		t.Error("no error for an address that is none")
 	}
 }
+
+func TestAnotherCopyOfASecretOnlyChangesItsReader(t *testing.T) {
+	render := func(name string) []units.File {
+		cluster, copies := config.Default(), layout.Layout{}.MastersCopies()
+		cluster.Name, cluster.Masters = "prod", []config.Master{{Name: "m1", Address: "192.0.2.21"}}
+		cluster.APIServer.TokenAuthFile, cluster.Etcd.Backup.S3.CredentialsFile = copies+"/tokens/"+name, copies+"/keys/"+name
+		return must.Get(RenderUnits(cluster, "m1", layout.Layout{}, master.Binaries{Hactl: "/usr/bin/hactl", Podmaster: "/usr/bin/podmaster"}, systemd.Options{Version: 252}))(t)
+	}
+	before := render("old")
+	for i, f := range render("new") {
+		text, reads := string(f.Text), f.Name == apiServerUnit
+		if changes := text != string(before[i].Text); changes != reads {
+			t.Errorf("%s changes: %t", f.Name, changes)
+		}
+		hides := strings.Contains(text, "-"+layout.Layout{}.MastersCopies()+"/tokens")
+		if isKnown := reads || f.Name == systemd.FileName(master.Etcd); isKnown && hides == reads {
+			t.Errorf("%s hides the tokens: %t", f.Name, hides)
+		}
+	}
+}

@@ -43,6 +43,7 @@ func judgeConfig(f *Facts, v *verdict) {
 	add(Warning, validate, f.Cluster.Warnings())
 	add(Warning, validate, kube.Hazards(f.Cluster))
 	add(f.unlessMember(), validate, f.Cluster.Misplaced())
+	add(Error, "name a file on this machine; or hactl apply from your own machine, which copies the file", f.Cluster.Uncopied())
 	add(Error, validate, f.NetworkFaults)
 	add(Warning, validate, f.NetworkWarnings)
 	add(unusable, validate, f.Cluster.Unusable())

@@ -54,6 +54,7 @@ type Config struct {
 	NodeIP         string // the node's address, or one of each family with a comma; empty: as above
 	Kubelet        string // the version of a kubelet on this machine to switch to; empty: as before
 	NoWait         bool   // do not wait until the node is ready
+	RegisterOnly   bool   // only wait until it is registered
 	Drain          bool   // Leave evicts the pods first
 	DryRun         bool   // say what would be done, and change nothing
 
@@ -163,7 +164,7 @@ type run struct {
 
 func newRun(cfg Config) (*run, error) {
 	cfg.Progress = cmp.Or(cfg.Progress, io.Discard)
-	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg, keepsTuning: cfg.NoWait}
+	r := &run{Runner: steps.NewRunner(cfg.Progress, cfg.Journaled), cfg: cfg, keepsTuning: cfg.NoWait, registerOnly: cfg.RegisterOnly}
 	var err error
 	r.record, err = Read(cfg.Layout)
 	r.known = err == nil

@@ -31,7 +31,7 @@ func (p *planner) refuseRunningCluster() {
 		hint = "to try the backup beside it, add --practice; to roll it back, list its masters; to give it up, switch its masters off"
 	}
 	for _, s := range p.LiveAPIServers {
-		at := plain.Text(summarize(s.Addresses))
+		at := plain.Text(Summarize(s.Addresses))
 		switch {
 		case slices.ContainsFunc(p.machines, func(m config.Machine) bool {
 			return p.Machines[m.Name].Role == Master && slices.Contains(s.Addresses, m.Address)
@@ -75,7 +75,7 @@ func (p *planner) askToRestore() {
 			p.Question = strings.Replace(p.Question, "cluster", "the practice copy of", 1)
 		}
 	case len(elsewhere) > 0 && !p.Cluster.IsPractice():
-		doubt := fmt.Sprintf("the backup's masters at %s do not answer, which does not prove that they are off", plain.Text(summarize(elsewhere)))
+		doubt := fmt.Sprintf("the backup's masters at %s do not answer, which does not prove that they are off", plain.Text(Summarize(elsewhere)))
 		p.note("%s; keep them disconnected", doubt)
 		p.Caution = "Move the workers and the kubeconfig of " + p.Cluster.Name + " to the restored cluster, although " + doubt + "?"
 	}

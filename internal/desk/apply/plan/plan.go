@@ -52,6 +52,9 @@ type Task struct {
 	Kubernetes string          // the version that the machine must have afterwards; empty: no matter
 	Kubelet    string          // the version of the kubelet to switch to; empty: that of the package, or the machine's own
 	Download   bool            // no package has that kubelet
+	// BeforeNetwork means that a worker's join ends once its node is registered, since the network plugin may be among
+	// the user's add-ons, which follow.
+	BeforeNetwork bool
 }
 
 // Stage has tasks that run side by side. If one fails, no later stage begins.

@@ -261,3 +261,20 @@ func TestRefusals(t *testing.T) {
 		}
 	}
 }
+
+func TestWorkersDoNotWaitForAPluginThatFollows(t *testing.T) {
+	for _, tc := range []struct{ builtIn, own, replaces, want bool }{{own: true, want: true}, {}, {builtIn: true, own: true}, {own: true, replaces: true}} {
+		w := running(t)
+		w.erase("w1")
+		w.Cluster.Addons.Network.Enabled = tc.builtIn
+		if tc.own {
+			w.Cluster.Addons.Own = []config.OwnAddon{{Name: "plugin", Files: []string{"plugin.yaml"}}}
+		}
+		if tc.replaces { // w1 must be ready for the pods of w2
+			w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
+		}
+		if got := slices.ContainsFunc(must.Get(Make(*w))(t).Tasks(), func(t Task) bool { return t.BeforeNetwork }); got != tc.want {
+			t.Errorf("%+v: %t", tc, got)
+		}
+	}
+}

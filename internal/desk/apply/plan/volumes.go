@@ -37,11 +37,11 @@ func (p *planner) warnOfVolumes(removed []string) {
 		p.Question = "Mind that " + warning + ". " + p.Question
 	}
 	if p.ClaimsUnknown {
-		warn("the cluster does not list its volumes, so local ones on %s cannot be ruled out", summarize(removed))
+		warn("the cluster does not list its volumes, so local ones on %s cannot be ruled out", Summarize(removed))
 	}
 	for _, name := range removed {
 		if claims := p.Claims[name]; len(claims) > 0 {
-			warn("the volumes of %s are on %s and cannot move, so their pods lose them; only the volumes' directories stay on its disk", summarize(claims), name)
+			warn("the volumes of %s are on %s and cannot move, so their pods lose them; only the volumes' directories stay on its disk", Summarize(claims), name)
 		}
 	}
 }
@@ -50,7 +50,7 @@ func (p *planner) warnOfVolumes(removed []string) {
 func (p *planner) noteForApplications() {
 	for _, m := range p.Cluster.Masters {
 		if claims := p.Claims[m.Name]; len(claims) > 0 && p.taintsMasters() {
-			p.warn("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable", summarize(claims), m.Name)
+			p.warn("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable", Summarize(claims), m.Name)
 		}
 	}
 	was := p.installed()

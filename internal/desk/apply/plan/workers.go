@@ -12,6 +12,7 @@ import (
 // If others are to be removed, these must be there for their pods.
 func (p *planner) joinWorkers(replace bool) {
 	s := Stage{Optional: !replace}
+	networkFollows := !p.Cluster.Addons.Network.Enabled && len(p.Cluster.Addons.Own) > 0 && p.Backup == nil
 	for _, m := range p.machines {
 		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: JoinWorker}
 		switch {
@@ -37,6 +38,7 @@ func (p *planner) joinWorkers(replace bool) {
 		default:
 			continue
 		}
+		t.BeforeNetwork = networkFollows && !replace
 		s.Tasks = append(s.Tasks, t)
 	}
 	p.add(s)
@@ -94,7 +96,7 @@ func (p *planner) upgradeNodes() {
 	p.inTurn(1, masters...)
 	p.inTurn(batch, workers...)
 	if len(p.behind) > 0 {
-		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", summarize(p.behind), p.served)
+		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", Summarize(p.behind), p.served)
 	}
 }
 
@@ -104,8 +106,8 @@ func (p *planner) noteIfBehind(t Task) {
 	}
 }
 
-// summarize lists the first names.
-func summarize(names []string) string {
+// Summarize lists the first names.
+func Summarize(names []string) string {
 	if len(names) > 5 {
 		return strings.Join(names[:5], ", ") + " and others"
 	}
@@ -137,7 +139,7 @@ func (p *planner) removals() (first []Task, leaving []config.Master, last []Task
 		}
 	}
 	if len(staying) > 0 {
-		p.note("not in the file, but kept in the cluster: %s; --prune removes them", summarize(staying))
+		p.note("not in the file, but kept in the cluster: %s; --prune removes them", Summarize(staying))
 	}
 	return first, leaving, last
 }

@@ -22,7 +22,7 @@ survey() {
 	case $(readlink "/proc/$(systemctl show -p MainPID --value kubelet)/exe") in *' (deleted)') echo old-kubelet ;; esac
 	echo "imported $(ls $cache/imported 2>/dev/null | tr '\n' ' ')"
 	sed -n 's/^ *image: .*kube-apiserver[^:]*:\([^@"]*\).*/kubeadm \1/p' /etc/kubernetes/manifests/kube-apiserver.yaml 2>/dev/null
-	(cd /etc/hactl/applied && sha256sum auth.json ca.crt proxy-login) 2>/dev/null | sed 's/^/copy /'
+	(cd /etc/hactl/applied && sha256sum auth.json ca.crt proxy-login masters/*/*) 2>/dev/null | sed 's/^/copy /'
 	node_certificate /etc/kubernetes/kubelet.conf /var/lib/kubelet/pki/kubelet-client-current.pem
 	file ca /etc/kubernetes/pki/ca.crt
 	case $(readlink "$1/kube-apiserver") in
@@ -53,7 +53,7 @@ evidence() {
 	! has hactl || hactl kube get --help | grep -q -e --kubelet || echo old-hactl
 	for name in etcd-intent.json bootstrap.json worker.json kubernetes.json; do file $name $state/$name; done
 	[ ! -f $state-adopt/before.json ] || echo adopting
-	changed() { [ -z "$(find -L /etc/hactl/applied/* "$@" 2>/dev/null)" ] || echo changed; }
+	changed() { [ -z "$(find -L /etc/hactl/applied/* "$@" ! -type d 2>/dev/null)" ] || echo changed; }
 	if [ -f $state/bootstrap.json ] || [ -f $state/etcd-intent.json ]; then
 		file config /etc/hactl/cluster.yaml
 		changed /etc/hactl/cluster.yaml "$(command -v hactl)" -cnewer $state/bootstrap.json

@@ -1,0 +1,7 @@
+//go:build faults
+
+package apply
+
+import "testing"
+
+func TestMutantsAreCaught(t *testing.T) { mutants.Catch(t) }
