@@ -130,6 +130,7 @@ func lbOptions(c *cli.Context, log *slog.Logger) (o server.Options, err error) {
 		cfg.StateFile, cfg.SourceName, cfg.Fixed = layoutOf(c).DrainedFile(), "--backend", true
 	}
 	if c.Bool("from-masters") {
+		cfg.Check.Admitted = true
 		cfg.Generation = func() (string, bool) { // a worker has no member
 			g, err := etcddata.ReadGeneration(layoutOf(c).State())
 			return g.Label(), err == nil

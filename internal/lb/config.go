@@ -47,6 +47,9 @@ type Check struct {
 	Timeout     time.Duration // default 1s; together with Every it limits how long a frozen backend counts as ready
 	Rise        int           // default 1
 	Fall        int           // default 2
+	// Admitted says that the backends admit the checks once they have started, as hactl's own do. Otherwise
+	// clients only wait for the start of a backend that has been ready before.
+	Admitted bool
 }
 
 // Config configures a Balancer. Listeners and Source are required.
@@ -95,6 +98,7 @@ type Config struct {
 	SourceName  string                // identifies Source: a list kept from another source is not used
 	AdminSocket string                // path of the admin API; empty: none
 	Successor   bool                  // a predecessor hands over to this balancer, which replaces its admin socket
+	Starting    []string              // the addresses of the backends whose start that predecessor still awaited
 	Registerer  prometheus.Registerer // nil: no metrics
 	Logger      *slog.Logger          // nil: nothing is logged
 	// Notify sends a message to the service manager, as sd_notify does; nil: there is none.

@@ -87,7 +87,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 	defer b.noteProbed()
 	restarted := m.gone
 	if r.Answer == pool.OK {
-		m.failures, m.good, m.gone = 0, now, false
+		m.failures, m.good, m.gone, m.admitted = 0, now, false, true
 	} else {
 		m.failures++
 		m.gone = m.gone || r.Answer == pool.Gone

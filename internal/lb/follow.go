@@ -159,6 +159,7 @@ func (b *Balancer) adoptLocked(list []Backend) {
 		}
 		m.health.Since, m.health.Why = now, "not probed yet"
 		m.drained, m.drainedAt = b.drains[m.backend.Name] || b.drains[m.listed], now
+		b.inheritStart(m)
 		b.members[key] = m
 		b.newProber(m)
 		b.log.Info("backend added", "backend", m.backend.Name, "address", m.backend.Address)

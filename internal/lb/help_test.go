@@ -245,7 +245,7 @@ type rig struct {
 // quick returns frequent checks for tests, with the default timeout, because tests run on busy
 // machines.
 func quick(ca *testCA) Check {
-	return Check{Kind: CheckHTTPS, Roots: ca.pool, Every: 100 * time.Millisecond, Timeout: time.Second}
+	return Check{Kind: CheckHTTPS, Roots: ca.pool, Every: 100 * time.Millisecond, Timeout: time.Second, Admitted: true}
 }
 
 // patient returns checks that eject a backend when it refuses, but not when a busy machine delays its answer.

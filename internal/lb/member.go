@@ -26,6 +26,7 @@ type member struct {
 
 	health      pool.Health
 	startup     pool.Startup
+	admitted    bool      // a probe has succeeded, so it admits the checks
 	drained     bool      // by an operator
 	drainedAt   time.Time // when drained last changed
 	removed     time.Time // when it left the list; zero: it is in the list
@@ -107,11 +108,6 @@ func (b *Balancer) probing(m *member) probe.Config {
 // usable reports whether m should get new connections.
 func (m *member) usable(now time.Time) bool {
 	return m.health.State == pool.Ready && !m.drained && !m.foreign && m.removed.IsZero() && !now.Before(m.distrustedUntil) && m.shunned == ""
-}
-
-// starts reports whether m may be an API server that is still starting. Other checks cannot tell.
-func (b *Balancer) starts(m *member, now time.Time) bool {
-	return b.cfg.Check.Kind == CheckHTTPS && m.startup.Holds(now)
 }
 
 // fails reports whether connections to m fail one after the other. Those that get no answer

@@ -9,8 +9,10 @@ import (
 var mutants = mutant.Set{
 	"a starting server is the last resort": mutant.New("lb/control.go", "m.target.Hold()", "",
 		"lb", "TestNoClientReachesAServerThatIsStarting"),
-	"a new balancer forwards at once": mutant.New("lb/member.go", "m.startup.Holds(now)", "!m.lastAt.IsZero() && m.startup.Holds(now)",
+	"a new balancer forwards at once": mutant.New("lb/starting.go", "m.startup.Holds(now)", "!m.lastAt.IsZero() && m.startup.Holds(now)",
 		"lb", "TestANewBalancerAsksBeforeItForwards"),
+	"a successor forgets who is starting": mutant.New("lb/starting.go", "slices.Contains(b.cfg.Starting, m.backend.Address)", "slices.Contains(b.cfg.Starting, \"\")",
+		"lb", "TestASuccessorKnowsWhoHasStarted"),
 	"only a probe notices a death": mutant.New("lb/probe/check.go", "c.ended()", "",
 		"lb", "TestADeathIsNoticedWithoutAClient"),
 	"a client waits for one server only": mutant.New("lb/dataplane/hold.go", "!t.held.Load()", "false",

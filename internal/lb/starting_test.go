@@ -3,6 +3,7 @@ package lb
 import (
 	"cmp"
 	"fmt"
+	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -90,12 +91,7 @@ func TestADeathIsNoticedWithoutAClient(t *testing.T) {
 	r.untilReady("a")
 	s[0].ln.Close()
 	s[0].ln.closeAll() // without TLS's goodbye
-	eventually(t, "its clients to be held", func() bool {
-		m := r.member("a")
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return r.starts(m, time.Now())
-	})
+	eventually(t, "its clients to be held", func() bool { return r.holds("a") })
 }
 
 func TestAServerThatNeverGetsReadyIsReached(t *testing.T) {
@@ -138,4 +134,54 @@ func TestAServerIsReachedIfOnlyItsChecksBreak(t *testing.T) {
 	if r.starts(m, later) {
 		t.Errorf("its clients still wait after an hour of: %s", m.last.Why)
 	}
+}
+
+// holds reports whether the backend's clients wait.
+func (r *rig) holds(backend string) bool {
+	m := r.member(backend)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.starts(m, time.Now())
+}
+
+// These are somebody else's servers, of which the first never admits the checks.
+func TestOnlyAServerThatWasReadyIsAwaited(t *testing.T) {
+	t.Parallel()
+	ca, s := three(t)
+	s[0].boots.Store(true)
+	check := quick(ca)
+	check.Admitted = false
+	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: check})
+	r.untilReady("b")
+	for _, server := range s[:2] {
+		server.kill()
+		r.until(server.name, "ejected")
+		server.boots.Store(true)
+		server.start()
+		r.until(server.name, "draining")
+	}
+	if r.holds("a") || !r.holds("b") {
+		t.Errorf("clients wait for a: %v, for b: %v", r.holds("a"), r.holds("b"))
+	}
+}
+
+// No probe of the successor gets an answer.
+func TestASuccessorKnowsWhoHasStarted(t *testing.T) {
+	ca, s := three(t)
+	old := newRig(t, ca, Config{Source: sourceOf(s[0], s[1])})
+	old.untilReady("a", "b")
+	s[1].kill()
+	old.until("b", "ejected")
+	cmd := exec.Command("successor")
+	old.HandOverStarts(cmd)
+	name, value, _ := strings.Cut(cmd.Env[len(cmd.Env)-1], "=")
+	t.Setenv(name, value)
+	s[0].hung.Store(true)
+	s[1].hung.Store(true)
+	s[1].start()
+	r := newRig(t, ca, Config{Source: sourceOf(s[0], s[1]), Check: seldom(ca), Successor: true, Starting: InheritedStarts()})
+	if r.holds("a") || !r.holds("b") {
+		t.Fatalf("clients wait for a: %v, for b: %v", r.holds("a"), r.holds("b"))
+	}
+	r.answeredBy("a", 3)
 }

@@ -157,6 +157,7 @@ func (p *process) handOver(ctx context.Context, b *lb.Balancer) error {
 	cmd := exec.Command(p.program, p.args...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = os.Stdin, os.Stdout, os.Stderr
 	b.HandOverDrains(cmd)
+	b.HandOverStarts(cmd)
 	pid, err := handover.StartSuccessor(ctx, cmd, p.sockets, successorTimeout)
 	if err != nil {
 		b.KeepDrains()

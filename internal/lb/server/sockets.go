@@ -115,7 +115,7 @@ func (p *process) inherit() (sockets []*os.File, from string, err error) {
 	}
 	p.cfg.Held = os.Getenv(envHeld) != ""
 	p.cfg.Successor = true
-	p.cfg.Drained = lb.InheritedDrains()
+	p.cfg.Drained, p.cfg.Starting = lb.InheritedDrains(), lb.InheritedStarts()
 	p.cfg.Notify = func(state string) {
 		if state == "READY=1" {
 			ready()
