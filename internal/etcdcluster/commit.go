@@ -109,13 +109,14 @@ func (c *committer) onlyRenewals(tx backend.UnsafeReader, from, end int64) bool 
 	return len(rows) < maxUncommitted
 }
 
-// isLease reports whether key is a lease of Kubernetes itself or of hactl. Operators' leases are left
-// out, because a restore reads them from the database that it replaces.
+// isLease reports whether key is a lease of Kubernetes itself or of hactl, or part of one. Operators' leases
+// are left out, because a restore reads them from the database that it replaces.
 func (c *committer) isLease(key string) bool {
 	if rest, ok := strings.CutPrefix(key, c.registry+"/"); ok {
 		return strings.HasPrefix(rest, "leases/kube-") || strings.HasPrefix(rest, "masterleases/") || strings.HasPrefix(rest, "peerserverleases/")
 	}
-	return strings.HasPrefix(key, layout.KeyRoot) && strings.HasSuffix(key, "/beat")
+	beat := strings.HasPrefix(key, layout.KeyRoot) && strings.HasSuffix(key, "/beat")
+	return beat || key == layout.KeyVIPClients
 }
 
 // settingsSum returns a checksum of the members, versions, alarms and authentication, which have no

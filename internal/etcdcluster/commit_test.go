@@ -50,7 +50,7 @@ func TestOnlyRenewalsWaitForTheirCommit(t *testing.T) {
 		return nil
 	})
 	renew := func() {
-		for _, key := range []string{nodeLease, "/registry/masterleases/10.0.0.1", "/registry/peerserverleases/a", "/hactl/singletons/scheduler/beat"} {
+		for _, key := range []string{nodeLease, "/registry/masterleases/10.0.0.1", "/registry/peerserverleases/a", "/hactl/singletons/scheduler/beat", "/hactl/singletons/vip/will"} {
 			put(key, "x")
 		}
 	}

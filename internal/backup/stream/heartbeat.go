@@ -49,7 +49,7 @@ func (h *heartbeats) is(e *mvccpb.Event) bool {
 	case e.Kv.Version < 2: // it was created or deleted
 		return false
 	}
-	return below(h.prefix+"/leases/", h.prefix+"/masterleases/", h.prefix+"/peerserverleases/", layout.KeyFences, layout.KeySingletons+"vip/will") ||
+	return below(h.prefix+"/leases/", h.prefix+"/masterleases/", h.prefix+"/peerserverleases/", layout.KeyFences, layout.KeyVIPClients) ||
 		key == "compact_rev_key" || below(layout.KeyRoot) && strings.HasSuffix(key, "/beat")
 }
 

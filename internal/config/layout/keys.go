@@ -5,9 +5,10 @@ package layout
 const (
 	KeyRoot = "/hactl/" // everything that hactl stores is below it
 
-	KeyProbe       = KeyRoot + "probe"        // never written; reading it proves a quorum
-	KeyGenerations = KeyRoot + "generations/" // a record of each restore and recovery
-	KeySingletons  = KeyRoot + "singletons/"  // podmaster's leases
+	KeyProbe       = KeyRoot + "probe"          // never written; reading it proves a quorum
+	KeyGenerations = KeyRoot + "generations/"   // a record of each restore and recovery
+	KeySingletons  = KeyRoot + "singletons/"    // podmaster's leases
+	KeyVIPClients  = KeySingletons + "vip/will" // the virtual IP's connections; an outdated list does no harm
 
 	KeyRestartLock = KeyRoot + "watchdog/restart"   // held by whoever takes a component down
 	KeyRestartLog  = KeyRoot + "watchdog/restarts/" // the watchdogs' recent restarts
