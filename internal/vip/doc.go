@@ -7,7 +7,8 @@
 //	hooks.go    in clouds and routed networks, commands replace announcements and pings
 //
 // A holder removes the address 1.5 s after it sent its last answered renewal. If it is killed or frozen,
-// the kernel does: see package link. Before a planned move it lets the balancer end the clients' connections.
+// the kernel does: see package link. Before a planned move it lets the balancer end the clients' connections,
+// and afterwards it forwards the SYNs of new clients to its successor.
 //
 // Unlike a singleton, the address may be on two masters for a moment, since a holder that is cut off
 // cannot be told from one without power. That does no harm: every balancer leads to the same API

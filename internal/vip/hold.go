@@ -76,7 +76,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		kept <- err
 	}()
 
-	worsens := k.becameLossy.Next()
+	worsens, removed := k.becameLossy.Next(), make(chan struct{})
 	failed := k.hooks.take(ctx, term.Token(), false)
 	if failed == nil {
 		holding, enough := context.WithCancel(keeping)
@@ -94,6 +94,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		enough()
 		chores.Wait()
 		if keeping.Err() == nil {
+			k.forwardSYNs(removed)
 			k.vacate(leased)
 		}
 	}
@@ -101,6 +102,7 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 	if err := <-kept; err != nil {
 		failed = err
 	}
+	close(removed)
 
 	// The next holder's hook should come after this one, but a lost lease cannot wait for it.
 	go func() { k.hooks.release(context.WithoutCancel(ctx)); end() }()
@@ -134,6 +136,30 @@ func (k *Keeper) retake(ctx context.Context, token int64) {
 			k.cfg.Logger.Warn("the virtual IP may be routed elsewhere", "err", err)
 		}
 		k.retaken.Set(err)
+	}
+}
+
+// forwardSYNs keeps the SYNs that the balancer ignores from now on, and passes them to the successor after removed is closed.
+// Otherwise their clients would wait for a second.
+func (k *Keeper) forwardSYNs(removed <-chan struct{}) {
+	if k.routed() || k.cfg.SingleMaster { // nobody would announce the addresses
+		return
+	}
+	for _, p := range k.cfg.Places {
+		var forward func() error
+		l, err := p.Find()
+		if err == nil {
+			forward, err = l.KeepSYNs()
+		}
+		k.forwarding.Go(func() {
+			<-removed
+			if err == nil {
+				err = forward()
+			}
+			if err != nil {
+				k.cfg.Logger.Warn("new clients of the virtual IP may wait for a second", "err", err)
+			}
+		})
 	}
 }
 

@@ -88,7 +88,8 @@ type Keeper struct {
 	returned       latest.Change       // the balancer can use more API servers, as when a master is back
 	retaken        latest.Value[error] // why the last repeat of the hook take has failed
 
-	placements []placement // of cfg.Places; only keep uses them
+	placements []placement    // of cfg.Places; only keep uses them
+	forwarding sync.WaitGroup // see forwardSYNs
 }
 
 // New starts nothing.
@@ -125,6 +126,7 @@ func (k *Keeper) delay(context.Context, lease.Record) time.Duration {
 func (k *Keeper) Run(ctx context.Context) error {
 	var parts sync.WaitGroup
 	defer parts.Wait()
+	defer k.forwarding.Wait()
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	parts.Go(func() { k.check(life) })

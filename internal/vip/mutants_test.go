@@ -7,6 +7,8 @@ import (
 )
 
 var mutants = mutant.Set{
+	"every packet is forwarded": mutant.New("vip/link/syn.go", "synAckRstFin<<16, syn<<16", "0, 0",
+		"vip/link", "TestOnlySYNsForTheAddressAreKept"),
 	"a holder lists only its own clients": mutant.New("vip/clients.go", "merge(own, l.inherited)", "merge(own)",
 		"vip", "TestClientsOutliveTwoHolders"),
 	"a note may name any server": mutant.New("vip/clients.go", "p.Address == server.Addr()", "true",

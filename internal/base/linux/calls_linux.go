@@ -12,6 +12,11 @@ func Accept4(fd, flags int) (int, unix.Sockaddr, error) { return unix.Accept4(fd
 // Adjtimex is unix.Adjtimex.
 func Adjtimex(buf *Timex) (int, error) { return unix.Adjtimex(buf) }
 
+// AttachFilter gives a socket a BPF program, which must not be empty.
+func AttachFilter(fd int, program []SockFilter) error {
+	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(program)), Filter: &program[0]})
+}
+
 // BindToDevice is unix.BindToDevice.
 func BindToDevice(fd int, device string) error { return unix.BindToDevice(fd, device) }
 

@@ -17,6 +17,9 @@ func Accept4(fd, flags int) (int, unix.Sockaddr, error) { return -1, nil, missin
 // Adjtimex fails.
 func Adjtimex(buf *Timex) (int, error) { return -1, missing("Adjtimex") }
 
+// AttachFilter fails.
+func AttachFilter(fd int, program []SockFilter) error { return missing("AttachFilter") }
+
 // BindToDevice fails.
 func BindToDevice(fd int, device string) error { return missing("BindToDevice") }
 

@@ -26,6 +26,8 @@ const (
 	EPOLL_CTL_ADD               = unix.EPOLL_CTL_ADD
 	EPOLL_CTL_DEL               = unix.EPOLL_CTL_DEL
 	ETH_P_ARP                   = unix.ETH_P_ARP
+	ETH_P_IP                    = unix.ETH_P_IP
+	ETH_P_IPV6                  = unix.ETH_P_IPV6
 	FUSE_SUPER_MAGIC            = unix.FUSE_SUPER_MAGIC
 	F_OFD_GETLK                 = unix.F_OFD_GETLK
 	F_OFD_SETLK                 = unix.F_OFD_SETLK
@@ -52,6 +54,7 @@ const (
 	NLM_F_REPLACE               = unix.NLM_F_REPLACE
 	NLM_F_REQUEST               = unix.NLM_F_REQUEST
 	OCFS2_SUPER_MAGIC           = unix.OCFS2_SUPER_MAGIC
+	PACKET_VNET_HDR             = unix.PACKET_VNET_HDR
 	PR_SET_CHILD_SUBREAPER      = unix.PR_SET_CHILD_SUBREAPER
 	PR_SET_DUMPABLE             = unix.PR_SET_DUMPABLE
 	PR_SET_TIMERSLACK           = unix.PR_SET_TIMERSLACK
@@ -68,6 +71,7 @@ const (
 	SMB_SUPER_MAGIC             = unix.SMB_SUPER_MAGIC
 	SOCK_CLOEXEC                = unix.SOCK_CLOEXEC
 	SOCK_NONBLOCK               = unix.SOCK_NONBLOCK
+	SOL_PACKET                  = unix.SOL_PACKET
 	SO_DOMAIN                   = unix.SO_DOMAIN
 	SO_PASSCRED                 = unix.SO_PASSCRED
 	SO_PEERCRED                 = unix.SO_PEERCRED
@@ -104,6 +108,7 @@ type (
 	EpollEvent        = unix.EpollEvent
 	ItimerSpec        = unix.ItimerSpec
 	Siginfo           = unix.Siginfo
+	SockFilter        = unix.SockFilter
 	SockaddrLinklayer = unix.SockaddrLinklayer
 	SockaddrNetlink   = unix.SockaddrNetlink
 	Statx_t           = unix.Statx_t

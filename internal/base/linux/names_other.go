@@ -31,6 +31,8 @@ const (
 	EPOLL_CTL_ADD               = 0x1
 	EPOLL_CTL_DEL               = 0x2
 	ETH_P_ARP                   = 0x806
+	ETH_P_IP                    = 0x800
+	ETH_P_IPV6                  = 0x86dd
 	FUSE_SUPER_MAGIC            = 0x65735546
 	F_OFD_GETLK                 = 0x24
 	F_OFD_SETLK                 = 0x25
@@ -57,6 +59,7 @@ const (
 	NLM_F_REPLACE               = 0x100
 	NLM_F_REQUEST               = 0x1
 	OCFS2_SUPER_MAGIC           = 0x7461636f
+	PACKET_VNET_HDR             = 0xf
 	PR_SET_CHILD_SUBREAPER      = 0x24
 	PR_SET_DUMPABLE             = 0x4
 	PR_SET_TIMERSLACK           = 0x1d
@@ -73,6 +76,7 @@ const (
 	SMB_SUPER_MAGIC             = 0x517b
 	SOCK_CLOEXEC                = 0x80000
 	SOCK_NONBLOCK               = 0x800
+	SOL_PACKET                  = 0x107
 	SO_DOMAIN                   = 0x27
 	SO_PASSCRED                 = 0x10
 	SO_PEERCRED                 = 0x11
@@ -110,8 +114,13 @@ type (
 		Events  uint32
 		Fd, Pad int32
 	}
-	ItimerSpec        struct{ Value unix.Timespec }
-	Siginfo           struct{}
+	ItimerSpec struct{ Value unix.Timespec }
+	Siginfo    struct{}
+	SockFilter struct {
+		Code uint16
+		Jt   uint8
+		K    uint32
+	}
 	SockaddrLinklayer struct {
 		unix.SockaddrUnix // without a name, which every call refuses
 		Protocol          uint16

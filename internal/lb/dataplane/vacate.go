@@ -38,7 +38,7 @@ func (l *loop) pick(c *conn) *Target {
 }
 
 // Vacate prepares Config.Virtual for moving to another machine. The listeners ignore new clients until ctx
-// ends, so that these repeat their SYN and reach the other machine. While awaited returns a target that
+// ends, so that their SYN can still reach the other machine. While awaited returns a target that
 // has some of the connections, Vacate waits for that target to end them. Then it closes each one that is
 // left between an answer and the next request, as far as that can be guessed. When there is none, it
 // tells done how many it has closed. It returns when ctx ends.

@@ -32,7 +32,11 @@ type Neighbours struct {
 }
 
 // etherARP is ARP's protocol number in network byte order.
-var etherARP = binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, linux.ETH_P_ARP))
+var etherARP = networkOrder(linux.ETH_P_ARP)
+
+func networkOrder(n uint16) uint16 {
+	return binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, n))
+}
 
 // Neighbours opens a raw socket, which needs CAP_NET_RAW.
 func (l Link) Neighbours() (*Neighbours, error) {
@@ -98,20 +102,30 @@ func (n *Neighbours) Ask(wait time.Duration) (owner net.HardwareAddr, err error)
 	} else { // without a sender, so that no cache changes (RFC 5227, 2.1.1)
 		err = n.sendARP(arp(arpRequest, mac, netip.IPv4Unspecified(), noMAC, addr))
 	}
-	if err == nil {
-		err = n.file.SetReadDeadline(time.Now().Add(wait))
+	for end := time.Now().Add(wait); err == nil; {
+		var by net.HardwareAddr
+		if by, err = n.await(end); by == nil && err == nil {
+			return owner, nil
+		}
+		owner = by
 	}
+	return nil, fmt.Errorf("ask for %s on %s: %w", addr, n.link.Name, err)
+}
+
+// await returns the next other machine that claims the address, or nil if none does until end.
+func (n *Neighbours) await(end time.Time) (net.HardwareAddr, error) {
+	err := n.file.SetReadDeadline(end)
 	for packet := make([]byte, 256); err == nil; {
 		var size int
 		size, err = n.file.Read(packet)
-		if by := claimant(packet[:size], addr); by != nil && !slices.Equal(by, mac) {
-			owner = slices.Clone(by)
+		if by := claimant(packet[:size], n.link.Address); by != nil && !slices.Equal(by, n.link.HardwareAddr) {
+			return by, nil
 		}
 	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		return owner, nil
+		return nil, nil
 	}
-	return nil, fmt.Errorf("ask for %s on %s: %w", addr, n.link.Name, err)
+	return nil, err
 }
 
 func (n *Neighbours) sendARP(packet []byte) error {

@@ -350,6 +350,49 @@ func TestAnOrderedMove(t *testing.T) {
 	must.Do(l, errors.Join(<-answer, slow(0), idle(0)))
 }
 
+// Each client sends its SYN only once, while the holder's balancer ignores new clients. The holder's process ends.
+func TestAPlannedMoveLosesNoSYN(t *testing.T) {
+	l := newLab(t, "")
+	l.startAll()
+	first := l.settled()
+	slow := l.writer(l.v4)
+	must.Do(l, errors.Join(slow(0), slow(0)))
+	first.stopping.Store(true) // so the move waits for this connection
+	first.signal("vip", syscall.SIGTERM)
+	first.says("hands over")
+	l.await("new clients to be ignored", func() error {
+		for _, address := range []string{l.v4, l.v6} {
+			if c, err := net.DialTimeout("tcp", net.JoinHostPort(address, "6443"), 200*time.Millisecond); err == nil {
+				return errors.Join(errors.New("one was accepted"), c.Close())
+			}
+		}
+		return nil
+	})
+	chain := fmt.Sprintf("inet t%d c", l.n)
+	l.sh(fmt.Sprintf("nft 'add table inet t%d; add chain %s { type filter hook output priority 0; }; "+
+		"add rule %[2]s ip daddr %[3]s tcp flags syn numgen inc mod 1000 != 0 drop; add rule %[2]s ip6 daddr %[4]s tcp flags syn numgen inc mod 1000 != 0 drop; "+
+		"add rule %[2]s oif %[5]s tcp dport 6443 tcp flags syn counter'", l.n, chain, l.v4, l.v6, l.bridge()))
+	var clients sync.WaitGroup
+	defer clients.Wait()
+	for _, address := range []string{l.v4, l.v6} {
+		clients.Go(func() {
+			c, err := tls.DialWithDialer(&net.Dialer{Timeout: patience / 4}, "tcp", net.JoinHostPort(address, "6443"), l.trust())
+			if err != nil {
+				t.Error(err)
+				return
+			}
+			_ = c.Close()
+		})
+	}
+	l.await("both SYNs", func() error {
+		if rules := l.sh("nft list chain " + chain); !strings.Contains(rules, "packets 2 ") {
+			return errors.New(rules)
+		}
+		return nil
+	})
+	must.Do(l, errors.Join(first.api.Shutdown(t.Context()), first.parts["vip"].Wait()))
+}
+
 // A fifth of the packets to and from the API servers are lost, and no others, so that the other masters have
 // no reason to take the address.
 func TestAHolderThatLosesPacketsYields(t *testing.T) {
