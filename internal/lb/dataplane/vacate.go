@@ -27,10 +27,11 @@ func (e *Engine) isVirtual(fd int32) bool {
 	return len(e.cfg.Virtual) > 0 && slices.Contains(e.cfg.Virtual, localAddress(fd))
 }
 
-// pick returns the next target for c, or nil.
+// pick returns the next target for c, or nil. A home that is slow gets only its share: c would wait there, be replayed, and
+// have added to its load.
 func (l *loop) pick(c *conn) *Target {
 	if c.virtual && len(c.tried) == 0 {
-		if t := l.eng.cfg.Home(); t != nil {
+		if t := l.eng.cfg.Home(); t != nil && !t.isSlow(time.Now()) {
 			return t
 		}
 	}

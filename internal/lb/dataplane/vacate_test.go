@@ -54,3 +54,13 @@ func TestBetweenRequests(t *testing.T) {
 		}
 	}
 }
+
+func TestASlowHomeGetsOnlyItsShare(t *testing.T) {
+	home, other := server(t, "home", echo), server(t, "other", echo)
+	l := &loop{eng: &Engine{cfg: Config{Router: routerOf(other), Home: func() *Target { return home }}}}
+	quick := l.pick(&conn{virtual: true})
+	home.slowUntil(time.Now().Add(time.Hour))
+	if slow := l.pick(&conn{virtual: true}); quick != home || slow != other {
+		t.Errorf("a connection goes to %s, and to %s while the home is slow", quick.Name, slow.Name)
+	}
+}
