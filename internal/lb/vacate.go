@@ -36,8 +36,8 @@ const (
 	vacateHold = maxVacateTime + 5*time.Second
 	// abandonHold is how long new clients are ignored after a reset. The addresses are gone much sooner.
 	abandonHold = 500 * time.Millisecond
-	// lasting is the age from which a connection may carry a watch. Most commands have ended by then.
-	lasting = time.Second
+	// lasting is the age from which a connection may carry a watch. A single request has mostly ended by then.
+	lasting = 200 * time.Millisecond
 )
 
 // goawayState is what is known of the own API server. Its times count from the start of vacating.

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/hactl/hactl/internal/lb/dataplane"
 	"github.com/hactl/hactl/internal/vip/link"
@@ -21,6 +22,9 @@ const (
 	tickles = 3
 	// maxListed limits the connections in a note, for each address, and so the load on etcd.
 	maxListed = 1000
+	// listEvery is how often a holder looks for new connections. A note above smallNote is only written after
+	// an announcement, or it would load etcd four times as much.
+	listEvery, smallNote = 250 * time.Millisecond, 2 << 10
 )
 
 // notes is where a holder leaves its list: see etcdlock.Lock.
@@ -43,24 +47,34 @@ type clientList struct {
 }
 
 // tendClients does a round now if announced is closed, and after each further announcement, until ctx ends.
-// Before an announcement, a client would send its answer to the last holder.
+// Before an announcement, a client would send its answer to the last holder. In between, it keeps the note up to date.
 func (k *Keeper) tendClients(ctx context.Context, token int64, announced <-chan struct{}) {
 	list, said := clientList{notes: k.cfg.Lock, balancer: k.cfg.Balancer, tickle: link.Tickle, places: k.cfg.Places, token: token}, false
 	for {
+		step := list.write
 		select {
 		case <-ctx.Done():
 			return
 		case <-announced:
+			announced, step = k.announced.Next(), list.round
+		case <-list.due():
 		}
-		announced = k.announced.Next()
 		call, cancel := context.WithTimeout(ctx, k.holdFor)
-		err := list.round(call)
+		err := step(call)
 		cancel()
 		if err != nil && ctx.Err() == nil && !said {
 			said = true
 			k.cfg.Logger.Warn("watches may hang after a failover of the virtual IP", "err", err)
 		}
 	}
+}
+
+// due fires when to write between two rounds. It is nil until the last holder's note has been read, and after a failed write.
+func (l *clientList) due() <-chan time.Time {
+	if l.note == nil || len(l.note) > smallNote {
+		return nil
+	}
+	return time.After(listEvery)
 }
 
 func (l *clientList) round(ctx context.Context) (err error) {

@@ -67,3 +67,19 @@ func TestClientsOutliveTwoHolders(t *testing.T) {
 		t.Errorf("the four holders have sent %v packets, and written the note %d times", got, m.writes)
 	}
 }
+
+// A write before the first round would replace the last holder's clients.
+func TestOnlyASmallNoteIsWrittenBetweenRounds(t *testing.T) {
+	server, m := netip.MustParseAddrPort("10.0.0.10:6443"), &memoryNote{clients: dataplane.Clients{}}
+	l := clientList{notes: m, balancer: m}
+	unread := l.due() != nil
+	must.Do(t, l.round(t.Context()))
+	small := l.due() != nil
+	for port := range uint16(maxListed) {
+		m.clients[server] = append(m.clients[server], netip.AddrPortFrom(server.Addr().Next(), port))
+	}
+	must.Do(t, l.write(t.Context()))
+	if large := l.due() != nil; unread || !small || large {
+		t.Errorf("a write is due before the first round: %v, with a small note: %v, with a large one: %v", unread, small, large)
+	}
+}
