@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -30,6 +31,7 @@ type appNoticed struct {
 type outage struct {
 	Lasted figure // until the last one that failed was sent
 	Failed figure
+	Why    string `json:",omitempty"` // when each of them was sent, and the error of the last
 }
 
 // appMetrics returns the figures of one of appSamples.
@@ -60,6 +62,7 @@ type visits struct {
 	mu            sync.Mutex
 	first, latest time.Time // of those that succeeded
 	failed        []time.Time
+	why           error // of the last of them to end
 }
 
 // run sends requests on a fixed schedule until ctx ends.
@@ -81,7 +84,7 @@ func (v *visits) note(sent time.Time, err error) {
 	defer v.mu.Unlock()
 	switch {
 	case err != nil:
-		v.failed = append(v.failed, sent)
+		v.failed, v.why = append(v.failed, sent), err
 	case v.first.IsZero():
 		v.first, v.latest = sent, sent
 	case sent.After(v.latest):
@@ -101,7 +104,11 @@ func (v *visits) noticed(began time.Time) (o outage) {
 	for _, sent := range v.failed {
 		if sent.After(began) {
 			o.Lasted.Value, o.Failed.Value = max(o.Lasted.Value, sent.Sub(began).Seconds()), o.Failed.Value+1
+			o.Why += fmt.Sprintf("%.1f ", sent.Sub(began).Seconds())
 		}
+	}
+	if o.Why != "" {
+		o.Why += v.why.Error()
 	}
 	o.Lasted.Open = o.Failed.Value > 0 && !v.served(began)
 	o.Failed.Open = o.Lasted.Open

@@ -16,9 +16,9 @@ func TestAnOutageEndsWithItsLastFailedRequest(t *testing.T) {
 	// A request is sent each second, from two seconds before the failure; x marks one that fails.
 	for results, want := range map[string]outage{
 		"x..........":  {},
-		"...x.x......": {figure{3, false}, figure{2, false}},
-		"...x.x...":    {figure{3, true}, figure{2, true}},
-		"...xxxxxxxx":  {figure{8, true}, figure{8, true}},
+		"...x.x......": {figure{3, false}, figure{2, false}, "1.0 3.0 timeout"},
+		"...x.x...":    {figure{3, true}, figure{2, true}, "1.0 3.0 timeout"},
+		"...xxxxxxxx":  {figure{8, true}, figure{8, true}, "1.0 2.0 3.0 4.0 5.0 6.0 7.0 8.0 timeout"},
 	} {
 		var v visits
 		for i, r := range results {

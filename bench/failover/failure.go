@@ -31,6 +31,8 @@ const (
 	moved     event = "moved"     // to another master, on purpose
 	cutOff    event = "cut off"   // from the other masters; clients still reach it
 	lossy     event = "lossy"     // a fifth of its packets are lost
+	flapping  event = "flapping"  // its link goes down and up
+	slowed    event = "slowed"    // its disk is slow: see slowSync
 	stalled   event = "stalled"   // its disk hangs: no sync returns
 	starved   event = "starved"   // of CPU time, on all masters
 	pressed   event = "pressed"   // all machines' processors and disks are busy
@@ -56,6 +58,8 @@ const (
 	partition      = "master cut off from the others"
 	balancersDie   = "balancers killed"
 	packetLoss     = "master loses a fifth of its packets"
+	slowDisk       = "disk of etcd's leader is slow"
+	linkFlaps      = "master's link goes down and up"
 	schedulerDies  = "scheduler killed"
 	mastersStarved = "masters overloaded"
 )
@@ -126,12 +130,13 @@ const (
 	late     = 5 * time.Second
 )
 
-// usualFailures are those that fit into 90 minutes, without appFailures. In this order, the
+// usualFailures are those that fit into 105 minutes, without appFailures. In this order, the
 // rest after one failure is mostly filled by others that need none.
 func usualFailures() []failure {
 	return []failure{
 		{name: control},
 		{name: schedulerDies, what: killed, part: schedulerPart, at: schedulerPart, skips: 2}, // stock takes long, and the stacks differ widely
+		{name: slowDisk, what: slowed, part: etcdPart, at: etcdPart, lasts: 20 * time.Second, skips: 3},
 		{name: powerCut, what: silent, at: addressPart},
 		{name: plannedMove, what: moved, part: addressPart, at: addressPart},
 		{name: partition, what: cutOff, at: addressPart},
@@ -139,6 +144,7 @@ func usualFailures() []failure {
 		// Longer than the 10 s for which hactl's balancer spares an overloaded server's connections.
 		{name: mastersStarved, what: starved, part: apiServerPart, lasts: 12 * time.Second},
 		{name: balancersDie, what: killed, part: balancerPart, at: addressPart},
+		{name: linkFlaps, what: flapping, at: addressPart, lasts: 2 * flaps * flapEvery, skips: 3},
 	}
 }
 
@@ -184,7 +190,9 @@ func (f failure) needsDatabase() bool { return f.name == nodeLost || f.name == p
 
 // passes reports whether the failure ends after f.lasts, while the clients still run. No stack can
 // get rid of these, so requests would be under way whenever the measurement ended.
-func (f failure) passes() bool { return f.what == lossy || f.what == starved }
+func (f failure) passes() bool {
+	return slices.Contains([]event{lossy, flapping, slowed, starved}, f.what)
+}
 
 // movesAddress reports whether another master should take the virtual IP.
 func (f failure) movesAddress() bool {

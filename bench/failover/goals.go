@@ -29,6 +29,9 @@ func goals() []goal {
 		{partition, nodeWaits, 1},
 		{balancersDie, metric{"a node's pause", func(s sample) figure { return s.Clients[onNode].Pause }, duration, resolution}, 0.2},
 		{lateLoss, nodeWaits, 1},
+		{slowDisk, writingMetrics(kinds()...)[0], asHAProxy},
+		{slowDisk, writingMetrics(kinds()...)[1], 10},
+		{linkFlaps, nodeWaits, asHAProxy},
 		{mastersStarved, metric{"all failed requests", sample.failed, number, 1}, asHAProxy},
 	}
 }

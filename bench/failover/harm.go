@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/hactl/hactl/test/hosts"
 )
@@ -37,7 +38,12 @@ func (p *plane) hit(ctx context.Context, f failure, host string) error {
 	case lossy:
 		return p.losePackets(ctx, host)
 	case stalled:
-		return p.stall(ctx, host, f.part)
+		return p.stall(ctx, host, f.part, 10*time.Minute)
+	case slowed:
+		return p.stall(ctx, host, f.part, slowSync)
+	case flapping:
+		script := fmt.Sprintf("for i in `seq %d`; do %s; sleep %[4]g; %[3]s; sleep %[4]g; done", flaps, unplug, plugIn, flapEvery.Seconds())
+		return p.do(ctx, host, "systemd-run", "--quiet", "--collect", "--unit", flapUnit, "sh", "-ec", script)
 	case starved:
 		const loops = `systemd-run --quiet --collect --unit ` + busyUnit + ` --nice 19 sh -c 'for i in 1 2 3 4; do (while :; do :; done) & done; wait'`
 		return p.renice(ctx, f.part, "19", loops)
@@ -57,13 +63,15 @@ func (p *plane) undo(ctx context.Context, f failure, host string) error {
 	case moved:
 		return p.standBy(ctx, host)
 	case silent:
-		const plugIn = "ip link set host0 up && ip route replace default via 10.245.1.1"
 		return errors.Join(h.Thaw(ctx), p.do(ctx, host, "sh", "-c", plugIn), p.reconnect(ctx, host))
 	case cutOff:
 		return errors.Join(p.onMasters(ctx, "nft", "add "+cutTable+"; delete "+cutTable), p.Heal(ctx), p.reconnect(ctx, host))
 	case lossy:
 		return p.Heal(ctx)
-	case stalled:
+	case flapping:
+		_ = p.do(ctx, host, "systemctl", "stop", flapUnit) // fails if it has ended
+		return p.do(ctx, host, "sh", "-c", plugIn)
+	case stalled, slowed:
 		_ = p.do(ctx, host, "systemctl", "stop", stallUnit) // fails if it has ended with the process
 	case starved:
 		return p.renice(ctx, f.part, "0", "! systemctl -q is-active "+busyUnit+" || systemctl stop "+busyUnit)
@@ -113,6 +121,13 @@ pids=$(pgrep -f "$2") || [ "$1" = 0 ] # one that was restarted meanwhile has its
 for pid in $pids $pids; do renice -n "$1" -p $(ls "/proc/$pid/task") >/dev/null || [ "$1" = 0 ]; done`, "sh", nice, p.pattern(part))
 }
 
+const (
+	unplug = "ip link set host0 down"
+	plugIn = "ip link set host0 up && ip route replace default via 10.245.1.1"
+	// In flapUnit, a link goes down so many times. It stays down for flapEvery, and then as long up.
+	flapUnit, flaps, flapEvery = "flapping-link", 3, 2 * time.Second
+)
+
 // silence makes a host as silent as one without power. Without its cable, not even its kernel answers
 // any more.
 func (p *plane) silence(ctx context.Context, host string) error {
@@ -120,7 +135,7 @@ func (p *plane) silence(ctx context.Context, host string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(p.do(ctx, host, "ip", "link", "set", "host0", "down"), h.Freeze(ctx))
+	return errors.Join(p.do(ctx, host, strings.Fields(unplug)...), h.Freeze(ctx))
 }
 
 const cutTable = "table netdev cut"
@@ -154,14 +169,14 @@ func (p *plane) losePackets(ctx context.Context, host string) error {
 // stallUnit is the systemd unit in which strace holds a process's syncs back.
 const stallUnit = "stalled-disk"
 
-// stall keeps each sync of a part from returning. The hosts' disks are the machine's, so they cannot
+// stall delays each sync of a part. The hosts' disks are the machine's, so they cannot be slow or
 // hang themselves.
-func (p *plane) stall(ctx context.Context, host, part string) error {
+func (p *plane) stall(ctx context.Context, host, part string, by time.Duration) error {
 	const script = `pid=$(pgrep -f "$2")
 systemd-run --quiet --collect --unit "$1" --property KillSignal=SIGKILL strace -f -qq -o /dev/null -p "$pid" \
-	-e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter=600s
+	-e trace=fsync,fdatasync -e inject=fsync,fdatasync:delay_enter="$3"
 timeout 5 sh -c 'until grep -q "^TracerPid:.[1-9]" "/proc/$1/status"; do sleep 0.01; done' sh "$pid"`
-	return p.do(ctx, host, "sh", "-ec", script, "sh", stallUnit, p.pattern(part))
+	return p.do(ctx, host, "sh", "-ec", script, "sh", stallUnit, p.pattern(part), fmt.Sprint(by.Microseconds()))
 }
 
 func without(all []string, one string) []string {

@@ -56,6 +56,13 @@ func (p *plane) incident(ctx context.Context, f failure) (samples, error) {
 	if s.Clients = noticedBy(logs, s.Time, to); f.movesAddress() {
 		s.Address = address.noticed(to)
 	}
+	if f.what == slowed {
+		for _, l := range logs {
+			n := s.Clients[l.kind]
+			n.Writing = l.writing(s.Time, f.lasts)
+			s.Clients[l.kind] = n
+		}
+	}
 	got := samples{s}
 	if f.name == packetLoss {
 		got = append(got, sample{Failure: lateLoss, Host: host, Time: s.Time, Clients: noticedBy(logs, s.Time.Add(late), to)})

@@ -87,6 +87,7 @@ type noticed struct {
 	Informer    figure   // the longest silence of one of its informers
 	Failed      figure   // requests
 	FailedReads figure   // those of them that had a new connection
+	Writing     writing  `json:",omitzero"`  // only with a slow disk
 	Why         []string `json:",omitempty"` // the first error of each stream
 }
 

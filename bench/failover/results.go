@@ -85,6 +85,9 @@ func (s sample) String() string {
 	for _, kind := range kinds() {
 		c := s.Clients[kind]
 		t += fmt.Sprintf("  %s: pause %s, slowest %s, informer %s, %s failed\n", kind, seconds(c.Pause), seconds(c.Slowest), seconds(c.Informer), count(c.Failed))
+		if s.Failure == slowDisk {
+			t += fmt.Sprintf("    median of writes %s, normal after %s\n", seconds(c.Writing.Median), seconds(c.Writing.Normal))
+		}
 		for _, why := range c.Why {
 			t += "    " + why + "\n"
 		}

@@ -18,7 +18,11 @@ type row struct {
 // rows returns those of the clients, and the new pod's if there was one.
 func (all samples) rows(failure string) (rows []row) {
 	for _, kind := range kinds() {
-		rows = append(rows, row{placeOf(kind), metricsOf(kind)})
+		r := row{placeOf(kind), metricsOf(kind)}
+		if failure == slowDisk {
+			r.metrics = append(r.metrics, writingMetrics(kind)...)
+		}
+		rows = append(rows, r)
 	}
 	if slices.ContainsFunc(all, func(s sample) bool { return s.Failure == failure && s.NewPod.Value > 0 }) {
 		rows = append(rows, row{"new pod", []metric{newPod()}})
