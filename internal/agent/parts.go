@@ -89,6 +89,7 @@ func (a *Agent) addMasterParts() {
 	a.add("end-lapsed-maintenance", withdraw.NewLapses(env, a.maintenance))
 	a.add("approve-kubelet-certificates", kubetasks.Approver{Env: env, Troubles: a.troubles})
 	a.add("nodes", a.nodes)
+	a.add("ingress-addresses", kubetasks.IngressAddresses{Env: env})
 	a.add("volumes", a.storage)
 	a.add("security", kubetasks.Security{Env: env, Troubles: a.troubles})
 	if c.Tunnels() {

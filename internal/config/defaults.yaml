@@ -115,6 +115,8 @@ masters:
 #-   ingress:                     # Traefik; without loadBalancer, on the nodes' ports 80 and 443
 #-     enabled: true
 #-     withoutGatewayAPI: false
+#-     cloudBalancer: false       # instead of loadBalancer: a cloud controller orders a balancer for it
+#-     proxyProtocolFrom: [10.245.1.0/24] # balancers that name their clients by the PROXY protocol
 #-   logging:                     # into VictoriaLogs, with a storage as below; or into your server:
 #-     enabled: true
 #-     elasticsearch:             # or OpenSearch

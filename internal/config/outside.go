@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"net"
 	"net/netip"
 	"slices"
 	"strconv"
@@ -54,7 +55,9 @@ func parseASN(text string) (asn int64, err error) {
 // Ingress configures the add-on that routes HTTP from outside to Services.
 type Ingress struct {
 	Addon
-	WithoutGatewayAPI bool `yaml:"withoutGatewayAPI,omitdefault"` // for clusters in which another program owns its CRDs
+	WithoutGatewayAPI bool     `yaml:"withoutGatewayAPI,omitdefault"` // for clusters in which another program owns its CRDs
+	CloudBalancer     bool     `yaml:"cloudBalancer,omitdefault"`     // ask a cloud controller for a balancer in front of the nodes
+	ProxyProtocolFrom []string `yaml:"proxyProtocolFrom,omitdefault"` // addresses or CIDRs of balancers that may name the client
 }
 
 // On reports whether the add-on is enabled.
@@ -210,6 +213,19 @@ func (k *checker) bgp(b BGP) {
 			k.bad(path+".address", p.Address, "must be the router's IPv4 address")
 		} else if slices.ContainsFunc(b.Peers[:i], func(o BGPPeer) bool { return o.Address == p.Address }) {
 			k.bad(path+".address", p.Address, "is listed twice")
+		}
+	}
+}
+
+func (k *checker) ingress(c *Cluster) {
+	in := c.Addons.Ingress
+	if in.CloudBalancer && c.Addons.LoadBalancer.On() {
+		k.bad("addons.ingress.cloudBalancer", true, "addons.loadBalancer would give the ingress an address, too: remove one of the two")
+	}
+	for i, text := range in.ProxyProtocolFrom {
+		_, _, err := net.ParseCIDR(text) // as Traefik does
+		if err != nil && net.ParseIP(text) == nil {
+			k.bad(fmt.Sprintf("addons.ingress.proxyProtocolFrom[%d]", i), text, "must be a balancer's address, or its network, such as 10.0.1.0/24")
 		}
 	}
 }

@@ -49,6 +49,8 @@ func TestFaultsOfStorageLoadBalancerAndIngress(t *testing.T) {
 		{addresses("127.0.0.5"), "", "unicast"},
 		{addresses("'fd00::50'"), "", "has no IPv6 range"},
 		{"loadBalancer: {enabled: true}", "", "addresses: missing"},
+		{addresses("10.0.0.50") + ", ingress: {cloudBalancer: true}", "", "remove one of the two"},
+		{"ingress: {proxyProtocolFrom: [10.0.0.1, 10.0.1.0/24, lb.example.com]}", "", "proxyProtocolFrom[2]"},
 		{bgp("asn: 64512"), "", "peers: missing"},
 		{bgp("peers: [{address: 10.0.0.1, asn: 1}]"), "", "bgp.asn"},
 		{bgp("asn: 1, peers: [{address: router, asn: 1}]"), "", "IPv4 address"},

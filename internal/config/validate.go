@@ -77,6 +77,7 @@ func (c *Cluster) validate() []*FieldError {
 	k.localStorage(c.Addons.Storage)
 	k.volumeBackup(c)
 	k.serviceBalancer(c)
+	k.ingress(c)
 	k.addonPorts(c)
 	k.apiServer(c.APIServer)
 	k.etcd(c.Etcd)

@@ -112,6 +112,9 @@ func lacksAddress(it *item) bool {
 	if kindOf(it.Ref).String() != "Service" || it.live == nil || text(it.live, "spec", "type") != "LoadBalancer" {
 		return false
 	}
+	if text(it.live, "spec", "loadBalancerClass") == "hactl.dev/nodes" { // it gets the nodes' addresses once a pod is ready
+		return false
+	}
 	ingress, _, _ := unstructured.NestedSlice(it.live.Object, "status", "loadBalancer", "ingress")
 	own, _, _ := unstructured.NestedSlice(it.live.Object, "spec", "externalIPs")
 	return len(ingress)+len(own) == 0

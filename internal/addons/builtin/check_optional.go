@@ -1,6 +1,7 @@
 package builtin
 
 import (
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -15,8 +16,13 @@ func (f *findings) optional(a config.Addons) {
 	if !a.Storage.Enabled && a.Storage.Path != "" {
 		f.warn("addons.storage.path", "has no effect while the add-on is off: add enabled: true")
 	}
-	if !a.Ingress.Enabled && a.Ingress.WithoutGatewayAPI {
-		f.warn("addons.ingress.withoutGatewayAPI", "has no effect while the add-on is off: add enabled: true")
+	ingress := map[string]bool{
+		"withoutGatewayAPI": a.Ingress.WithoutGatewayAPI, "cloudBalancer": a.Ingress.CloudBalancer, "proxyProtocolFrom": len(a.Ingress.ProxyProtocolFrom) > 0,
+	}
+	for _, field := range slices.Sorted(maps.Keys(ingress)) {
+		if ingress[field] && !a.Ingress.Enabled {
+			f.warn("addons.ingress."+field, "has no effect while the add-on is off: add enabled: true")
+		}
 	}
 	for _, r := range a.LoadBalancer.Ranges() {
 		if r.First == r.Last && r.First.Is4() && slices.Contains([]byte{0, 255}, r.First.As4()[3]) && len(a.LoadBalancer.BGP.Peers) == 0 {

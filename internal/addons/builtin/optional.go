@@ -6,6 +6,8 @@ import (
 	"embed"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -43,7 +45,16 @@ func loadBalancer(c *config.Cluster) (any, error) {
 }
 
 func ingress(c *config.Cluster) (any, error) {
-	return map[string]any{"OnNodes": !c.Addons.LoadBalancer.On(), "Gateway": !c.Addons.Ingress.WithoutGatewayAPI}, nil
+	in, onNodes := c.Addons.Ingress, !c.Addons.LoadBalancer.On()
+	service, publish := "traefik", true
+	if onNodes && !in.CloudBalancer {
+		service = "traefik-nodes" // another name, because the class of a Service cannot change
+		// Traefik would prefer the Service to an address that a patch has chosen.
+		publish = !slices.ContainsFunc(in.Patches, func(p config.Patch) bool { return strings.Contains(strings.ToLower(p.Patch), ".ingressendpoint.") })
+	}
+	return map[string]any{
+		"OnNodes": onNodes, "Gateway": !in.WithoutGatewayAPI, "Service": service, "Publish": publish, "ProxyFrom": strings.Join(in.ProxyProtocolFrom, ","),
+	}, nil
 }
 
 // crds are upstream's, without their descriptions. crds/NOTICE names their sources.

@@ -97,7 +97,7 @@ func TestMetalLBsWebhooksAndInterfacesAreUpstreams(t *testing.T) {
 // Traefik's module has no whole manifest, but the rights of each provider, and a list of all flags.
 func TestTraefiksRightsAndFlagsAreUpstreams(t *testing.T) {
 	dir := release(t, "github.com/traefik/traefik/v3", config.AddonIngress, "DaemonSet/traefik")
-	ours := rendered(t, config.AddonIngress, cluster(t, "addons: {loadBalancer: {addresses: [10.0.0.50]}}"))
+	ours := rendered(t, config.AddonIngress, cluster(t, "addons: {loadBalancer: {addresses: [10.0.0.50]}, ingress: {proxyProtocolFrom: 10.0.0.1}}"))
 	all := func(objects []*unstructured.Unstructured) (list []string) {
 		for _, o := range objects {
 			var role rbacv1.ClusterRole
@@ -134,7 +134,13 @@ func TestSettingsOfStorageLoadBalancerAndIngress(t *testing.T) {
 		{config.AddonLoadBalancer, pool + "}", []string{`["10.0.0.50-10.0.0.50","10.0.1.0-10.0.1.3"]`, `"avoidBuggyIPs":true`, `"kind":"L2Advertisement"`}, []string{"7946", `"kind":"BGP`}},
 		{config.AddonLoadBalancer, pool + ", bgp: {asn: 4200000000, peers: [{address: 10.0.0.254, asn: 64513}]}}",
 			[]string{`"myASN":4200000000,"peerASN":64513,"peerAddress":"10.0.0.254"`, `"kind":"BGPAdvertisement"`}, []string{`"kind":"L2Advertisement"`}},
-		{config.AddonIngress, "", []string{`"kind":"DaemonSet"`, `"hostPort":443`, `"kind":"Gateway"`, onMasters}, []string{"LoadBalancer"}},
+		{config.AddonIngress, "", []string{`"kind":"DaemonSet"`, `"hostPort":443`, `"kind":"Gateway"`, onMasters}, []string{"proxyProtocol"}},
+		{config.AddonIngress, "", []string{`"loadBalancerClass":"hactl.dev/nodes"`, `NodePorts":false`, `=traefik/traefik-nodes"`, `name=traefik-nodes"`}, []string{`"Local"`}},
+		{config.AddonIngress, "ingress: {cloudBalancer: true}", []string{`"hostPort":443`, `"type":"LoadBalancer"`, `=traefik/traefik"`}, []string{"loadBalancerClass"}},
+		{config.AddonIngress, "ingress: {proxyProtocolFrom: [10.0.1.0/24, '2001:db8::1']}",
+			[]string{"web.proxyProtocol.trustedIPs=10.0.1.0/24,2001:db8::1", "websecure.proxyProtocol.trustedIPs=10.0.1.0/24,2001:db8::1"}, nil},
+		{config.AddonIngress, "ingress: {patches: [{target: {kind: DaemonSet, name: traefik}, patch: '[{op: add, path: /spec/template/spec/containers/0/args/-, " +
+			"value: --providers.kubernetesingress.ingressEndpoint.ip=192.0.2.1}]'}]}", []string{"ip=192.0.2.1"}, []string{"publishedService"}},
 		{config.AddonIngress, pool + "}", []string{`"replicas":2`, `"type":"LoadBalancer"`, onMasters}, []string{"hostPort"}},
 		{config.AddonIngress, "ingress: {withoutGatewayAPI: true}", []string{"IngressClass"}, []string{"gateway"}},
 	} {
@@ -166,6 +172,7 @@ func TestSettingsThatWouldDoNothingGetAWarning(t *testing.T) {
 	for settings, want := range map[string]string{
 		"storage: {path: /data}":                  "add enabled: true",
 		"ingress: {withoutGatewayAPI: true}":      "add enabled: true",
+		"ingress: {cloudBalancer: true}":          "add enabled: true",
 		"loadBalancer: {addresses: [10.0.0.255]}": "no Service gets 10.0.0.255",
 		choose("10.0.0.61"):                       "not in addons.loadBalancer.addresses",
 		choose("10.0.0.60"):                       "",

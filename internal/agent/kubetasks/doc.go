@@ -11,5 +11,7 @@
 //	CacheReset   restarts the API server after etcd's data was replaced
 //	HeldPods     lets pods start after that, once no other pod runs in their place
 //
+// IngressAddresses publishes where the built-in ingress serves.
+//
 // Troubles collects what the cluster's own contents keep them from doing, for hactl status.
 package kubetasks

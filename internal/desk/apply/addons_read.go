@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -77,11 +78,19 @@ func CheckAddons(c *config.Cluster, dir string) (faults []*config.FieldError) {
 	return faults
 }
 
-// AddonWarnings names the entries whose chart may be another one than the user expects.
+// traefiksChart matches the directory, the archive or the name of that chart.
+var traefiksChart = regexp.MustCompile(`(^|/)traefik(/|-v?\d[^/]*\.tgz|[:@][^/]+)?$`)
+
+const secondTraefik = "the built-in ingress is Traefik, too, so both would claim its CRDs and its IngressClass: set addons.ingress.enabled: false"
+
+// AddonWarnings names the entries whose chart may be another one than the user expects, or collides with the built-in ingress.
 func AddonWarnings(c *config.Cluster, dir string) (warnings []*config.FieldError) {
 	for _, entry := range c.Addons.Own {
 		if doubt := doubtOfChart(cmp.Or(entry.Helm, entry.Chart), entry.Version, dir); doubt != "" {
 			warnings = append(warnings, &config.FieldError{Path: "addons." + entry.Name, Err: errors.New(doubt)})
+		}
+		if c.Addons.Ingress.Enabled && traefiksChart.MatchString(cmp.Or(entry.Helm, entry.Chart)) {
+			warnings = append(warnings, &config.FieldError{Path: "addons." + entry.Name, Err: errors.New(secondTraefik)})
 		}
 	}
 	return warnings

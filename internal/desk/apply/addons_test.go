@@ -102,6 +102,20 @@ func TestAChartThatMayChangeIsNamed(t *testing.T) {
 	}
 }
 
+func TestASecondTraefikIsNamed(t *testing.T) {
+	for chart, is := range map[string]bool{
+		"traefik/traefik": true, "oci://r.test/helm/traefik:39.0.0": true, "./traefik/": true, "https://r.test/traefik-39.0.0.tgz": true,
+		"traefik/whoami": false, "traefik/traefik-crds": false, "./my-traefik": false,
+	} {
+		for _, enabled := range []bool{true, false} {
+			c := clusterOf(t, oneMaster+fmt.Sprintf("addons: {ingress: {enabled: %v}, a: {helm: %q}}", enabled, chart))
+			if got := fmt.Sprint(AddonWarnings(c, t.TempDir())); strings.Contains(got, "is Traefik, too") != (is && enabled) {
+				t.Errorf("%s, with the ingress %v: %s", chart, enabled, got)
+			}
+		}
+	}
+}
+
 func TestAChartThatFailsStopsTheRunBeforeAnyChange(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	cfg := configOn(clusterOf(t, oneMaster+"addons: {db: {chart: db}}"), answers(func(c remote.Command) string {

@@ -30,6 +30,8 @@ const (
 	// cause, or the application's own answer is an error.
 	answerWithin = 30 * time.Second
 	maxAsked     = 10 // addresses, and routes
+
+	describeService = "kubectl -n traefik describe service traefik"
 )
 
 // ingress checks that the built-in ingress serves. A master does that, because the desk may have no way to it.
@@ -51,7 +53,15 @@ func (in ingress) obstacles(ctx context.Context, known []obstacle) ([]obstacle, 
 		return nil, err
 	}
 	var addresses []string
-	if service.Spec.Type == corev1.ServiceTypeLoadBalancer {
+	onNodes := slices.ContainsFunc(pods[0].OwnerReferences, func(o metav1.OwnerReference) bool { return o.Kind == "DaemonSet" })
+	switch {
+	case service.Spec.Type != corev1.ServiceTypeLoadBalancer:
+	case onNodes && len(service.Status.LoadBalancer.Ingress) == 0:
+		return []obstacle{{
+			addon: config.AddonIngress, text: "the ingress has no address: no cloud controller has given it a balancer",
+			hint: describeService, patience: 2 * grace, excused: true,
+		}}, nil
+	case !onNodes: // a cloud's balancer is not asked, because it may admit no master
 		if found, err := in.unannounced(ctx, &service); err != nil || found != nil {
 			return found, err
 		}
@@ -59,7 +69,7 @@ func (in ingress) obstacles(ctx context.Context, known []obstacle) ([]obstacle, 
 	}
 	slices.SortFunc(pods, func(a, b corev1.Pod) int { return b.CreationTimestamp.Compare(a.CreationTimestamp.Time) })
 	for _, p := range pods[:min(len(pods), maxAsked)] { // each is ready before it has loaded the routes
-		if service.Name == "" {
+		if service.Name == "" || onNodes {
 			addresses = append(addresses, p.Status.HostIP)
 		} else if in.onNode {
 			addresses = append(addresses, p.Status.PodIP)
@@ -88,7 +98,7 @@ func (in ingress) obstacles(ctx context.Context, known []obstacle) ([]obstacle, 
 // unannounced returns an obstacle until the Service has an address that the network knows of. A request from a node
 // would not show that, because kube-proxy takes a short cut.
 func (in ingress) unannounced(ctx context.Context, service *corev1.Service) ([]obstacle, error) {
-	o := obstacle{addon: config.AddonIngress, hint: "kubectl -n traefik describe service traefik", patience: 2 * grace}
+	o := obstacle{addon: config.AddonIngress, hint: describeService, patience: 2 * grace}
 	if len(service.Status.LoadBalancer.Ingress) == 0 {
 		pools, err := apiclient.List[struct{}](ctx, in.api, metalLB+"ipaddresspools", nil)
 		o.text = "the ingress has no address: MetalLB has given it none"

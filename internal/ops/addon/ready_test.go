@@ -134,6 +134,11 @@ func TestTheIngressMustServe(t *testing.T) {
 			"spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [{"ip": "127.0.0.1"}]}}}`, "no node announces", false},
 		{"servicel2statuses", one, "", false},
 		{"cart", "", "503", true},
+		{"pods", `{"items": [{"metadata": {"creationTimestamp": "2999-01-01T00:00:00Z", "ownerReferences": [{"kind": "DaemonSet"}]},
+			"status": {"hostIP": "127.0.0.1", "conditions": [{"type": "Ready", "status": "True"}]}}]}`, "503", true},
+		{"traefik", `{"metadata": {"name": "traefik"}, "spec": {"type": "LoadBalancer"}}`, "no cloud controller", true},
+		{"traefik", `{"metadata": {"name": "traefik"}, "spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [{"hostname": "lb.test"}]}}}`, "127.0.0.1", true},
+		{"cart", "a page", "", false},
 	} {
 		answers.Store(step.name, step.answer)
 		got, err := in.obstacles(t.Context(), nil)

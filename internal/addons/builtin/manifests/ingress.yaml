@@ -63,19 +63,24 @@ data:
     http:
       middlewares:
         retry: {retry: {attempts: 3}}
-{{- if not .OnNodes}}
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: traefik, namespace: traefik}
+metadata: {name: {{.Service}}, namespace: traefik}
 spec:
   type: LoadBalancer
-  ipFamilyPolicy: PreferDualStack
+  {{- if eq .Service "traefik"}}
   externalTrafficPolicy: Local # keeps the clients' addresses, and sends nothing to the pod on a lost node
+  {{- else}}
+  loadBalancerClass: hactl.dev/nodes # no cloud orders a balancer for it; the agents give it the nodes' addresses
+  allocateLoadBalancerNodePorts: false
+  {{- end}}
+  ipFamilyPolicy: PreferDualStack
   selector: {k8s-app: traefik}
   ports:
     - {name: web, port: 80, protocol: TCP, targetPort: web}
     - {name: websecure, port: 443, protocol: TCP, targetPort: websecure}
+{{- if not .OnNodes}}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -136,15 +141,17 @@ spec:
             - --providers.file.watch=false
             - --providers.kubernetescrd
             - --providers.kubernetesingress
-            {{- if not .OnNodes}}
-            - --providers.kubernetesingress.ingressEndpoint.publishedService=traefik/traefik
+            {{- if .Publish}}
+            - --providers.kubernetesingress.ingressEndpoint.publishedService=traefik/{{.Service}}
             {{- end}}
             {{- if .Gateway}}
             - --providers.kubernetesgateway
-            {{- if not .OnNodes}}
             - --providers.kubernetesgateway.statusAddress.service.namespace=traefik
-            - --providers.kubernetesgateway.statusAddress.service.name=traefik
+            - --providers.kubernetesgateway.statusAddress.service.name={{.Service}}
             {{- end}}
+            {{- with .ProxyFrom}}
+            - --entryPoints.web.proxyProtocol.trustedIPs={{.}}
+            - --entryPoints.websecure.proxyProtocol.trustedIPs={{.}}
             {{- end}}
           ports:
             - {name: web, containerPort: 80, protocol: TCP{{if .OnNodes}}, hostPort: 80{{end}}}
