@@ -17,7 +17,7 @@ func maintenanceCommand(e *env) *cli.Command {
 	flags := func(more ...cli.Flag) []cli.Flag { return append(more, jsonFlag("text"), rootFlag()) }
 	timeout := envDuration("timeout", 10*time.Minute, resumable)
 	nodeOnly := envBool("node-only", "of a master, only move the pods: it keeps serving, and may not go down")
-	lapse := envDuration("lapse", 0, "end the maintenance by itself after this time without a renewal; 0: never")
+	lapse := envDuration("lapse", 0, "end the maintenance automatically after this time without a renewal; 0: never")
 	return &cli.Command{
 		Name:  "maintenance",
 		Usage: "take a master or worker out of service, and bring it back",
