@@ -48,10 +48,12 @@ func (r *run) wasMaster() bool {
 // Damaged data only warns, since it may be the reason for the restore.
 func (r *run) keepOperatorState(p *etcdrestore.Prepared) (kept []string, err error) {
 	prefix := etcdconf.KubernetesKeysOf(r.cluster).Dir() + "/"
-	all, err := p.Read(func(key string) bool { return strings.HasPrefix(key, prefix+claims+"/") })
-	namespaces := map[string]bool{}
-	for _, claim := range decodeObjects(all, prefix) {
-		namespaces[claim.key.Namespace] = true
+	all, err := p.Read(func(key string) bool {
+		return strings.HasPrefix(key, prefix+claims+"/") || strings.HasPrefix(key, prefix+"statefulsets/")
+	})
+	namespaces := map[string]bool{} // those with state
+	for _, o := range decodeObjects(all, prefix) {
+		namespaces[o.key.Namespace] = true
 	}
 	if err != nil || len(namespaces) == 0 {
 		return nil, err
@@ -59,8 +61,8 @@ func (r *run) keepOperatorState(p *etcdrestore.Prepared) (kept []string, err err
 	wanted := func(key string) bool {
 		k, ok := stored.ParseKey(strings.TrimPrefix(key, prefix))
 		mayStay := k.Group != "" || slices.Contains([]string{claims, pods, leases, "endpoints", "configmaps"}, k.Resource)
-		nearClaims := ok && namespaces[k.Namespace] && mayStay
-		return nearClaims || k.Type() == "nodes"
+		nearState := ok && namespaces[k.Namespace] && mayStay
+		return nearState || k.Type() == "nodes"
 	}
 	restored, err := p.Read(wanted)
 	if err != nil {
