@@ -93,7 +93,7 @@ e2e: e2e-kube e2e-tools ## the end-to-end tests, on real Kubernetes components
 .PHONY: e2e-kube
 e2e-kube: build kube ## those that need no further program compiled
 	@deploy/vagrant/lxc/packages prometheus
-	$(E2E) -skip '$(NEED_TOOLS)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/lease/standby ./internal/volumes
+	$(E2E) -skip '$(NEED_TOOLS)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/kube/protect ./internal/lease/standby ./internal/volumes
 
 E2E_TOOLS := $(E2E) -run '$(NEED_TOOLS)' ./test/e2e; $(E2E) ./internal/ops/adopt/plan
 

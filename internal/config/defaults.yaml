@@ -57,6 +57,9 @@ masters:
 # listed, else schedulable.
 #- mastersAsNodes: tainted
 
+# external: a cloud controller, which is one of your add-ons, gives the nodes their addresses and zones.
+#- cloudProvider: external
+
 # What the masters do when a node falls silent: off, traffic (its pods leave their Services),
 # evict (Deployments' pods are replaced, too) or fence (and StatefulSets', once they have stopped).
 # With hactl/v1, the default is traffic.

@@ -72,5 +72,11 @@ func (m *MasterNodes) UnmarshalText(text []byte) error {
 	return nil
 }
 
+// CloudExternal is the only value of Cluster.CloudProvider, and of the kubelet's --cloud-provider.
+const CloudExternal = "external"
+
+// HasCloud reports whether a cloud controller describes the nodes.
+func (c *Cluster) HasCloud() bool { return c.CloudProvider == CloudExternal }
+
 // MastersAreNodes reports whether the masters run a kubelet.
 func (c *Cluster) MastersAreNodes() bool { return c.MastersAsNodes != MastersNone }

@@ -28,7 +28,8 @@ type Cluster struct {
 	// Workers, else to schedulable.
 	MastersAsNodes MasterNodes `yaml:"mastersAsNodes,omitdefault"`
 	Tuning                     // of all nodes
-	NodeFailover   string      `yaml:"nodeFailover,omitempty"` // empty: as Cluster.Failover says
+	CloudProvider  string      `yaml:"cloudProvider,omitempty"` // CloudExternal; empty: none
+	NodeFailover   string      `yaml:"nodeFailover,omitempty"`  // empty: as Cluster.Failover says
 	// FenceHook is a command that turns a silent node's power off.
 	FenceHook []string `yaml:"fenceHook,omitempty"`
 	// Supervisor is what runs Kubernetes' components on the masters: SupervisorSystemd (the default) or SupervisorKubelet.

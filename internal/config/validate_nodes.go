@@ -93,6 +93,9 @@ func (k *checker) nodes(c *Cluster) {
 		k.taints(fmt.Sprintf("workers[%d].taints", i), w.Taints)
 	}
 	k.tuning(c)
+	if c.CloudProvider != "" && !c.HasCloud() {
+		k.bad("cloudProvider", c.CloudProvider, "must be external, with your provider's cloud controller as an add-on; or leave the field out")
+	}
 }
 
 func family(a netip.Addr) string {

@@ -48,6 +48,9 @@ func (c *Cluster) Warnings() []*FieldError {
 		k.bad("etcd.replaceAfter", formatDuration(after), "some servers take longer than that to boot")
 	}
 	k.fit(c)
+	if c.HasCloud() && c.Addons.ByName(AddonLoadBalancer).Enabled {
+		k.bad("addons.loadBalancer", "", "if your cloud controller makes balancers, too, both serve the same Services: turn one of them off")
+	}
 	if o := c.APIServer.OIDC; o != nil && strings.Contains(o.IssuerURL, "/.well-known/") {
 		issuer, _, _ := strings.Cut(o.IssuerURL, "/.well-known/")
 		k.bad("apiServer.oidc.issuerURL", o.IssuerURL, "nobody can log in: write the issuer that this document names, probably %s", issuer)

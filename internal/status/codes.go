@@ -92,7 +92,8 @@ const (
 	CodeNodesHeld    = "nodes-held"    // too many nodes are silent, so nothing more is done
 	CodeNodeUnfenced = "node-unfenced" // a node cannot fence itself, and there is no hook
 
-	CodeWorkloadWaits = "workload-waits" // a workload waits for a lost node or a missing volume
+	CodeWorkloadWaits   = "workload-waits"   // a workload waits for a lost node or a missing volume
+	CodeCloudController = "cloud-controller" // nodes wait for it, or lack what it gives
 
 	CodeAddonFailed   = "addon-failed"   // an add-on cannot be read, applied or pruned
 	CodeAddonDegraded = "addon-degraded" // its objects have failed, or have not been ready for a long time

@@ -29,6 +29,9 @@ var rules = []struct {
 	{"all well", 3, func(*Report) {}, Healthy, nil},
 	{"one master, as configured", 1, func(*Report) {}, Healthy, nil},
 	{"five masters", 5, func(*Report) {}, Healthy, nil},
+	{"nodes wait for the cloud controller", 3, func(r *Report) {
+		r.Workloads.Cloud = []Workload{{Name: "uninitialized", Text: "they wait"}}
+	}, Healthy, []string{"cloud-controller nodes:uninitialized"}},
 	{"a workload waits", 3, func(r *Report) {
 		r.Workloads = Workloads{Waiting: []Workload{{Name: "Pod a/b", Text: "it waits"}}, Incomplete: "too slow"}
 	}, Healthy, []string{"workload-waits workload:Pod a/b", "workload-waits workloads"}},

@@ -1,11 +1,16 @@
 package status
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/hactl/hactl/internal/base/plain"
+)
 
 // Workloads are those that wait for a lost node or a missing volume.
 type Workloads struct {
 	Waiting    []Workload
-	Incomplete string // why there may be more
+	Incomplete string     // why there may be more
+	Cloud      []Workload // what nodes lack of the cloud controller
 }
 
 // Workload is one of them, in the words of its reason.
@@ -13,6 +18,9 @@ type Workload struct{ Name, Text, Hint string }
 
 // workloads only warns: the verdict is about the control plane.
 func (j *judge) workloads() {
+	for _, w := range j.r.Workloads.Cloud {
+		j.add(Warning, CodeCloudController, "nodes:"+w.Name, w.Hint, "%s", w.Text)
+	}
 	for _, w := range j.r.Workloads.Waiting {
 		j.add(Warning, CodeWorkloadWaits, "workload:"+w.Name, w.Hint, "%s", w.Text)
 	}
@@ -23,6 +31,9 @@ func (j *judge) workloads() {
 
 // reservation follows the word "healthy".
 func (w Workloads) reservation() string {
+	if len(w.Cloud) > 0 {
+		return ", but " + plain.Text(w.Cloud[0].Text)
+	}
 	switch len(w.Waiting) {
 	case 0:
 		return ""

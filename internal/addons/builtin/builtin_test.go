@@ -115,7 +115,7 @@ func TestTheClustersSettingsArrive(t *testing.T) {
 				`--cluster-cidr=10.244.0.0/16`, `"clusterIP":"10.96.0.10"`, `{"name":"KUBERNETES_SERVICE_PORT","value":"6443"}`, `forward . /etc/resolv.conf`,
 				`\"EnableIPv4\":true,\"Network\":\"10.244.0.0/16\"`, `kubernetes cluster.local `, `metrics-server:v0.9.0`,
 			},
-			hasNot: []string{"IPv6", "kubelet-insecure-tls"},
+			hasNot: []string{"IPv6", "kubelet-insecure-tls", "uninitialized"},
 		},
 		"port, domain, version": {
 			settings: "frontDoor: {port: 8443}\nkubernetes: {clusterDomain: corp.example, version: v1.33.13}",
@@ -137,6 +137,7 @@ func TestTheClustersSettingsArrive(t *testing.T) {
 			has:      []string{`"replicas":5`, `forward . 10.0.0.2 10.0.0.3:54 {`, `    log\n}\ncorp:53 {\n  forward . 10.0.0.4\n}\n"`},
 			hasNot:   []string{"resolv.conf"},
 		},
+		"a cloud":       {settings: "cloudProvider: external", has: []string{`"key":"node.cloudprovider.kubernetes.io/uninitialized"`}},
 		"no forwarding": {settings: "addons: {dns: {forward: [none]}}", hasNot: []string{"forward", "loop"}},
 	} {
 		var all []*unstructured.Unstructured

@@ -40,6 +40,7 @@ func dns(c *config.Cluster) (any, error) {
 		"Replicas": cmp.Or(c.Addons.DNS.Replicas, 2),
 		"Corefile": corefile(c.Kubernetes.ClusterDomain, c.Addons.DNS),
 		"OnNodes":  wantsNodeDNS(c),
+		"Cloud":    c.HasCloud(),
 	}, nil
 }
 

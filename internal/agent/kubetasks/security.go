@@ -16,11 +16,11 @@ import (
 	"github.com/hactl/hactl/internal/status"
 )
 
-// protectEvery is the pause between two checks of the policy for ConfigMaps.
+// protectEvery is the pause between two checks of the policies.
 const protectEvery = time.Minute
 
-// Security keeps the policy for ConfigMaps as security.configMaps says, and reports if a security setting is
-// legacy although cluster.yaml does not say so.
+// Security keeps the policy for ConfigMaps as security.configMaps says, and that for nodes' addresses as cloudProvider does.
+// It reports if a security setting is legacy although cluster.yaml does not say so.
 type Security struct {
 	part.Env
 	Troubles *Troubles
@@ -31,7 +31,7 @@ func (s Security) Run(ctx context.Context) error {
 	effective := master.SecurityOf(s.Layout, s.Cluster)
 	s.Troubles.set("security", status.CodeLegacySecurity, undecided(s.Cluster, effective))
 	setPolicy := asAdmin(s.Layout, func(ctx context.Context, api *apiclient.Client) error {
-		return protect.Set(ctx, api, effective.ConfigMaps == config.Strict)
+		return errors.Join(protect.Set(ctx, api, effective.ConfigMaps == config.Strict), protect.SetAddresses(ctx, api, s.Cluster.HasCloud()))
 	})
 	s.keep(ctx, s.Etcd.IsLeader, setPolicy)
 	return nil
@@ -49,7 +49,9 @@ func (s Security) keep(ctx context.Context, leads func(context.Context) bool, se
 		defer cancel()
 		sleep.For(round, protectEvery)
 		return nil
-	}, func(err error) { s.Logger.Warn("the policy for ConfigMaps could not be checked", "err", err) })
+	}, func(err error) {
+		s.Logger.Warn("the policies for ConfigMaps and nodes' addresses could not be checked", "err", err)
+	})
 }
 
 // undecided reports a setting that is legacy by default, in a sentence that earlier releases can print, too.

@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/failover"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/status/event"
 )
 
@@ -67,7 +68,7 @@ func (in *incident) powerOff(ctx context.Context, n *corev1.Node, pods []failove
 	problem := n.Annotations[failover.ProblemAnnotation]
 	err := errors.New(cmp.Or(problem, "its witnesses do not prove that it has fenced itself"))
 	if hook := in.Cluster.FenceHook; len(hook) > 0 && problem != failover.Stopped { // a machine that reboots keeps its power
-		err = runHook(ctx, hook, in.name, addressOf(n))
+		err = runHook(ctx, hook, in.name, conditions.NodeAddress(n))
 	}
 	if err != nil {
 		in.nextHook = in.now().Add(hookEvery)

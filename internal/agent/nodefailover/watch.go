@@ -22,6 +22,7 @@ import (
 	"github.com/hactl/hactl/internal/failover/witness"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // relistEvery is how often the watch begins again, with the certificates that the master has by then.
@@ -148,7 +149,7 @@ func (c *Controller) changed(kind watch.EventType, n *corev1.Node) {
 	_, fencer := n.Annotations[failover.NonceAnnotation]
 	scheduling := &corev1.Node{Spec: n.Spec, Status: corev1.NodeStatus{Allocatable: n.Status.Allocatable}}
 	scheduling.Name, scheduling.Labels = n.Name, n.Labels
-	now := node{addressOf(n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, failover.PoolOf(n.Spec.Taints), scheduling, factsOf(n)}
+	now := node{conditions.NodeAddress(n), failover.StageOf(n.Spec.Taints) != config.FailoverOff, fencer, failover.PoolOf(n.Spec.Taints), scheduling, factsOf(n)}
 	if old := c.nodes[n.Name]; old.address != now.address || old.fencer != now.fencer || old.pool != now.pool {
 		c.rings = nil
 	}
@@ -164,15 +165,6 @@ func (c *Controller) forget(name string) {
 	delete(c.nodes, name)
 	c.rings = nil
 	c.prober.Set(name, probe.Node{})
-}
-
-func addressOf(n *corev1.Node) string {
-	for _, a := range n.Status.Addresses {
-		if a.Type == corev1.NodeInternalIP && net.ParseIP(a.Address) != nil {
-			return a.Address
-		}
-	}
-	return ""
 }
 
 // Witness vouches for nodes until ctx ends.

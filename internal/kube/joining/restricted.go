@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/hactl/hactl/internal/kube/conditions"
 )
 
 // Node is a Node that may ask to be deleted.
@@ -30,10 +32,10 @@ func (n Node) Restrictions() (found []string) {
 	return found
 }
 
-// conditionTaints are set and removed by Kubernetes, according to what the node itself reports.
+// conditionTaints are set and removed by Kubernetes or a cloud controller, according to what the node itself reports.
 var conditionTaints = []string{
 	corev1.TaintNodeNotReady, corev1.TaintNodeUnreachable, corev1.TaintNodeUnschedulable, corev1.TaintNodeNetworkUnavailable,
-	corev1.TaintNodeMemoryPressure, corev1.TaintNodeDiskPressure, corev1.TaintNodePIDPressure,
+	corev1.TaintNodeMemoryPressure, corev1.TaintNodeDiskPressure, corev1.TaintNodePIDPressure, conditions.TaintUninitialized,
 }
 
 // kubeletLabels are the labels in Kubernetes' own domains that a node may change, besides those in

@@ -43,6 +43,8 @@ type Settings struct {
 	Graceful      bool          `json:"graceful,omitempty"`
 	// Fence says that nodeFailover is fence, so that nodes run a fencer.
 	Fence bool `json:"fence,omitempty"`
+	// Cloud says that cloudProvider is external.
+	Cloud bool `json:"cloud,omitempty"`
 	// These are as in images. Only the paths of files are published, never their content.
 	Mirrors         map[string][]string `json:"mirrors,omitempty"`
 	NoFallback      bool                `json:"noFallback,omitempty"`
@@ -87,7 +89,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 	}
 	s.Volumes, s.VolumeAgent = c.Addons.Storage.Path, c.Addons.Storage.Tended()
 	s.ShutdownGrace, s.Graceful = k.ShutdownGracePeriod, k.ShutdownGracePeriod > 0
-	s.Tuning = c.Tuning
+	s.Tuning, s.Cloud = c.Tuning, c.HasCloud()
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })

@@ -4,4 +4,6 @@
 //
 // An administrator is whoever may delete the policy's binding, and so could end the protection anyway. That includes
 // Kubernetes' controllers that delete a namespace's contents.
+//
+// With a cloud controller, a second policy reserves the nodes' further names and external addresses for it (addresses.go).
 package protect

@@ -55,7 +55,7 @@ validations:
     reason: Forbidden
     message: machines follow this ConfigMap, so only cluster administrators may change it; see security.configMaps in cluster.yaml
 `
-	bindingSpec = "{policyName: " + Name + ", validationActions: [Deny]}"
+	bindingSpec = "{policyName: %s, validationActions: [Deny]}"
 )
 
 func policy() string {
@@ -72,32 +72,36 @@ func policy() string {
 
 // Set creates or repairs the policy and its binding, or deletes them if on is false. It only writes a change.
 func Set(ctx context.Context, api *apiclient.Client, on bool) error {
-	if err := set(ctx, api, apiclient.AdmissionPolicies, policy(), on); err != nil {
-		return err
-	}
-	return set(ctx, api, apiclient.PolicyBindings, bindingSpec, on)
+	return setPolicy(ctx, api, Name, policy(), on)
 }
 
-func set(ctx context.Context, api *apiclient.Client, r apiclient.Resource, text string, on bool) error {
+func setPolicy(ctx context.Context, api *apiclient.Client, name, spec string, on bool) error {
+	if err := set(ctx, api, apiclient.AdmissionPolicies, name, spec, on); err != nil {
+		return err
+	}
+	return set(ctx, api, apiclient.PolicyBindings, name, fmt.Sprintf(bindingSpec, name), on)
+}
+
+func set(ctx context.Context, api *apiclient.Client, r apiclient.Resource, name, text string, on bool) error {
 	var spec, have map[string]any
 	if err := yaml.Unmarshal([]byte(text), &spec); err != nil {
 		return err
 	}
-	err := api.Get(ctx, r, Name, &have)
+	err := api.Get(ctx, r, name, &have)
 	switch missing := apiclient.Is(err, http.StatusNotFound); {
 	case missing && on:
-		err = api.Create(ctx, r, map[string]any{"metadata": map[string]any{"name": Name}, "spec": spec}, nil)
+		err = api.Create(ctx, r, map[string]any{"metadata": map[string]any{"name": name}, "spec": spec}, nil)
 	case missing:
 		return nil
 	case err != nil:
 	case !on:
-		err = api.Delete(ctx, r, Name)
+		err = api.Delete(ctx, r, name)
 	case !reflect.DeepEqual(have["spec"], spec):
 		have["spec"] = spec
-		err = api.Write(ctx, http.MethodPut, r.Named(Name), have, nil)
+		err = api.Write(ctx, http.MethodPut, r.Named(name), have, nil)
 	}
 	if err != nil {
-		return fmt.Errorf("%s/%s: %w", path.Base(string(r)), Name, err)
+		return fmt.Errorf("%s/%s: %w", path.Base(string(r)), name, err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	admissionv1 "k8s.io/api/admissionregistration/v1"
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -93,8 +94,10 @@ func deny(ctx context.Context, api *apiclient.Client, node string) error {
 // with a dry run.
 func awaitDenial(ctx context.Context, server *apiclient.Client, node string) error {
 	asNode := server.As(userPrefix+node, "system:nodes")
+	plain := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}} // which the policy for nodes' addresses lets pass
+	plain.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeHostName, Address: node}}
 	for {
-		err := asNode.Write(ctx, http.MethodPost, apiclient.Nodes.With("dryRun=All"), apiclient.Named(node), nil)
+		err := asNode.Write(ctx, http.MethodPost, apiclient.Nodes.With("dryRun=All"), plain, nil)
 		switch {
 		case err == nil || apiclient.Is(err, http.StatusConflict): // admission has let it pass
 		case strings.Contains(err.Error(), refusal):

@@ -30,6 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/kube"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/protect"
 )
 
 const (
@@ -56,6 +57,8 @@ type Config struct {
 	Services   []netip.Prefix
 	Pods       []netip.Prefix
 	Kubelet    string // directory of this machine's kubelet certificates; it may be missing
+	// Cloud has the machines' addresses in cluster.yaml, by node; nil: the cluster has no cloud controller.
+	Cloud map[string]netip.Addr
 	// Approved is called after each approval.
 	Approved func(node, request string)
 	// Trouble is called with the reason while requests cannot be handled although the API server can
@@ -69,7 +72,7 @@ type Approver struct {
 	cfg     Config
 	pending map[string]string // by request: the reason why it is left to a person
 
-	lists      Facts     // only Nodes, AllServices and Namespaces
+	lists      Facts     // only Cloud, Nodes, AllServices and Namespaces
 	listedAt   time.Time // when they were read; zero: not during this watch
 	maxListAge time.Duration
 
@@ -233,7 +236,14 @@ func checkPods(ctx context.Context, api *apiclient.Client, r Request) (why, err 
 }
 
 // list returns the facts that come from the API.
-func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
+func list(ctx context.Context, api *apiclient.Client, cloud map[string]netip.Addr) (f Facts, err error) {
+	if cloud != nil { // before the nodes, whose names must be from a later moment
+		if protected, err := protect.HasAddresses(ctx, api); err != nil {
+			return f, fmt.Errorf("read the policy for nodes' addresses: %w", err)
+		} else if protected {
+			f.Cloud = cloud
+		}
+	}
 	if f.Nodes, err = apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, Node.trimmed); err != nil {
 		return f, fmt.Errorf("list the nodes: %w", err)
 	}
@@ -249,7 +259,7 @@ func list(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
 
 func (a *Approver) facts(ctx context.Context, api *apiclient.Client) (f Facts, err error) {
 	if time.Since(a.listedAt) > a.maxListAge {
-		if a.lists, err = list(ctx, api); err != nil {
+		if a.lists, err = list(ctx, api, a.cfg.Cloud); err != nil {
 			return f, err
 		}
 		a.listedAt = time.Now()

@@ -35,6 +35,7 @@ type cluster struct {
 	lists    int    // of all nodes
 	podAt    string // the address of a pod
 	denied   string // the request whose approval a policy denies
+	binding  string // of the policy for addresses
 	broken   bool   // nodes cannot be listed
 }
 
@@ -58,6 +59,8 @@ func (c *cluster) answer(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, `{"items": [{"metadata": {"namespace": "prod", "name": "vault-0"}}]}`)
 	case path == "/api/v1/pods" || path == "/api/v1/services" || path == "/api/v1/namespaces":
 		fmt.Fprint(w, `{}`)
+	case strings.HasSuffix(path, "bindings/hactl-node-addresses") && c.binding != "":
+		fmt.Fprint(w, c.binding)
 	case path == requests+"/"+c.denied+"/approval":
 		w.Header().Set("Content-Type", "application/json")
 		w.WriteHeader(http.StatusForbidden)
@@ -152,6 +155,20 @@ func TestAPodsAddressIsNotApproved(t *testing.T) {
 	a := approver(t, c, func(string, string) { t.Error("it was approved") })
 	if left, err := a.round(t.Context(), time.Second); !left || err != nil || !strings.Contains(a.pending["r"], "pod prod/vault-0") {
 		t.Errorf("left %v, %v: %v", left, err, a.pending)
+	}
+}
+
+func TestACloudsNamesWaitForThePolicy(t *testing.T) {
+	const swept = `{"metadata": {"annotations": {"hactl/swept": "true"}}}`
+	for _, binding := range []string{"", "{}", swept} {
+		q := inCloud("w1", "w1.cloud.test", nil)(t)
+		c := &cluster{nodes: q.f.Nodes, binding: binding}
+		c.ask(t, "r", q)
+		a := approver(t, c, func(string, string) {})
+		a.cfg.Cloud = q.f.Cloud
+		if left, err := a.round(t.Context(), time.Second); err != nil || left == (binding == swept) {
+			t.Errorf("with the binding %q: left %v, %v", binding, left, err)
+		}
 	}
 }
 

@@ -64,6 +64,8 @@ type Facts struct {
 	// are this machine's addresses.
 	Own       []string
 	Addresses []netip.Addr
+	// Cloud has the machines' addresses in cluster.yaml, by node. It is nil unless protect.SetAddresses has taken effect.
+	Cloud map[string]netip.Addr
 }
 
 // Judge returns nil if r may be approved, and otherwise why a person should look at it.
@@ -96,7 +98,7 @@ func Judge(r Request, f Facts) error {
 	}
 	own := slices.ContainsFunc(r.Spec.Extra[credentialID], func(id string) bool { return slices.Contains(f.Own, id) })
 	for _, dns := range csr.DNSNames {
-		if err := f.checkName(dns, name, own); err != nil {
+		if err := f.checkName(dns, f.Nodes[i], own); err != nil {
 			return err
 		}
 	}
@@ -134,10 +136,14 @@ func parse(text []byte) (*x509.CertificateRequest, error) {
 	return csr, csr.CheckSignature()
 }
 
-func (f Facts) checkName(dns, node string, own bool) error {
+func (f Facts) checkName(dns string, node Node, own bool) error {
+	isFurther := dns != node.Name
+	dns = strings.ToLower(dns)
 	switch {
-	case dns != node:
-		return fmt.Errorf("%q is not the name of node %s", dns, node)
+	case isFurther && !f.namedByCloud(node, dns):
+		return fmt.Errorf("%q is not the name of node %s", dns, node.Name)
+	case isFurther && slices.ContainsFunc(f.Nodes, func(n Node) bool { return n.Name != node.Name && n.isCalled(dns) }):
+		return fmt.Errorf("%s is also a name of another node", dns)
 	case strings.Contains(dns+".", ".svc."): // machines choose their names when they join
 		return fmt.Errorf("%s is the name of a service", dns)
 	case !own && f.APIServer.VerifyHostname(dns) == nil:
@@ -163,7 +169,7 @@ func (f Facts) checkAddress(raw net.IP, i int, own bool) error {
 		return fmt.Errorf("%v is the address of a service", ip)
 	case !own && within(f.Pods, ip):
 		return fmt.Errorf("%v is in the range of the pods", ip)
-	case own && !slices.Contains(f.Addresses, ip):
+	case own && !slices.Contains(f.Addresses, ip) && !f.isBehindNAT(f.Nodes[i]):
 		return fmt.Errorf("%v is not an address of this machine", ip)
 	case !own && f.APIServer.VerifyHostname(ip.String()) == nil:
 		return fmt.Errorf("%v is also an address of the API servers", ip)

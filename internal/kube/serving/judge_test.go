@@ -143,7 +143,45 @@ var cases = []struct {
 		q.f.Nodes[0] = node("m1", "10.0.0.1", "10.0.0.9")
 		return q
 	}, "not an address of this machine"},
+
+	{"a worker in a cloud", inCloud("w1", "w1.cloud.test", nil), ""},
+	{"a name in capitals", inCloud("w1", "W1.Cloud.Test", nil), ""},
+	{"a master behind NAT", inCloud("m1", "m1.cloud.test", nil), ""},
+	{"a name that the node may have written", inCloud("w1", "w1.cloud.test", func(q *question) { q.f.Cloud = nil }), "not the name"},
+	{"a NAT address that the master's node may have written", inCloud("m1", "m1", func(q *question) { q.f.Cloud = nil }), "not an address of this machine"},
+	{"another instance's name", inCloud("w1", "db.cloud.test", otherInstance), "not the name"},
+	{"another instance's address, for a master", inCloud("m1", "m1", otherInstance), "not an address of this machine"},
+	{"a name of a node that the file does not list", inCloud("w1", "w1.cloud.test", func(q *question) { delete(q.f.Cloud, "w1") }), "not the name"},
+	{"a name that the cloud has not given", inCloud("w1", "w1.cloud.test", func(q *question) { q.csr.DNSNames[1] = "db.cloud.test" }), "not the name"},
+	{"a name as an InternalIP", inCloud("w1", "db.cloud.test", func(q *question) { q.f.Nodes[2].Status.Addresses[3].Type = "InternalIP" }), "not the name"},
+	{"a master's InternalIP from its kubelet", inCloud("m1", "m1", func(q *question) { q.f.Nodes[0].Status.Addresses[2].Type = "InternalIP" }), "of this machine"},
+	{"a wildcard from the cloud", inCloud("w1", "*.cloud.test", nil), "not the name"},
+	{"another node's name from the cloud", inCloud("w1", "W2", nil), "name of another node"},
+	{"the API's name from the cloud", inCloud("w1", "k8s.example.com", nil), "name of the API servers"},
+	{"a service's name from the cloud", inCloud("w1", "Vault.prod", nil), "service prod/vault"},
 }
+
+// inCloud is the request of m1's own kubelet or of w1, to which a cloud has given a name and an address behind NAT.
+func inCloud(name, dns string, change func(*question)) func(*testing.T) *question {
+	return func(t *testing.T) *question {
+		q, i := asks(t, name, "10.0.0.11", "203.0.113.1"), 2
+		if name == "m1" {
+			q, i = own(asks(t, name, "10.0.0.1", "203.0.113.1")), 0
+		}
+		q.f.Cloud = map[string]netip.Addr{"m1": netip.MustParseAddr("10.0.0.1"), "w1": netip.MustParseAddr("10.0.0.11")}
+		status := &q.f.Nodes[i].Status
+		status.Addresses = append(status.Addresses,
+			corev1.NodeAddress{Type: "ExternalIP", Address: "203.0.113.1"}, corev1.NodeAddress{Type: "InternalDNS", Address: dns})
+		q.csr.DNSNames = append(q.csr.DNSNames, dns)
+		if change != nil {
+			change(q)
+		}
+		return q
+	}
+}
+
+// otherInstance makes the node's addresses those of an instance that is not the machine in cluster.yaml.
+func otherInstance(q *question) { q.f.Cloud[q.csr.DNSNames[0]] = netip.MustParseAddr("10.0.0.99") }
 
 func but(name string, change func(*question)) func(*testing.T) *question {
 	return func(t *testing.T) *question {

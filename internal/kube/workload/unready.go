@@ -123,6 +123,7 @@ func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
 		return Unready{Cause: Starting, Text: "pod " + p.Name + " is not ready yet", Hint: describe}
 	}
 	var cause Cause
+	uninitialized := false
 	for _, name := range slices.Sorted(maps.Keys(v.ready)) {
 		switch {
 		case v.lost(ctx, name):
@@ -131,10 +132,15 @@ func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
 			cause = NoNetwork
 		case tolerates(p, v.node(ctx, name)):
 			return Unready{Cause: Unschedulable, Text: "no node takes pod " + p.Name + ": " + scheduled.Message, Hint: describe}
+		case conditions.Uninitialized(v.node(ctx, name)):
+			uninitialized = true
 		}
 	}
 	if cause == NoNetwork {
 		return noNetwork
+	}
+	if uninitialized {
+		return Unready{Cause: NoNode, Text: "the nodes wait for the cloud controller", Hint: "hactl status"}
 	}
 	return Unready{Cause: cmp.Or(cause, NoNode), Text: "all nodes are tainted or not ready", Hint: "add a worker, or set mastersAsNodes: schedulable; kubectl get nodes"}
 }

@@ -50,6 +50,7 @@ func (s *session) ready(ctx context.Context, q Request, reply *Reply) error {
 	if !q.All {
 		return nil
 	}
+	reply.Notes = append(reply.Notes, last.notes...)
 	if len(idle) > 0 {
 		reply.Notes = append(reply.Notes, "these add-ons wait for the cluster's first node: "+steps.List(idle))
 	}
@@ -74,11 +75,18 @@ type sighting struct {
 	addons    []addons.Addon
 	view      *workload.View
 	obstacles []obstacle
+	notes     []string
 }
 
 func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (x sighting, err error) {
 	if x.addons, err = s.all(ctx); err != nil {
 		return x, err
+	}
+	var cloud []workload.CloudFault
+	if s.hasCloud { // before the workloads: a DaemonSet lacks no pods while the nodes are tainted
+		if cloud, err = workload.CloudFaults(ctx, api); err != nil {
+			return x, err
+		}
 	}
 	if x.view, err = workload.Look(ctx, api); err == nil && q.Restored {
 		err = x.view.AfterRestore(ctx, "")
@@ -101,6 +109,9 @@ func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (
 	for i, o := range x.obstacles { // a restore is done even if it brings back no volumes
 		x.obstacles[i].excused = o.excused || q.Restored && o.patience == settleTime
 	}
+	if x.addCloud(cloud) {
+		return x, nil
+	}
 	hasIngress := slices.ContainsFunc(x.addons, func(a addons.Addon) bool { return a.Name == config.AddonIngress && a.BuiltIn && a.Wanted() })
 	if !q.All || !hasIngress || slices.ContainsFunc(x.obstacles, func(o obstacle) bool { return !o.excused && isBuiltIn(o.addon) }) {
 		return x, nil
@@ -108,6 +119,19 @@ func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (
 	more, err := ingress{api: api, port: "80", onNode: s.onNode}.obstacles(ctx, x.obstacles)
 	x.obstacles = append(x.obstacles, more...)
 	return x, err
+}
+
+// addCloud adds the nodes that wait for the cloud controller as the first obstacle, and notes what else nodes lack.
+func (x *sighting) addCloud(faults []workload.CloudFault) (tainted bool) {
+	for _, f := range faults {
+		o := obstacle{text: f.Text, hint: f.Hint, patience: grace}
+		if f.Kind == workload.Uninitialized {
+			x.obstacles, tainted = slices.Insert(x.obstacles, 0, o), true
+		} else {
+			x.notes = append(x.notes, o.String())
+		}
+	}
+	return tainted
 }
 
 // outwait looks until no awaited obstacle is left, or waiting does not help. It returns the remaining obstacles, or

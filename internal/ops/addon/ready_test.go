@@ -98,6 +98,21 @@ func TestWaitingForAll(t *testing.T) {
 	}
 }
 
+// The built-in add-ons that no node takes are excused, but not the nodes that wait for the cloud controller.
+func TestUninitializedNodesEndTheWait(t *testing.T) {
+	for kind, code := range map[string]int{workload.Uninitialized: exitcode.Unhealthy, "older": 0} {
+		synctest.Test(t, func(t *testing.T) {
+			x := sighting{obstacles: []obstacle{{addon: "metrics", patience: settleTime, excused: true}}}
+			x.addCloud([]workload.CloudFault{{Kind: kind, Text: "the cause"}})
+			s := &session{Options: Options{Timeout: time.Hour, Progress: &strings.Builder{}}}
+			_, err := s.outwait(t.Context(), func(obstacle) bool { return true }, func(context.Context) ([]obstacle, error) { return x.obstacles, nil })
+			if exitcode.Of(err) != code || strings.Count(fmt.Sprint(err, x.notes), "the cause") != 1 {
+				t.Errorf("%s: %v; notes: %v", kind, err, x.notes)
+			}
+		})
+	}
+}
+
 func TestTheIngressMustServe(t *testing.T) {
 	var answers sync.Map // of the API and the ingress, by the end of the path
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -68,6 +68,7 @@ type session struct {
 	// prepared says that cluster.yaml enables the network, so that nodes get what it needs.
 	prepared bool
 	onNode   bool               // the masters are nodes
+	hasCloud bool               // a cloud controller initializes the nodes
 	builtIns *settings.Settings // nil: this machine is no master
 	dryRun   func(context.Context, addons.Spec, []*unstructured.Unstructured) ([]applier.Change, error)
 	live     func(context.Context, []*unstructured.Unstructured) ([]*unstructured.Unstructured, error)
@@ -95,6 +96,7 @@ func connected[T any](o Options, f func(*session) (*T, error)) (*T, error) {
 		return nil, err
 	}
 	s := &session{Options: o, store: store, prepared: cluster.Addons.Network.Enabled, onNode: cluster.MastersAreNodes(), kubeadmsProxy: kubeadmsProxy}
+	s.hasCloud = cluster.HasCloud()
 	for name := range collect.Locals(cluster, o.Layout) {
 		s.builtIns = settings.New(settings.Config{Client: client, Store: store, Master: name, Cluster: cluster})
 	}

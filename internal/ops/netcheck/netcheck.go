@@ -17,6 +17,7 @@ type Config struct {
 	API        *apiclient.Client     // a kubelet's rights are enough
 	Image      string                // an image that sleeps: pause
 	StaticPods string                // the kubelet's staticPodPath
+	Cloud      bool                  // CoreDNS does not wait for a cloud controller
 	Waiting    func(what string)     // is told what Run waits for, when that changes; may be nil
 	Explain    func(context.Context) // is called before each attempt, to say why pods do not run; may be nil
 }
@@ -49,7 +50,7 @@ func Run(ctx context.Context, cfg Config) (note string, err error) {
 		if cfg.Explain != nil {
 			cfg.Explain(ctx)
 		}
-		v, err := look(ctx, cfg.API, cfg.Node)
+		v, err := look(ctx, cfg.API, cfg.Node, cfg.Cloud)
 		if err == nil {
 			v.pod, err = p.enter()
 		}

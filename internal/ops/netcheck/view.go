@@ -32,7 +32,7 @@ type server struct {
 }
 
 // look asks the API. A kubelet may read Endpoints, but no EndpointSlices.
-func look(ctx context.Context, api *apiclient.Client, name string) (view, error) {
+func look(ctx context.Context, api *apiclient.Client, name string, cloud bool) (view, error) {
 	var node corev1.Node
 	if err := api.Get(ctx, apiclient.Nodes, name, &node); err != nil {
 		return view{}, fmt.Errorf("get node %s: %w", name, err)
@@ -40,6 +40,9 @@ func look(ctx context.Context, api *apiclient.Client, name string) (view, error)
 	pods, err := apiclient.List[corev1.Pod](ctx, api, apiclient.Pods.System(), apiclient.OnNode(name))
 	if err != nil {
 		return view{}, fmt.Errorf("list the pods of node %s: %w", name, err)
+	}
+	if cloud {
+		node.Spec.Taints = slices.DeleteFunc(node.Spec.Taints, func(t corev1.Taint) bool { return t.Key == conditions.TaintUninitialized })
 	}
 	v := view{node: name, taint: repelling(node.Spec.Taints), unready: map[string]string{}}
 	for _, p := range pods {

@@ -327,6 +327,9 @@ func (r *run) kubeletFlags() (flags []string) {
 	if r.addresses != "" {
 		flags = append(flags, "--node-ip="+r.addresses)
 	}
+	if r.settings != nil && r.settings.Cloud {
+		flags = append(flags, "--cloud-provider="+config.CloudExternal)
+	}
 	if r.named.Name != "" {
 		flags = append(flags, "--node-labels="+joining.NewLabel+"=true") // kubelet merges it with an earlier one
 	}

@@ -150,6 +150,10 @@ func (w *world) ServeHTTP(rw http.ResponseWriter, r *http.Request) {
 			return
 		}
 		refuse(http.StatusTooManyRequests)
+	case strings.HasSuffix(name, "/status"):
+		var sent struct{ Status map[string]any }
+		_ = json.NewDecoder(r.Body).Decode(&sent)
+		maps.Copy(w.nodes[strings.TrimSuffix(name, "/status")]["status"].(map[string]any), sent.Status)
 	case !there:
 		refuse(http.StatusNotFound)
 	case r.Method == http.MethodPatch:

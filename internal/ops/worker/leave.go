@@ -13,6 +13,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/conditions"
 	"github.com/hactl/hactl/internal/kube/cri"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -166,7 +167,7 @@ func (r *run) checkOwnNode(ctx context.Context, api *apiclient.Client) error {
 	}
 	var others []string
 	for _, a := range n.Status.Addresses {
-		if a.Type != "InternalIP" {
+		if conditions.IsName(a) {
 			continue
 		}
 		if has(own, a.Address) {

@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -70,6 +71,7 @@ func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	labelled := r.cfg.master == nil || r.settings == nil
+	tainted := ""
 	var api *apiclient.Client // kept while it works, since a TLS handshake costs more than the request
 	disconnect := func() {
 		if api != nil {
@@ -91,13 +93,15 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		var n node
 		err = api.Get(ctx, apiclient.Nodes, r.record.Node, &n)
 		switch {
+		case apiclient.Is(err, http.StatusNotFound) && r.settings != nil && r.settings.Cloud:
+			return r.kubeletWaits(ctx) + "; or the cloud controller has deleted it, because no instance has its name", nil
 		case apiclient.Is(err, http.StatusNotFound):
 			return r.kubeletWaits(ctx), nil
 		case err != nil:
 			disconnect() // the kubelet may have new credentials by the next attempt
 			return "the API does not respond through this machine's load balancer: " + err.Error(), nil
 		}
-		if err := r.label(ctx, api, n); err != nil {
+		if err := errors.Join(r.label(ctx, api, n), r.readdress(ctx, api, n)); err != nil {
 			return "", err
 		}
 		// The token is no longer needed.
@@ -117,6 +121,9 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		if _, asks := n.Labels[joining.NewLabel]; asks && r.named.Name != "" && r.cfg.master == nil {
 			return "the masters have not given the node its labels yet", nil
 		}
+		if conditions.Uninitialized((*corev1.Node)(&n)) { // the controller may only come after all nodes
+			tainted = ", and takes ordinary pods once the cloud controller has initialized it"
+		}
 		return "", nil
 	})
 	if err != nil {
@@ -129,7 +136,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		r.record.Checked = true
 		err = r.record.write(l)
 	}
-	return "node " + r.record.Node + " is ready" + r.serving(ctx), err
+	return "node " + r.record.Node + " is ready" + tainted + r.serving(ctx), err
 }
 
 // prove checks the pod network from a pod on this node.
@@ -152,7 +159,7 @@ func (r *run) prove(ctx context.Context) (string, error) {
 	}
 	defer api.Close()
 	note, err := r.cfg.Prove(ctx, netcheck.Config{
-		Node: r.record.Node, API: api, Image: r.settings.Pause, StaticPods: l.Under(kubelet.StaticPodPath), Waiting: r.SayWaiting,
+		Node: r.record.Node, API: api, Image: r.settings.Pause, StaticPods: l.Under(kubelet.StaticPodPath), Cloud: r.settings.Cloud, Waiting: r.SayWaiting,
 		Explain: func(ctx context.Context) { r.explainPods(ctx, api) },
 	})
 	if err != nil {

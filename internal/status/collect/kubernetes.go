@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,8 @@ func (c *Collector) KubeNodes(ctx context.Context, r *status.Report) ([]status.K
 	var nodes []status.KubeNode
 	for _, row := range rows {
 		cell := func(column string) string { return strings.TrimPrefix(row[column], "<none>") }
-		nodes = append(nodes, status.KubeNode{Name: cell("Name"), Address: cell("Internal-IP"), Roles: cell("Roles"), Version: cell("Version"), State: cell("Status")})
+		address := cmp.Or(cell("Internal-IP"), cell("External-IP"))
+		nodes = append(nodes, status.KubeNode{Name: cell("Name"), Address: address, Roles: cell("Roles"), Version: cell("Version"), State: cell("Status")})
 	}
 	return nodes, err
 }
@@ -81,6 +83,12 @@ func (c *Collector) WithWorkloads() func(context.Context) *status.Report {
 			ctx, cancel := context.WithTimeout(ctx, timeoutFactor(c.cfg.Overloaded)*c.timeout)
 			defer cancel()
 			found, asked = Workloads(ctx, api, ""), time.Now()
+			if c.cfg.Cluster.HasCloud() {
+				faults, _ := workload.CloudFaults(ctx, api) // as in Workloads
+				for _, f := range faults {
+					found.Cloud = append(found.Cloud, status.Workload{Name: f.Kind, Text: f.Text, Hint: f.Hint})
+				}
+			}
 		}
 		r.Workloads = found
 		status.Judge(r)

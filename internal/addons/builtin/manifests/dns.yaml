@@ -71,6 +71,9 @@ spec:
       labels: {k8s-app: kube-dns}
     spec:
       {{template "spread" "kube-dns"}}
+      {{- if .Cloud}}
+        - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists, effect: NoSchedule} # the cloud controller may need DNS
+      {{- end}}
       serviceAccountName: coredns
       dnsPolicy: Default # the node's name servers
       securityContext:

@@ -230,6 +230,10 @@ func TestRefusals(t *testing.T) {
 			w.change(func(f *Facts) { f.Arch = "arm64" }, "w2")
 			w.Images = []Archive{{Check: func(arch string) error { return map[string]error{"arm64": errors.New("not for arm64")}[arch] }}}
 		},
+		"w1: its hactl is too old for cloudProvider": func(w *Input) {
+			w.Cluster.CloudProvider = config.CloudExternal
+			w.change(func(f *Facts) { f.CannotTune = true }, "w1")
+		},
 		"w1: it is a worker of another cluster":         on("w1", func(f *Facts) { f.Cluster = "test" }),
 		"m1: it is a master of a kubeadm cluster":       byKubeadm(""),
 		"m1: its adoption is neither":                   adopting(""),

@@ -29,6 +29,9 @@ func (p *planner) joinWorkers(replace bool) {
 		case p.retunes(m.Name) && f.CannotTune && p.Cluster.TuningOf(m.Name).Digest() != "":
 			p.refuse(m.Name, "--packages DIR with a newer hactl", "its hactl is too old for kubelet and sysctls")
 			continue
+		case f.CannotTune && p.Cluster.HasCloud():
+			p.refuse(m.Name, "--packages DIR with a newer hactl", "its hactl is too old for cloudProvider")
+			continue
 		case p.retunes(m.Name) && !f.CannotTune && !slices.Contains(p.Rejoin, m.Name):
 			t.About = "apply kubelet and sysctls"
 			p.inTurn(1, t) // so that wrong ones stop at the first node
