@@ -84,7 +84,9 @@ func (c *campaign) attempt(ctx context.Context) (Held, time.Duration, error) {
 			return c.take(ctx)
 		}
 		c.logWaiting()
-		if c.waitIsOver(now) && (c.seen.rec.Paused || c.seen.holderAlive && c.seen.rec.Holder != c.e.cfg.Holder) {
+		heldByAnother := c.seen.holderAlive && c.seen.rec.Holder != c.e.cfg.Holder
+		unavailable := c.seen.rec.Paused || heldByAnother
+		if unavailable && c.waitIsOver(now) {
 			return nil, 0, c.notTaken()
 		}
 		wake, read := c.wake(next, now)
@@ -172,7 +174,7 @@ func (c *campaign) read(ctx context.Context) (Record, error) {
 	return rec, err
 }
 
-// askDelay finds out how long to leave the lock to others, and records it. Config.Delay's answer
+// askDelay finds out how long to leave the lock to others, and records that time. Config.Delay's answer
 // counts from the call. If the lock has a holder, the record is read once more, because the watch
 // may be late. askDelay returns false if the record has changed, so that it must be watched anew.
 func (c *campaign) askDelay(ctx context.Context) (bool, error) {
@@ -214,18 +216,23 @@ func (c *campaign) accept(rec Record) {
 	now := c.e.cfg.Clock.Now()
 	c.seen = c.e.rules.observe(c.seen, rec, now)
 	c.maxToken = max(c.maxToken, rec.Token)
-	if now >= c.yieldUntil || (!rec.free() && rec.ID != c.e.id) {
-		c.yieldUntil = 0 // the time is over, or another candidate has taken the lock
+	takenByAnother := !rec.free() && rec.ID != c.e.id
+	if now >= c.yieldUntil || takenByAnother {
+		c.yieldUntil = 0
 	}
 	c.e.status.Update(func(s *Status) { s.Record = c.seen.rec })
 }
 
 // isLateTake reports whether rec has a new claim of ours, although the record had changed since a take
-// that may have written it. Only a restored store accepts that take.
+// that may have written the claim. Only a restored store accepts that take.
 func (c *campaign) isLateTake(rec Record) bool {
 	last, from := c.seen.rec, c.firstFrom
-	newClaim := !rec.free() && rec.ID == c.e.id && (rec.Token > last.Token || rec.ID != last.ID)
-	return newClaim && from != nil && (last.Token != from.Token || last.Beat != from.Beat)
+	ours := !rec.free() && rec.ID == c.e.id
+	newClaim := rec.Token > last.Token || rec.ID != last.ID
+	if !ours || !newClaim || from == nil {
+		return false
+	}
+	return last.Token != from.Token || last.Beat != from.Beat
 }
 
 func (c *campaign) take(ctx context.Context) (Held, time.Duration, error) {

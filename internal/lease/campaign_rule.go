@@ -5,7 +5,7 @@ import "time"
 // self is what a candidate's decision depends on besides the record.
 type self struct {
 	id, name   string
-	own        Claim // the claim that it would write; those of the other candidates are probably similar
+	own        Claim // the claim that this candidate would write; those of the other candidates are probably similar
 	maxSkew    float64
 	yieldFor   time.Duration
 	yieldUntil time.Duration // own clock: leave the lock to others until then, after a hand-over
@@ -27,51 +27,51 @@ type observation struct {
 	delayUntil  time.Duration // when the delay that it returned ends; valid if delayAsked
 }
 
-// observe adds a record that was requested after the previous one had arrived. now is when
-// it arrived.
-func (s observation) observe(rec Record, now time.Duration) observation {
-	old := s.rec
+// observe adds a record that was requested after the previous record had arrived. now is when
+// rec arrived.
+func (o observation) observe(rec Record, now time.Duration) observation {
+	old := o.rec
 	if rec.Order != old.Order {
-		s.orderAt, s.delayAsked = now, false
+		o.orderAt, o.delayAsked = now, false
 	}
 	switch {
-	case !s.started:
-		s.changedAt, s.freeAt = now, now
+	case !o.started:
+		o.changedAt, o.freeAt = now, now
 	case rec.Forgets(old):
-		// No podmaster deletes a record, so somebody deleted it by hand or restored a
+		// No podmaster deletes a record, so somebody deleted the record by hand or restored a
 		// backup. There may be a holder that the store no longer knows, perhaps from a
-		// lease that we never saw. It stops when its next renewal is refused, or when its
+		// lease that we never saw. That holder stops when its next renewal is refused, or when its
 		// time runs out.
-		s = s.forgotten(now)
+		o = o.forgotten(now)
 	case rec.Token != old.Token || rec.Beat != old.Beat || rec.Nonce != old.Nonce || rec.Ended != old.Ended:
-		s.changedAt, s.freeAt, s.delayAsked = now, now, false
-		s.holderAlive = !rec.free()
+		o.changedAt, o.freeAt, o.delayAsked = now, now, false
+		o.holderAlive = !rec.free()
 	}
-	s.rec, s.started, s.longest = rec, true, max(s.longest, rec.TTL)
-	return s
+	o.rec, o.started, o.longest = rec, true, max(o.longest, rec.TTL)
+	return o
 }
 
 // forgotten notes that the store has lost the record which was seen last.
-func (s observation) forgotten(now time.Duration) observation {
-	s.lost, s.before, s.lostAt, s.changedAt, s.freeAt = true, s.rec, now, now, now
-	s.holderAlive, s.delayAsked = false, false
-	s.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
+func (o observation) forgotten(now time.Duration) observation {
+	o.lost, o.before, o.lostAt, o.changedAt, o.freeAt = true, o.rec, now, now, now
+	o.holderAlive, o.delayAsked = false, false
+	o.before.ValidFor = 0 // the same holder may have had a later lease with its full TTL
 	// So may an earlier holder, whose TTL can be longer: a master that was alone keeps its long TTL
-	// until it is reconfigured, although another one has joined.
-	s.before.TTL = s.longest
-	return s
+	// until it is reconfigured, although another master has joined.
+	o.before.TTL = o.longest
+	return o
 }
 
 // countedFrom makes the record count as if it had arrived only now.
-func (s observation) countedFrom(now time.Duration) observation {
-	s.changedAt, s.freeAt = now, now
-	return s
+func (o observation) countedFrom(now time.Duration) observation {
+	o.changedAt, o.freeAt = now, now
+	return o
 }
 
 // delayedUntil records the answer of Config.Delay.
-func (s observation) delayedUntil(t time.Duration) observation {
-	s.delayAsked, s.delayUntil = true, t
-	return s
+func (o observation) delayedUntil(t time.Duration) observation {
+	o.delayAsked, o.delayUntil = true, t
+	return o
 }
 
 // action is what a candidate does next: take the lock, call Config.Delay, or decide again at the
@@ -83,39 +83,39 @@ type action struct {
 }
 
 // decide is the candidate's rule: what to do now, given what it has seen.
-func decide(s observation, me self, now time.Duration) action {
-	if s.rec.Paused {
+func decide(o observation, me self, now time.Duration) action {
+	if o.rec.Paused {
 		return action{}
 	}
 	// After a loss of data the record means nothing until every lost lease must have ended.
-	if over := s.lostAt + max(expiry(s.before, me), expiry(Record{Claim: me.own}, me)); s.lost && now < over {
+	if over := o.lostAt + max(expiry(o.before, me), expiry(Record{Claim: me.own}, me)); o.lost && now < over {
 		return action{at: over}
 	}
 	until, open := time.Duration(0), false // open: any candidate may take the lock from until on
 	switch {
-	case !s.rec.free() && s.rec.ID == me.id:
-		// Our own claim. We never learned that it succeeded, so no work was started for it.
-	case !s.rec.free():
-		until, open = s.changedAt+expiry(s.rec, me), true
-	case s.rec.MoveTo == me.name:
+	case !o.rec.free() && o.rec.ID == me.id:
+		// Our own claim. We never learned that the take succeeded, so no work was started.
+	case !o.rec.free():
+		until, open = o.changedAt+expiry(o.rec, me), true
+	case o.rec.MoveTo == me.name:
 		// An order to us overrides whatever we, or the last holder, wanted to leave to others.
-	case s.rec.MoveTo == "" && s.rec.Next == me.name:
+	case o.rec.MoveTo == "" && o.rec.Next == me.name:
 	default:
-		until, open = max(s.freeAt, me.yieldUntil), true
-		if s.rec.Next != "" {
-			until = max(until, s.freeAt+me.yieldFor)
+		until, open = max(o.freeAt, me.yieldUntil), true
+		if o.rec.Next != "" {
+			until = max(until, o.freeAt+me.yieldFor)
 		}
-		if s.rec.MoveTo != "" {
-			until = max(until, s.orderAt+me.yieldFor)
+		if o.rec.MoveTo != "" {
+			until = max(until, o.orderAt+me.yieldFor)
 		}
 	}
 	switch {
 	case now < until:
 		return action{at: until}
-	case open && !s.delayAsked:
+	case open && !o.delayAsked:
 		return action{askDelay: true}
-	case open && now < s.delayUntil:
-		return action{at: s.delayUntil}
+	case open && now < o.delayUntil:
+		return action{at: o.delayUntil}
 	}
 	return action{take: true}
 }

@@ -43,10 +43,10 @@ type Config struct {
 	// the deadline.
 	Suspends bool
 	// Slow reports whether this machine is known to be too slow for QuickTTL. Meanwhile no lease
-	// becomes a short one. nil: it never is.
+	// becomes a short lease. nil: the machine is never too slow.
 	Slow func() bool
 	// RenewEvery is the time between two renewals, each of which is a write. Default 2/15 of
-	// TTL: 400ms of 3s. A renewal is sent whether or not the last one was answered.
+	// TTL: 400ms of 3s. A renewal is sent whether or not the last renewal was answered.
 	RenewEvery time.Duration
 	// StopTime is how long the work needs at most to stop. The lease's context ends that much
 	// before the deadline. Default 500ms, or a sixth of TTL if that is less.
@@ -76,8 +76,8 @@ type Config struct {
 	Once bool
 
 	// Wait limits each campaign. Run returns ErrNotTaken if the lock is then paused, or held by
-	// another candidate that has renewed it since the campaign began. If the holder does not renew
-	// it, Run keeps waiting, since otherwise nobody would ever take over from a dead holder. It
+	// another candidate that has renewed its lease since the campaign began. If the holder does not renew,
+	// Run keeps waiting, since otherwise nobody would ever take over from a dead holder. Run
 	// also keeps waiting if the holder has the same name. nil: no limit.
 	Wait *time.Duration
 
@@ -97,6 +97,9 @@ func (c Config) withDefaults() Config {
 	c.Logger = cmp.Or(c.Logger, logging.Discard())
 	return c
 }
+
+// knownSlow reports whether Slow is set, and says that this machine is too slow.
+func (c Config) knownSlow() bool { return c.Slow != nil && c.Slow() }
 
 // Validate applies the defaults and returns all errors at once.
 func (c Config) Validate() error {

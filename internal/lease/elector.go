@@ -39,7 +39,7 @@ type Elector struct {
 	cfg         Config
 	id          string
 	status      latest.Value[Status]
-	campaign    campaign // outlives a Run, because what was seen in it still counts
+	campaign    campaign // outlives a Run, because what was seen in that Run still counts
 	shortLeases shortLeases
 	rules       rules
 
@@ -49,7 +49,7 @@ type Elector struct {
 }
 
 // rules are the pure functions on which safety depends. They are fields so that tests can
-// replace one with a broken version, which the model must catch: see mutants_test.go.
+// replace a rule with a broken version, which the model must catch: see mutants_test.go.
 type rules struct {
 	// The candidate's, in campaign_rule.go.
 	observe func(s observation, rec Record, now time.Duration) observation
@@ -73,7 +73,10 @@ func New(cfg Config) (*Elector, error) {
 	}
 	e := &Elector{
 		cfg: cfg, id: rand.Text(), shortLeases: shortLeases{after: quickAfter, pause: quickPause},
-		rules:     rules{observe: observation.observe, decide: decide, validFrom: validFrom, validFor: validFor, announce: announce, giveUpAt: giveUpAt, stopBy: stopBy},
+		rules: rules{
+			observe: observation.observe, decide: decide,
+			validFrom: validFrom, validFor: validFor, announce: announce, giveUpAt: giveUpAt, stopBy: stopBy,
+		},
 		afterSlow: 2 * cfg.RenewEvery,
 	}
 	e.status.Set(Status{Role: Idle})
@@ -133,7 +136,8 @@ func (e *Elector) Run(ctx context.Context, lead func(context.Context, *Term) err
 			if ctx.Err() != nil {
 				return nil
 			}
-			if yield == nil || yield != paused && !yield.Compete {
+			competes := yield != nil && yield.Compete
+			if yield != paused && !competes {
 				c.yieldUntil = e.cfg.Clock.Now() + 2*e.cfg.YieldFor
 			}
 		default:

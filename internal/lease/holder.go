@@ -22,8 +22,8 @@ type holder struct {
 	answers chan answer
 
 	cancel    context.CancelCauseFunc // ends lead's context
-	stopCause error                   // the cause with which lead's context ended; nil: it has not
-	stoppedAt time.Duration           // when it ended
+	stopCause error                   // the cause with which lead's context ended; nil: the context has not ended
+	stoppedAt time.Duration           // when that context ended
 	thawedAt  time.Duration           // when a timer last fired so late that this process must have been frozen
 	quick     bool                    // renewals extend the lease by QuickTTL only
 	lastQuick time.Duration           // when the last renewal was sent that announced QuickTTL
@@ -35,7 +35,7 @@ type holder struct {
 type answer struct {
 	sent, took time.Duration
 	validFrom  time.Duration // see rules.validFrom
-	quick      bool          // the lease was a short one when it was sent
+	quick      bool          // the lease was short when the renewal was sent
 	err        error
 }
 
@@ -141,7 +141,7 @@ func (h *holder) giveUpAt() time.Duration {
 	return h.e.rules.giveUpAt(h.e.cfg, deadline, h.renewed)
 }
 
-// shortened reports whether the lease would be valid for longer if it were not a short one.
+// shortened reports whether the lease would be valid for longer if it were not a short lease.
 func (h *holder) shortened() bool {
 	deadline, _ := h.term.Deadline()
 	return deadline < h.renewed+h.e.cfg.TTL
@@ -163,7 +163,7 @@ func (h *holder) stuckAt() time.Duration {
 	return at
 }
 
-// renew sends one renewal without waiting for the answer, so renewals may overlap. Each one
+// renew sends one renewal without waiting for the answer, so renewals may overlap. Each renewal
 // that is answered extends the deadline, counted from its own sending.
 func (h *holder) renew(ctx context.Context) {
 	cfg, rules := h.e.cfg, h.e.rules
@@ -204,7 +204,8 @@ func (h *holder) answered(a answer) {
 	case restored && !h.term.Valid(): // others may have taken the lock, and the store forgotten that
 		h.lose(fmt.Errorf("%w: %w", ErrLost, a.err))
 	case a.err == nil || restored:
-		if cfg.QuickTTL > 0 && !h.quick && shortLeases.allowed(h.began, a.sent) && (cfg.Slow == nil || !cfg.Slow()) {
+		mayShorten := cfg.QuickTTL > 0 && !h.quick && shortLeases.allowed(h.began, a.sent)
+		if mayShorten && !cfg.knownSlow() {
 			h.quick = true
 			h.log.Debug("the store answers quickly: the lease gets the quick TTL", "ttl", cfg.QuickTTL)
 		}
@@ -281,7 +282,7 @@ func (h *holder) watch(ctx context.Context) <-chan Record {
 
 // observe checks whether the lease is still ours, and obeys orders.
 func (h *holder) observe(rec Record) {
-	h.e.campaign.observe(rec) // each one: a loss of data may only show between two of them
+	h.e.campaign.observe(rec) // every record: a loss of data may only show between two records
 	switch {
 	case rec.Token != h.term.Token() || rec.ID != h.e.id || rec.Ended:
 		h.lose(fmt.Errorf("%w: the record is now of token %d", ErrLost, rec.Token))

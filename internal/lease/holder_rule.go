@@ -10,8 +10,8 @@ import "time"
 // wait for less time when the holder is gone. QuickTTL is not announced before every earlier
 // renewal has at most that much left. When the store keeps a renewal waiting, the lease gets
 // the full TTL again. That is safe because a renewal that announces QuickTTL cannot replace a
-// newer one (Held.Renewal): once a renewal for the full TTL is answered, none that announces
-// less can follow it, unless it was made later.
+// newer renewal (Held.Renewal): once a renewal for the full TTL is answered, only a renewal that was
+// made later can announce less.
 
 const (
 	// A lease becomes a short one when the store has answered every renewal within a tenth of
@@ -33,31 +33,33 @@ type shortLeases struct {
 }
 
 // allowed reports whether a lease may be a short one from now on. began is when the lease began.
-func (q *shortLeases) allowed(began, now time.Duration) bool {
-	return now-max(began, q.slowAt) >= q.after && (!q.paused || now-q.pausedAt >= q.pause)
+func (s *shortLeases) allowed(began, now time.Duration) bool {
+	calm := now-max(began, s.slowAt) >= s.after
+	rested := !s.paused || now-s.pausedAt >= s.pause
+	return calm && rested
 }
 
 // answered records how long the answer took that has just arrived. quick says whether the lease was
 // a short one when the renewal was sent.
-func (q *shortLeases) answered(took, now time.Duration, cfg Config, quick bool) {
+func (s *shortLeases) answered(took, now time.Duration, cfg Config, quick bool) {
 	if took > cfg.QuickTTL/10 {
-		q.slowAt = now
+		s.slowAt = now
 	}
 	if quick && !cfg.Suspends && took > cfg.QuickTTL-cfg.StopTime-cfg.RenewEvery {
-		q.forbid(now)
+		s.forbid(now)
 	}
 }
 
 // forbid records that a short lease was lost now, or nearly.
-func (q *shortLeases) forbid(now time.Duration) { q.paused, q.pausedAt = true, now }
+func (s *shortLeases) forbid(now time.Duration) { s.paused, s.pausedAt = true, now }
 
-// validFrom returns the time from which a take or a renewal makes the lease valid. That is when it
-// was sent, because the others may see it before its answer arrives.
+// validFrom returns the time from which a take or a renewal makes the lease valid. That is when the request
+// was sent, because the others may see its effect before its answer arrives.
 func validFrom(sent, _ time.Duration) time.Duration { return sent }
 
-// validFor is how long the lease is valid from then on. quick is whether it is a short one now.
-// sent is when the renewal was sent, and lastQuick when the last one was that announced
-// QuickTTL: the others may have seen that one later, so this one counts for no more.
+// validFor is how long the lease is valid from then on. quick is whether the lease is short now.
+// sent is when this renewal was sent, and lastQuick when the last renewal was sent that announced
+// QuickTTL. The others may have seen that announcement after this renewal, which then counts for no more.
 func validFor(cfg Config, quick bool, sent, lastQuick time.Duration) time.Duration {
 	if quick || sent <= lastQuick {
 		return cfg.QuickTTL

@@ -32,7 +32,7 @@ type Held interface {
 	//   - ErrLost if the lease has ended;
 	//   - ErrChanged, and writes nothing, if validFor is not 0 and the store has a heartbeat that was
 	//     not yet known when Renewal was called. This must hold however late send runs or its request
-	//     arrives: otherwise a stale short renewal could cut a longer one that the holder relies on;
+	//     arrives: otherwise a stale short renewal could cut a longer renewal that the holder relies on;
 	//   - ErrRestored, instead of nil, if the store has lost data since the lock was taken;
 	//   - any other error if it is unknown whether the heartbeat was written.
 	Renewal(validFor time.Duration) (send func(context.Context) error)
@@ -43,7 +43,7 @@ type Held interface {
 
 // Claim is what a candidate writes when it takes the lock.
 type Claim struct {
-	ID       string        // unique to this elector's run: it recognises its own claim when the answer to Take was lost
+	ID       string        // unique to this elector's run: the elector recognises its own claim when the answer to Take was lost
 	Holder   string        // the candidate's name
 	Address  string        // where the candidate is, for people
 	Priority int           // the candidate's priority

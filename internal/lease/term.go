@@ -39,7 +39,7 @@ func (t *Term) Valid() bool {
 	return t.clock.Now() < d
 }
 
-// extend moves the deadline to a later moment, never to an earlier one.
+// extend moves the deadline to a later moment, never to an earlier moment.
 func (t *Term) extend(to time.Duration) {
 	if d, _ := t.deadline.Get(); to > d {
 		t.deadline.Set(to)

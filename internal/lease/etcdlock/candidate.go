@@ -20,8 +20,8 @@ import (
 const presenceTTL = 10 * time.Second
 
 // Candidate is the entry of a process that campaigns for a singleton. The lock's safety does not
-// depend on it: it shows people who is waiting, prevents two processes from using one name, and
-// lets candidates leave the lock to a better one.
+// depend on the entry, which shows people who is waiting, prevents two processes from using one name, and
+// lets candidates leave the lock to a better candidate.
 type Candidate struct {
 	Name     string    `json:"name"`
 	Address  string    `json:"address,omitempty"`
@@ -57,7 +57,7 @@ type Presence struct {
 }
 
 // SetHeld sets how many singletons the candidate's name holds. If that changed, the next
-// refresh writes it, within 3.3 s.
+// refresh writes the number, within 3.3 s.
 func (p *Presence) SetHeld(n int) { p.held.Store(int32(n)) }
 
 // entry returns the candidate as it should be listed.
@@ -70,8 +70,8 @@ func (p *Presence) entry() Candidate {
 // withdrawTimeout limits how long a candidate may take to delete its entry when it ends.
 const withdrawTimeout = time.Second
 
-// Register adds c to the list of candidates. If the name is listed already, it depends on who uses
-// it: on this host Register calls alive, and replaces the entry of a dead process; for a process on
+// Register adds c to the list of candidates. If the name is listed already, the outcome depends on who uses
+// the name: on this host Register calls alive, and replaces the entry of a dead process; for a process on
 // another host it waits until the entry has expired. If the other process is alive, it returns a
 // *NameTakenError.
 func (l *Lock) Register(ctx context.Context, c Candidate, alive func(Candidate) bool) (*Presence, error) {
@@ -82,12 +82,13 @@ func (l *Lock) Register(ctx context.Context, c Candidate, alive func(Candidate) 
 		other, err := p.register(ctx)
 		switch {
 		case err != nil: // the entry may have been written all the same
-			_ = p.Withdraw(context.WithoutCancel(ctx)) // if this fails, it expires
+			_ = p.Withdraw(context.WithoutCancel(ctx)) // if this fails, the entry expires
 			return nil, err
 		case other == nil:
 			return p, nil
 		}
-		if other.Host == c.Host && c.Host != "" || time.Now().After(deadline) {
+		sameHost := c.Host != "" && other.Host == c.Host
+		if sameHost || time.Now().After(deadline) {
 			return nil, errors.Join(&NameTakenError{Singleton: l.name, By: *other}, p.Withdraw(ctx))
 		}
 		if !logged {
@@ -134,12 +135,17 @@ func (p *Presence) register(ctx context.Context) (*Candidate, error) {
 		rev = 0
 		if len(kvs) == 1 {
 			other, ok := parseCandidate(kvs[0])
-			if ok && other.ID != p.c.ID && (other.Host != p.c.Host || p.alive == nil || p.alive(other)) {
+			if ok && other.ID != p.c.ID && p.mayBeAlive(other) {
 				return &other, nil
 			}
 			rev = kvs[0].ModRevision // replace this entry: it is ours, unreadable, or left by a dead process
 		}
 	}
+}
+
+// mayBeAlive reports whether another candidate's process may still run. Only a process on this host can be known to be dead.
+func (p *Presence) mayBeAlive(other Candidate) bool {
+	return other.Host != p.c.Host || p.alive == nil || p.alive(other)
 }
 
 func parseCandidate(kv *mvccpb.KeyValue) (Candidate, bool) {
@@ -204,7 +210,7 @@ func (p *Presence) refresh(ctx context.Context) error {
 			return err
 		}
 	} else {
-		p.lease = 0 // it expired, or somebody revoked it
+		p.lease = 0 // etcd's lease has expired, or was revoked
 	}
 	other, err := p.register(ctx)
 	if err == nil && other != nil {

@@ -184,8 +184,8 @@ func (c *Client) Check(ctx context.Context) error {
 	return nil
 }
 
-// maybeWithoutCertificate explains connections that etcd resets after the handshake. If it misses a
-// client certificate, it says so, but a client that still writes may only see the reset.
+// maybeWithoutCertificate explains connections that etcd resets after the handshake. If a client certificate
+// is missing, etcd says so, but a client that still writes may only see the reset.
 func (c *Client) maybeWithoutCertificate(err error) string {
 	reset := strings.Contains(err.Error(), "connection reset") || strings.Contains(err.Error(), "broken pipe")
 	if !reset || !c.anonymous {

@@ -15,7 +15,7 @@
 //
 // Other programs that write to this etcd can use the same comparison. The lock does not depend
 // on an etcd lease: a deposed etcd leader can revoke leases or answer keep-alives, and a new
-// one extends them all.
+// leader extends them all.
 //
 // Each call goes to the endpoint that answered last and, if no answer comes within
 // hedgeAfter, to the others as well. The comparison makes a repeated call harmless. One

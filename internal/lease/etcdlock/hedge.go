@@ -39,7 +39,7 @@ func (c *Client) get(ctx context.Context, req *etcdserverpb.RangeRequest) (*etcd
 	})
 }
 
-// ask calls f for the endpoint that answered last, and for each further one when the one before
+// ask calls f for the endpoint that answered last, and for each further endpoint when the previous
 // has failed or not answered within the hedge time. It returns the first successful answer and
 // cancels the other calls. With retry it repeats this until ctx ends, unless the error is
 // permanent. f must be harmless when it is executed twice.

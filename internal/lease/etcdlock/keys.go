@@ -63,7 +63,7 @@ type termValue struct {
 	Holder      string    `json:"holder"`
 	Address     string    `json:"address,omitempty"`
 	ID          string    `json:"id"`    // lease.Claim.ID
-	Claim       string    `json:"claim"` // unique to this take: a repeated request recognises the first one by it
+	Claim       string    `json:"claim"` // unique to this take: a repeated request recognises its first copy by this value
 	Priority    int       `json:"priority,omitempty"`
 	TTLMillis   int64     `json:"ttlMillis"`
 	DelayMillis int64     `json:"lockDelayMillis,omitempty"`

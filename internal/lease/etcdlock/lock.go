@@ -107,7 +107,7 @@ func (l *Lock) Take(ctx context.Context, seen lease.Record, c lease.Claim) (leas
 	return l.held(token, v, storeOf(resp)), nil
 }
 
-// tokenOf returns the revision at which a take wrote its claim, in this copy or an earlier one.
+// tokenOf returns the revision at which a take wrote its claim, in this copy or an earlier copy of the request.
 func (l *Lock) tokenOf(resp *etcdserverpb.TxnResponse, claim string) (token int64, taken bool) {
 	if resp.Succeeded {
 		return resp.Header.GetRevision(), true
@@ -136,7 +136,7 @@ func (l *Lock) held(token int64, v termValue, from lease.Record) *held {
 }
 
 // Receipt returns what another process needs, besides the token, to release a lease with Resume.
-// The token is not enough, because a restored etcd may use it again for another lease. The receipt
+// The token is not enough, because a restored etcd may use a token again for another lease. The receipt
 // is empty if this Lock did not take the lease.
 func (l *Lock) Receipt(token int64) string {
 	if h := l.last.Load(); h != nil && h.token == token {

@@ -32,13 +32,13 @@ func (c *Client) Members(ctx context.Context) (map[string][]string, error) {
 }
 
 // IsLocal reports whether a is an address of this machine. If the machine's addresses cannot be
-// listed, it assumes so.
+// listed, every address counts as local.
 func IsLocal(a netip.Addr) bool {
 	if a.IsLoopback() {
 		return true
 	}
 	own, err := localnet.Addresses()
-	return err != nil || slices.Contains(own, a.Unmap()) // if unknown, assume that it is local
+	return err != nil || slices.Contains(own, a.Unmap())
 }
 
 // RemotePeer returns the first of a member's peer addresses that accepts a connection, or "" if one

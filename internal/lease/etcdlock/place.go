@@ -33,7 +33,8 @@ func Usable(name string) error {
 		return fmt.Errorf("key %q: %w: hactl keeps its own in /hactl; give a name without a slash, or another path", name, ErrNotOurs)
 	}
 	if other, ok := waitingFor(prefix); ok {
-		return fmt.Errorf("key %q: %w: whoever waits for the singleton %s is listed there; choose a key that does not end in \"waiting\"", name, ErrNotOurs, nameOf(other))
+		return fmt.Errorf("key %q: %w: whoever waits for the singleton %s is listed there; choose a key that does not end in \"waiting\"",
+			name, ErrNotOurs, nameOf(other))
 	}
 	return nil
 }

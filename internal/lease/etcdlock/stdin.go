@@ -17,7 +17,7 @@ const KeyOnStdin = "/dev/stdin"
 const keyEvery = 2 * time.Second
 
 // UntilDeleted returns a context that ends when the open file that path names has been deleted, or replaced by another
-// one. Only a new process gets that. A key that is renewed in place needs no restart.
+// file. Only a new process gets the new file. A key that is renewed in place needs no restart.
 func UntilDeleted(ctx context.Context, path string, log *slog.Logger) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {

@@ -16,7 +16,7 @@ type TLSFiles struct {
 }
 
 // Config reads the files. It returns nil if no file is named. The client certificate is read
-// again at each handshake, so that a renewed one is used without a restart.
+// again at each handshake, so that a renewed certificate is used without a restart.
 func (f TLSFiles) Config() (*tls.Config, error) {
 	if f == (TLSFiles{}) {
 		return nil, nil

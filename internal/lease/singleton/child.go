@@ -67,6 +67,7 @@ type ChildConfig struct {
 }
 
 // SupervisorArg is the argument that makes cmd/podmaster a supervisor.
+// It keeps the older word "guard", which users know from process lists.
 const SupervisorArg = "__guard"
 
 // UnitSupervisorArg is the argument that makes cmd/podmaster the supervisor of a unit.
@@ -88,7 +89,7 @@ type Events struct {
 // Child runs a command under a supervisor. Its method Lead is for lease.Elector.Run.
 type Child struct {
 	cfg       ChildConfig
-	suspended atomic.Bool // the command is
+	suspended atomic.Bool // the command is suspended
 
 	mu      sync.Mutex
 	running *supervised // nil: the command does not run
@@ -116,10 +117,10 @@ func NewChild(cfg ChildConfig) (*Child, error) {
 // Signal sends a signal to the command's process group, if it runs.
 func (c *Child) Signal(sig syscall.Signal) {
 	c.mu.Lock()
-	g := c.running
+	s := c.running
 	c.mu.Unlock()
-	if g != nil {
-		_ = g.send(supervisorOrder{Signal: sig})
+	if s != nil {
+		_ = s.send(supervisorOrder{Signal: sig})
 	}
 }
 
@@ -139,13 +140,16 @@ func (c *Child) Lead(ctx context.Context, term *lease.Term) error {
 }
 
 func (c *Child) policy() policy {
-	return policy{oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow, margin: c.margin(), log: c.cfg.Logger, failed: c.cfg.Events.Failed}
+	return policy{
+		oneShot: c.cfg.OneShot, budget: c.cfg.CrashBudget, window: c.cfg.CrashWindow,
+		margin: c.margin(), log: c.cfg.Logger, failed: c.cfg.Events.Failed,
+	}
 }
 
 // margin is how long before the lease's deadline the supervisor acts.
 func (c *Child) margin() time.Duration {
 	if c.cfg.Suspend > 0 {
-		return c.cfg.StopTime // if it cannot be suspended, half of that is left to kill it
+		return c.cfg.StopTime // half of that is left to kill a command that cannot be suspended
 	}
 	return c.cfg.StopTime / 2
 }
@@ -164,14 +168,15 @@ func (c *Child) runOnce(ctx context.Context, term *lease.Term) (runResult, error
 			}
 		}()
 	}
-	g, err := startSupervised(ctx, c.cfg.Supervisor, job, c.cfg.Stdin)
+	s, err := startSupervised(ctx, c.cfg.Supervisor, job, c.cfg.Stdin)
 	if err != nil {
 		return notStarted(err)
 	}
-	end, err := c.supervise(ctx, term, g, c.cfg.Health)
-	if err == nil && command.Foreground && end.why == "" && (end.Signal == syscall.SIGINT || end.Signal == syscall.SIGQUIT) {
-		// The signal came from the terminal, where the command is in the foreground. It was
-		// meant for podmaster, too.
+	end, err := c.supervise(ctx, term, s, c.cfg.Health)
+	interrupted := end.Signal == syscall.SIGINT || end.Signal == syscall.SIGQUIT
+	if err == nil && command.Foreground && end.why == "" && interrupted {
+		// The signal came from the terminal, where the command is in the foreground. The user
+		// meant podmaster, too.
 		return end, &ExitError{Exit: end.Exit}
 	}
 	return end, err
@@ -192,26 +197,26 @@ func notStarted(err error) (runResult, error) {
 	return noStatus("not started: " + err.Error()), nil
 }
 
-// supervise passes the lease's deadlines on to a command that has started, and probes it, until it has ended.
-func (c *Child) supervise(ctx context.Context, term *lease.Term, g *supervised, health *Health) (runResult, error) {
-	c.setRunning(g)
+// supervise passes the lease's deadlines on to a command that has started, and probes the command until its end.
+func (c *Child) supervise(ctx context.Context, term *lease.Term, s *supervised, health *Health) (runResult, error) {
+	c.setRunning(s)
 	defer c.setRunning(nil)
-	c.cfg.Logger.Info("the command runs", "pid", g.pid, "token", term.Token())
-	call(c.cfg.Events.Started, g.pid)
+	c.cfg.Logger.Info("the command runs", "pid", s.pid, "token", term.Token())
+	call(c.cfg.Events.Started, s.pid)
 
 	runCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	followed := make(chan struct{})
 	defer func() { cancel(); <-followed }()
 	go func() {
 		defer close(followed)
-		g.follow(runCtx, term, c.margin(), c.setSuspended)
+		s.follow(runCtx, term, c.margin(), c.setSuspended)
 	}()
 	sick := make(chan error, 1)
 	if health != nil {
 		go health.watch(runCtx, sick, c.cfg.Events.Health, c.suspended.Load)
 	}
 	c.cfg.OverloadHistory.started()
-	end, err := c.await(ctx, term, g, sick)
+	end, err := c.await(ctx, term, s, sick)
 	c.cfg.OverloadHistory.ended(end.why != "" && !end.stopped)
 	call(c.cfg.Events.Ended, end.String())
 	return end, err
@@ -235,10 +240,10 @@ func call[T any](f func(T), v T) {
 	}
 }
 
-func (c *Child) setRunning(g *supervised) {
+func (c *Child) setRunning(s *supervised) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.running = g
+	c.running = s
 }
 
 // command returns the command with its environment, without the variables that are meant for
@@ -262,11 +267,11 @@ func (c *Child) command() supervisedCommand {
 }
 
 // await waits until the command has ended, and stops it if it is unhealthy or ctx ends.
-func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick <-chan error) (runResult, error) {
+func (c *Child) await(ctx context.Context, term *lease.Term, s *supervised, sick <-chan error) (runResult, error) {
 	why, stopped, grace, lost := "", false, c.cfg.StopGrace, term.Lost()
 	select {
-	case r, ok := <-g.ended:
-		return c.ended(g, r, ok)
+	case r, ok := <-s.ended:
+		return c.ended(s, r, ok)
 	case err := <-sick:
 		why = "unhealthy: " + err.Error()
 	case <-ctx.Done():
@@ -277,26 +282,26 @@ func (c *Child) await(ctx context.Context, term *lease.Term, g *supervised, sick
 			why, grace, lost = "lease lost", c.cfg.StopTime/4, nil
 		}
 	}
-	_ = g.send(supervisorOrder{Stop: true})
+	_ = s.send(supervisorOrder{Stop: true})
 	select {
-	case r, ok := <-g.ended:
-		end, err := c.ended(g, r, ok)
+	case r, ok := <-s.ended:
+		end, err := c.ended(s, r, ok)
 		end.why, end.stopped = why, stopped
 		return end, err
 	case <-time.After(grace):
 	case <-lost:
 	}
 	end := runResult{Exit: process.Exit{Code: -1, Signal: syscall.SIGKILL}, why: why + ", killed", stopped: stopped}
-	return end, g.kill()
+	return end, s.kill()
 }
 
 // ended cleans up after the supervisor has reported the command's end. If ok is false, the supervisor was
 // killed and reported nothing.
-func (c *Child) ended(g *supervised, r supervisorReport, ok bool) (runResult, error) {
+func (c *Child) ended(s *supervised, r supervisorReport, ok bool) (runResult, error) {
 	if !ok { // the command died with the supervisor, and its descendants are ours now
-		return noStatus("the supervisor was killed"), g.kill()
+		return noStatus("the supervisor was killed"), s.kill()
 	}
-	if err := g.finish(c.cfg.StopTime); err != nil {
+	if err := s.finish(c.cfg.StopTime); err != nil {
 		return runResult{}, err
 	}
 	end := runResult{Exit: process.Exit{Code: r.Code, Signal: r.Signal}}

@@ -22,7 +22,7 @@
 // dead man's switch: it kills the command and all its descendants at the deadline of the last
 // renewal, or as soon as podmaster dies. It is the subreaper of descendants that daemonize, and
 // podmaster is the subreaper of those that outlive the supervisor. If the supervisor dies, the kernel
-// kills the command. In process lists and unit names the supervisor is called guard.
+// kills the command. Only process lists, unit names and errors still call the supervisor "guard".
 //
 // The supervisor of a unit runs in its own unit (design/decisions/0013), and so does the supervisor of a manifest
 // if podmaster itself runs in a unit. The supervisor of a manifest only removes the file; the pod's

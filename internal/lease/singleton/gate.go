@@ -27,9 +27,9 @@ import (
 const GateArg = "__gate"
 
 // Gate forwards TCP connections from an address to a target, but only during a lease. A separate
-// process forwards them, a new one for each lease (GateMain). The kernel kills it a margin
+// process forwards them, a new process for each lease (GateMain). The kernel kills that process a margin
 // before the lease's deadline, in whatever state it is, so that no byte passes late, not even
-// one that was read in time. Between leases the gate resets new connections.
+// a byte that was read in time. Between leases the gate resets new connections.
 type Gate struct {
 	target string
 	margin time.Duration
@@ -127,7 +127,7 @@ func (g *Gate) exchange(next func(context.Context)) {
 // refuse resets new connections until ctx ends.
 func (g *Gate) refuse(ctx context.Context) { g.refuseUntil(ctx, func() bool { return false }) }
 
-// refuseUntil resets new connections until ctx ends, or enough returns true after one.
+// refuseUntil resets new connections until ctx ends, or enough returns true after a connection.
 func (g *Gate) refuseUntil(ctx context.Context, enough func() bool) {
 	for ctx.Err() == nil {
 		c, err := g.ln.AcceptTCP()
@@ -176,7 +176,7 @@ func (g *Gate) forward(ctx context.Context, term *lease.Term) {
 }
 
 // process runs a forwarding process and sends it each new deadline. It returns when the process
-// has ended, and kills it when ctx ends.
+// has ended, and kills the process when ctx ends.
 func (g *Gate) process(ctx context.Context, term *lease.Term) error {
 	ordersR, orders, err := os.Pipe()
 	if err != nil {

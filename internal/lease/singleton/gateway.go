@@ -39,8 +39,8 @@ func GateMain() error {
 	if err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
-	w := &gateway{target: first.Target, killTimer: killTimer}
-	if err := w.setDeadline(first.Deadline); err != nil {
+	g := &gateway{target: first.Target, killTimer: killTimer}
+	if err := g.setDeadline(first.Deadline); err != nil {
 		return err
 	}
 	file := os.NewFile(gateListenerFD, "listener")
@@ -49,8 +49,8 @@ func GateMain() error {
 		return fmt.Errorf("gate: %w", err)
 	}
 	ended := make(chan error, 2)
-	go func() { ended <- w.follow(orders) }()
-	go func() { ended <- w.serve(ln) }()
+	go func() { ended <- g.follow(orders) }()
+	go func() { ended <- g.serve(ln) }()
 	return <-ended
 }
 
@@ -61,23 +61,23 @@ type gateway struct {
 	deadline  atomic.Int64 // CLOCK_BOOTTIME, ns
 
 	mu       sync.Mutex
-	warnedAt time.Time // when complain last wrote something
+	warnedAt time.Time // when warn last wrote something
 }
 
 // setDeadline moves the kill timer before the deadline itself, so that nothing is forwarded without a
 // kill timer.
-func (w *gateway) setDeadline(deadline time.Duration) error {
-	if err := w.killTimer.Set(deadline); err != nil {
+func (g *gateway) setDeadline(deadline time.Duration) error {
+	if err := g.killTimer.Set(deadline); err != nil {
 		return fmt.Errorf("gate: %w", err)
 	}
-	w.deadline.Store(int64(deadline))
+	g.deadline.Store(int64(deadline))
 	return nil
 }
 
-func (w *gateway) valid() bool { return int64(lease.Boottime{}.Now()) < w.deadline.Load() }
+func (g *gateway) valid() bool { return int64(lease.Boottime{}.Now()) < g.deadline.Load() }
 
 // follow receives new deadlines until podmaster closes the pipe.
-func (w *gateway) follow(orders *json.Decoder) error {
+func (g *gateway) follow(orders *json.Decoder) error {
 	for {
 		var o gateOrder
 		switch err := orders.Decode(&o); {
@@ -86,22 +86,22 @@ func (w *gateway) follow(orders *json.Decoder) error {
 		case err != nil:
 			return fmt.Errorf("gate: %w", err)
 		}
-		if err := w.setDeadline(o.Deadline); err != nil {
+		if err := g.setDeadline(o.Deadline); err != nil {
 			return err
 		}
 	}
 }
 
-func (w *gateway) serve(ln net.Listener) error {
+func (g *gateway) serve(ln net.Listener) error {
 	for {
 		c, err := ln.Accept()
 		switch {
 		case err == nil:
-			go w.forward(c.(*net.TCPConn))
+			go g.forward(c.(*net.TCPConn))
 		case errors.Is(err, net.ErrClosed):
 			return fmt.Errorf("gate: %w", err)
 		default:
-			w.warn(err.Error())
+			g.warn(err.Error())
 			time.Sleep(50 * time.Millisecond) // probably out of file descriptors
 		}
 	}
@@ -109,20 +109,20 @@ func (w *gateway) serve(ln net.Listener) error {
 
 // forward forwards a client's connection to the target. If the process is killed, the kernel resets
 // both connections and drops unsent data, because their linger time is 0.
-func (w *gateway) forward(in *net.TCPConn) {
+func (g *gateway) forward(in *net.TCPConn) {
 	_ = in.SetLinger(0)
 	dialer := net.Dialer{Timeout: 5 * time.Second}
-	conn, err := dialer.Dial("tcp", w.target)
+	conn, err := dialer.Dial("tcp", g.target)
 	if err != nil {
-		w.warn("the target does not answer: " + err.Error())
+		g.warn("the target does not answer: " + err.Error())
 		_ = in.Close()
 		return
 	}
 	out := conn.(*net.TCPConn)
 	_ = out.SetLinger(0)
 	var both sync.WaitGroup
-	both.Go(func() { w.copy(out, in) })
-	both.Go(func() { w.copy(in, out) })
+	both.Go(func() { g.copy(out, in) })
+	both.Go(func() { g.copy(in, out) })
 	both.Wait()
 	// Both sides have ended. Keep the linger time until the target has acknowledged everything:
 	// if the lease ends first, the rest must still be dropped.
@@ -151,16 +151,16 @@ func awaitAcknowledged(c *net.TCPConn) {
 	}
 }
 
-// warnEvery is the least time between two lines of complain.
+// warnEvery is the least time between two lines of warn.
 const warnEvery = 10 * time.Second
 
 // warn tells podmaster what is wrong with a connection, through stderr. It limits how often
 // it does so.
-func (w *gateway) warn(what string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if now := time.Now(); w.warnedAt.IsZero() || now.Sub(w.warnedAt) >= warnEvery {
-		w.warnedAt = now
+func (g *gateway) warn(what string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if now := time.Now(); g.warnedAt.IsZero() || now.Sub(g.warnedAt) >= warnEvery {
+		g.warnedAt = now
 		fmt.Fprintln(os.Stderr, what)
 	}
 }
@@ -168,12 +168,12 @@ func (w *gateway) warn(what string) {
 // copy copies from src to dst during the lease, and then resets both. It checks the clock before
 // each write, because the kill timer only acts a moment after the deadline. The kill timer is for a process
 // that is stopped between the check and the write.
-func (w *gateway) copy(dst, src *net.TCPConn) {
+func (g *gateway) copy(dst, src *net.TCPConn) {
 	buf := make([]byte, gateBuffer)
 	for {
 		n, err := src.Read(buf)
 		if n > 0 {
-			if !w.valid() {
+			if !g.valid() {
 				reset(src)
 				reset(dst)
 				return

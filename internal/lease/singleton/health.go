@@ -40,7 +40,7 @@ type HealthConfig struct {
 	CAFile   string // for https; empty: the machine's CAs
 	Insecure bool   // do not verify https; only for loopback addresses
 	// Slow reports whether the work may only be slow, because the machine is overloaded. It then gets
-	// slowProbeFactor times as many probes to start, or to answer in time. nil: it never is.
+	// slowProbeFactor times as many probes to start, or to answer in time. nil: the machine is never overloaded.
 	Slow func() bool
 }
 
@@ -56,7 +56,7 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 	if err != nil {
 		return nil, fmt.Errorf("health URL: %w", err)
 	}
-	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if !isHTTP(u) {
 		return nil, fmt.Errorf("health URL %q: want http://… or https://…", cfg.URL)
 	}
 	tlsConfig, err := clientTLS(u, "health", cfg.CAFile, cfg.Insecure)
@@ -73,6 +73,12 @@ func NewHealth(cfg HealthConfig) (*Health, error) {
 	client := health.NewClient(tlsConfig)
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	return &Health{cfg: cfg, client: client}, nil
+}
+
+// isHTTP reports whether u is an http or https URL with a host.
+func isHTTP(u *url.URL) bool {
+	known := u.Scheme == "http" || u.Scheme == "https"
+	return known && u.Host != ""
 }
 
 // with returns a Health with other times or counts.
@@ -132,13 +138,14 @@ func (h *Health) watch(ctx context.Context, sick chan<- error, probed func(error
 			return
 		}
 		call(probed, err)
+		startingOrLate := !seen || errors.Is(err, context.DeadlineExceeded)
 		switch {
 		case err == nil:
 			fails, excused, seen = 0, 0, true
 			continue
 		case !seen && time.Now().Before(grace), suspended != nil && suspended():
 			continue
-		case (!seen || errors.Is(err, context.DeadlineExceeded)) && h.cfg.Slow != nil && h.cfg.Slow():
+		case startingOrLate && h.cfg.Slow != nil && h.cfg.Slow():
 			excused++
 			if excused%slowProbeFactor != 0 {
 				continue

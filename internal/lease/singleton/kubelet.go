@@ -45,7 +45,7 @@ type Kubelet struct {
 // NewKubelet reads the manifest, and returns an error if cfg is invalid.
 func NewKubelet(cfg KubeletConfig) (*Kubelet, error) {
 	u, err := url.Parse(cfg.URL)
-	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
+	if err != nil || !isHTTP(u) {
 		return nil, fmt.Errorf("kubelet URL %q: want https://ADDRESS:10250", cfg.URL)
 	}
 	tlsConfig, err := clientTLS(u, "kubelet", cfg.CAFile, cfg.Insecure)
@@ -67,7 +67,8 @@ func NewKubelet(cfg KubeletConfig) (*Kubelet, error) {
 	}
 	cfg.Timeout = cmp.Or(cfg.Timeout, time.Second)
 	cfg.Settle = cmp.Or(cfg.Settle, 3500*time.Millisecond)
-	k := &Kubelet{cfg: cfg, client: &http.Client{Timeout: cfg.Timeout, Transport: &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true, Proxy: nil}}}
+	transport := &http.Transport{TLSClientConfig: tlsConfig, DisableKeepAlives: true, Proxy: nil}
+	k := &Kubelet{cfg: cfg, client: &http.Client{Timeout: cfg.Timeout, Transport: transport}}
 	k.name, k.namespace, err = podIn(cfg.Manifest)
 	return k, err
 }
@@ -99,10 +100,10 @@ func podIn(file string) (name, namespace string, err error) {
 // containers until ctx ends.
 //
 // Kubelet has two lists. /pods does not tell whether the containers run: kubelet removes a
-// static pod from it as soon as the manifest is gone, and only then begins to stop the
+// static pod from /pods as soon as the manifest is gone, and only then begins to stop the
 // containers. /runningpods/ is the state of the container runtime at most Settle ago. Kubelet
-// offers it unless its debugging handlers are disabled. So a /runningpods/ without the pod
-// counts only if it is newer than the pod's removal from /pods: if an earlier one still had the
+// offers that list unless its debugging handlers are disabled. So a /runningpods/ without the pod
+// counts only if it is newer than the pod's removal from /pods: if an earlier answer still had the
 // pod, or after Settle. Otherwise a pod whose manifest existed only briefly could seem stopped
 // while it runs, because the list is from before its start.
 func (k *Kubelet) Stopped(ctx context.Context) error {
@@ -188,7 +189,8 @@ func (k *Kubelet) listed(ctx context.Context, path string) (string, error) {
 	}
 	for _, pod := range list.Items {
 		m := pod.Metadata
-		if m.Namespace == k.namespace && (m.Name == k.name || strings.HasPrefix(m.Name, k.name+"-")) {
+		named := m.Name == k.name || strings.HasPrefix(m.Name, k.name+"-")
+		if named && m.Namespace == k.namespace {
 			return m.Namespace + "/" + m.Name, nil
 		}
 	}
@@ -226,7 +228,7 @@ func Confirm(h *Health, k *Kubelet) func(context.Context) error {
 func clientTLS(u *url.URL, what, caFile string, insecure bool) (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if insecure {
-		if ip := net.ParseIP(u.Hostname()); u.Hostname() != "localhost" && (ip == nil || !ip.IsLoopback()) {
+		if loopback := u.Hostname() == "localhost" || net.ParseIP(u.Hostname()).IsLoopback(); !loopback {
 			return nil, fmt.Errorf("%s URL %q: not verifying is for loopback addresses only; give a CA file", what, u)
 		}
 		cfg.InsecureSkipVerify = true //nolint:gosec // loopback only, and nothing secret is sent

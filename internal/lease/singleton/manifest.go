@@ -123,23 +123,23 @@ func writable(dir string) error {
 // held. It returns lease.ErrUnconfirmed if the pod may still be running.
 func (m *Manifest) Clean(ctx context.Context) error { return m.remove(ctx) }
 
-// Lead installs the file for one lease; see lease.Elector.Run. A supervisor removes it at the lease's
+// Lead installs the file for one lease; see lease.Elector.Run. A supervisor removes the file at the lease's
 // deadline, or when podmaster dies.
 func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 	margin := m.cfg.StopTime / 2
 	deadline, _ := term.Deadline()
-	g, err := m.startSupervisor(ctx, deadline-margin)
+	s, err := m.startSupervisor(ctx, deadline-margin)
 	if err != nil {
 		return errors.Join(&lease.Yield{Reason: err.Error()}, err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	go g.follow(background, term, margin, nil)
-	why := m.keepInstalled(ctx, background, term, g)
+	go s.follow(background, term, margin, nil)
+	why := m.keepInstalled(ctx, background, term, s)
 	err = m.stop(ctx, term)
 	// The supervisor removes the file once more and exits. If it hangs in its own unit, it may
 	// remove the file of a later lease, which is then written again.
-	if err := g.finish(m.cfg.StopTime / 4); err != nil {
+	if err := s.finish(m.cfg.StopTime / 4); err != nil {
 		m.cfg.Logger.Warn("the supervisor of the manifest does not exit", "err", err)
 	}
 	call(m.cfg.Events.Ended, why.Error())
@@ -153,9 +153,9 @@ func (m *Manifest) Lead(ctx context.Context, term *lease.Term) error {
 func (m *Manifest) startSupervisor(ctx context.Context, deadline time.Duration) (*supervised, error) {
 	job := supervisorJob{File: supervisedFile(m.cfg.Dest), Deadline: deadline}
 	if m.cfg.Systemd != nil {
-		g, err := startSupervisedInUnit(ctx, m.cfg.Systemd.StartHelper, m.self, m.cfg.Dest, job)
+		s, err := startSupervisedInUnit(ctx, m.cfg.Systemd.StartHelper, m.self, m.cfg.Dest, job)
 		if err == nil || ctx.Err() != nil {
-			return g, err
+			return s, err
 		}
 		m.cfg.Logger.Warn("the manifest's supervisor has no unit of its own: what freezes podmaster's freezes it too", "err", err)
 	}
@@ -164,7 +164,7 @@ func (m *Manifest) startSupervisor(ctx context.Context, deadline time.Duration) 
 
 // keepInstalled installs the file and keeps it up to date until there is a reason to stop, which it
 // returns. background lasts longer than ctx, for the probes.
-func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Term, g *supervised) error {
+func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Term, s *supervised) error {
 	install := func() error {
 		deadline, _ := term.Deadline()
 		return m.install(deadline - m.cfg.StopTime/2)
@@ -189,7 +189,7 @@ func (m *Manifest) keepInstalled(ctx, background context.Context, term *lease.Te
 			}
 		case err := <-sick:
 			return &lease.Yield{Reason: "unhealthy: " + err.Error()}
-		case <-g.ended:
+		case <-s.ended:
 			return &lease.Yield{Reason: "the supervisor ended and took the manifest away"}
 		case <-ctx.Done():
 			return errStopped

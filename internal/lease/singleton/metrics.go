@@ -7,6 +7,9 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 )
 
+// hasLease reports whether the candidate holds the lock, even if its work is being stopped.
+func hasLease(s lease.Status) bool { return s.Role == lease.Holding || s.Role == lease.Stopping }
+
 // RegisterMetrics registers podmaster's counters and gauges with reg, and returns Events that count.
 func RegisterMetrics(reg prometheus.Registerer, e *lease.Elector) Events {
 	counter := func(name, help string) prometheus.Counter {
@@ -22,12 +25,12 @@ func RegisterMetrics(reg prometheus.Registerer, e *lease.Elector) Events {
 	ends := counter("ends_total", "Ends of the work, wanted or not.")
 	unhealthy := counter("health_failures_total", "Failed health probes of the work.")
 	reg.MustRegister(starts, ends, unhealthy,
-		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return health.Bool(s.Role == lease.Holding || s.Role == lease.Stopping) }),
+		gauge("holding", "1 while this candidate holds the lock.", func(s lease.Status) float64 { return health.Bool(hasLease(s)) }),
 		gauge("token", "Fencing token of the own lease; 0 without one.", func(s lease.Status) float64 { return float64(s.Token) }),
 		gauge("store_up", "1 when the store's last answer was a good one.", func(s lease.Status) float64 { return health.Bool(s.Loops > 0 && s.Err == nil) }),
 		gauge("renewal_seconds", "How long the last answered renewal took.", func(s lease.Status) float64 { return s.Took.Seconds() }),
 		gauge("renewed_age_seconds", "Since the last answered renewal was sent; 0 when not holding.", func(s lease.Status) float64 {
-			if s.Role != lease.Holding && s.Role != lease.Stopping {
+			if !hasLease(s) {
 				return 0
 			}
 			return (e.Config().Clock.Now() - s.Renewed).Seconds()

@@ -11,29 +11,29 @@ import (
 	"github.com/hactl/hactl/internal/lease"
 )
 
-// Notifier reports podmaster's state to its supervisor (systemd, or that of hactl).
+// Notifier reports podmaster's state to its service manager: systemd, or that of hactl dev.
 //
-// While podmaster holds the lock, the supervisor's watchdog is a second dead man's switch,
-// besides the supervisor: only answered renewals ping it, and each ping sets its timeout to what is
+// While podmaster holds the lock, the service manager's watchdog is a second dead man's switch,
+// besides the supervisor: only answered renewals ping the watchdog, and each ping sets its timeout to what is
 // left of the lease, less Margin. While podmaster waits, the watchdog is pinged as long as the
 // campaign's loop makes progress, even if the store does not answer, because killing podmaster
-// would not help then. While the work is suspended, it is pinged, too.
+// would not help then. The watchdog is also pinged while the work is suspended.
 type Notifier struct {
-	Send            func(state string) error // sd_notify; nil: no supervisor
+	Send            func(state string) error // sd_notify; nil: no service manager
 	Watchdog        time.Duration            // WATCHDOG_USEC; 0: no watchdog
 	Elector         *lease.Elector
-	Margin          time.Duration    // time between the supervisor's kill and the deadline; default 3/5 of StopTime, so after podmaster's own stop
+	Margin          time.Duration    // time between the watchdog's kill and the deadline; default 3/5 of StopTime, so after podmaster's own stop
 	PID             func() int       // of the work, for the status line; may be nil
 	OverloadHistory *OverloadHistory // for the status line; may be nil
 
 	mu        sync.Mutex // of the fields below; held while something is sent
-	suspended bool       // the work is
+	suspended bool       // the work is suspended
 	ready     bool
 	status    string
 	pinged    time.Duration // Status.Renewed of the last ping
 	loops     int
-	failures  int           // of the work, each within failingFor of the one before
-	failedAt  time.Duration // the last of them
+	failures  int           // of the work, each within failingFor of the failure before
+	failedAt  time.Duration // the last failure
 }
 
 // The status line says that the work keeps failing after so many exits, until it has not exited for
@@ -105,7 +105,7 @@ func (n *Notifier) sendState() (changed <-chan struct{}) {
 	defer n.mu.Unlock()
 	s, changed := n.Elector.Status()
 	if lines := n.lines(s, n.Elector.Config().Clock.Now()); len(lines) > 0 {
-		_ = n.Send(strings.Join(lines, "\n")) // fails only if the supervisor is gone
+		_ = n.Send(strings.Join(lines, "\n")) // fails only if the service manager is gone
 	}
 	return changed
 }
@@ -132,7 +132,7 @@ func (n *Notifier) lines(s lease.Status, now time.Duration) []string {
 		return out
 	}
 	cfg := n.Elector.Config()
-	holding := s.Role == lease.Holding || s.Role == lease.Stopping
+	holding := hasLease(s)
 	switch {
 	case holding && n.suspended:
 		n.pinged = 0 // the next ping has the lease's deadline again

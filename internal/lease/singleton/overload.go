@@ -38,55 +38,55 @@ type OverloadHistory struct {
 // NewOverloadHistory reads the file, which must not outlast the boot, and counts the end of a podmaster that was
 // killed while its work ran. A file that cannot be read counts as empty.
 func NewOverloadHistory(file string, clock lease.Clock, overloaded func() bool) *OverloadHistory {
-	s := &OverloadHistory{file: file, clock: clock, overloaded: overloaded}
-	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &s.state) == nil && s.state.Running {
-		s.ended(true)
+	h := &OverloadHistory{file: file, clock: clock, overloaded: overloaded}
+	if text, err := os.ReadFile(file); err == nil && json.Unmarshal(text, &h.state) == nil && h.state.Running {
+		h.ended(true)
 	}
-	return s
+	return h
 }
 
-func (s *OverloadHistory) started() {
-	if s == nil {
+func (h *OverloadHistory) started() {
+	if h == nil {
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.Running = true
-	s.save()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.Running = true
+	h.save()
 }
 
-// ended records the end of the work. killed says that it was too late for its lease or its probes.
-func (s *OverloadHistory) ended(killed bool) {
-	if s == nil {
+// ended records the end of the work. killed says that the work was too late for its lease or its probes.
+func (h *OverloadHistory) ended(killed bool) {
+	if h == nil {
 		return
 	}
-	killed = killed && s.overloaded()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.state.Running = false
+	killed = killed && h.overloaded()
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.Running = false
 	if killed {
-		kills := append(s.state.Kills, s.clock.Now())
-		s.state.Kills = kills[max(0, len(kills)-overloadKills):]
+		kills := append(h.state.Kills, h.clock.Now())
+		h.state.Kills = kills[max(0, len(kills)-overloadKills):]
 	}
-	s.save()
+	h.save()
 }
 
-func (s *OverloadHistory) save() {
-	if s.file != "" {
-		_ = jsonfile.Compact.Write(s.file, s.state) // without it, only this podmaster remembers
+func (h *OverloadHistory) save() {
+	if h.file != "" {
+		_ = jsonfile.Compact.Write(h.file, h.state) // without the file, only this podmaster remembers
 	}
 }
 
 // Slow reports whether short leases should be avoided; see lease.Config.Slow.
-func (s *OverloadHistory) Slow() bool { return s.within(overloadTTL) }
+func (h *OverloadHistory) Slow() bool { return h.within(overloadTTL) }
 
 // within reports whether the machine was found too slow within d.
-func (s *OverloadHistory) within(d time.Duration) bool {
-	if s == nil {
+func (h *OverloadHistory) within(d time.Duration) bool {
+	if h == nil {
 		return false
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	k := s.state.Kills
-	return len(k) >= overloadKills && k[len(k)-1]-k[0] <= overloadWindow && s.clock.Now()-k[len(k)-1] < d
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	k := h.state.Kills
+	return len(k) >= overloadKills && k[len(k)-1]-k[0] <= overloadWindow && h.clock.Now()-k[len(k)-1] < d
 }

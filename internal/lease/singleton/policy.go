@@ -32,22 +32,22 @@ type policy struct {
 // runResult is how one run of the work ended.
 type runResult struct {
 	process.Exit
-	why     string // set if podmaster ended it, or it could not start
-	stopped bool   // podmaster was told to end it
+	why     string // set if podmaster ended the work, or the work could not start
+	stopped bool   // podmaster was told to end the work
 }
 
-func (e runResult) String() string {
-	if e.why != "" {
-		return e.why
+func (r runResult) String() string {
+	if r.why != "" {
+		return r.why
 	}
-	return e.Exit.String()
+	return r.Exit.String()
 }
 
 // noStatus is the result of a run that has no exit status.
 func noStatus(why string) runResult { return runResult{Exit: process.Exit{Code: -1}, why: why} }
 
 // OK reports whether the work ended by itself and successfully.
-func (e runResult) OK() bool { return e.why == "" && e.Exit.OK() }
+func (r runResult) OK() bool { return r.why == "" && r.Exit.OK() }
 
 // lead calls runOnce again and again during one lease. If one-shot work ends because podmaster was
 // stopped, lead returns how it ended, because the caller must know whether the work was finished.
@@ -62,10 +62,11 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 			return err
 		}
 		stopped := ctx.Err() != nil
+		shutDown := stopped && errors.Is(context.Cause(ctx), lease.ErrStopped)
 		switch {
-		case stopped && (!p.oneShot || !errors.Is(context.Cause(ctx), lease.ErrStopped)):
+		case stopped && !p.oneShot, stopped && !shutDown:
 			return nil
-		case p.oneShot && (end.OK() || stopped && end.Exit.OK()):
+		case p.oneShot && end.OK(), p.oneShot && stopped && end.Exit.OK():
 			return nil
 		case p.oneShot:
 			return &ExitError{Exit: end.Exit, Why: end.why}
@@ -97,8 +98,8 @@ func (p policy) lead(ctx context.Context, term *lease.Term, what string, runOnce
 	}
 }
 
-// awaitTerm waits until the work may start. If it can be suspended, the lease continues for a while
-// after its deadline, and the next renewal extends it. awaitTerm returns false if ctx ends first.
+// awaitTerm waits until the work may start. If the work can be suspended, the lease continues for a while
+// after its deadline, until the next renewal extends the deadline. awaitTerm returns false if ctx ends first.
 func (p policy) awaitTerm(ctx context.Context, term *lease.Term) bool {
 	for {
 		deadline, moved := term.Deadline()

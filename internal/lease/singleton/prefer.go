@@ -17,8 +17,8 @@ const (
 	// holder hands over to it.
 	preferRounds = 3
 	// DefaultPreferAfter is how old a lease must be before the lock is handed to a candidate
-	// with a higher priority. Without it, a singleton that a person has moved would go back at
-	// once, and one that the preferred host cannot run would go back and forth.
+	// with a higher priority. Without this minimum, a singleton that a person has moved would go back at
+	// once, and a singleton that the preferred host cannot run would go back and forth.
 	DefaultPreferAfter = 5 * time.Minute
 )
 

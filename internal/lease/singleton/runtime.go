@@ -26,7 +26,7 @@ type Work interface {
 
 // cleaner is Work that may still be running from an earlier podmaster.
 type cleaner interface {
-	// Clean stops it, or returns lease.ErrUnconfirmed if it may still be running. After any
+	// Clean stops that work, or returns lease.ErrUnconfirmed if the work may still be running. After any
 	// other error Run ends before it campaigns.
 	Clean(ctx context.Context) error
 }
@@ -47,7 +47,7 @@ type Config struct {
 	Notifier  *Notifier // nil: none
 	Gate      *Gate     // nil: none; the caller closes it
 	Needs     *Health   // must answer before the work starts in a lease; nil: nothing has to
-	Spread    *Spread   // the one whose Delay the elector uses
+	Spread    *Spread   // the Spread whose Delay the elector uses
 	// PreferAfter is how old a lease must be before the lock is handed to a candidate with a
 	// higher priority. 0: no minimum. See DefaultPreferAfter.
 	PreferAfter time.Duration
@@ -196,7 +196,8 @@ func (r *Runtime) lead(ctx context.Context, term *lease.Term) error {
 		defer r.cfg.Gate.Shut()
 	}
 	err := r.cfg.Work.Lead(ctx, term)
-	r.finished.Store(err == nil && (ctx.Err() == nil || errors.Is(context.Cause(ctx), lease.ErrStopped)))
+	undisturbed := ctx.Err() == nil || errors.Is(context.Cause(ctx), lease.ErrStopped) // neither a loss nor an order has ended the lease
+	r.finished.Store(err == nil && undisturbed)
 	return err
 }
 

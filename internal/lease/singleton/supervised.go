@@ -18,9 +18,9 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// supervised is podmaster's side of a supervisor and what it supervises.
+// supervised is podmaster's side of a supervisor and of the work that the supervisor supervises.
 type supervised struct {
-	supervisor *process.Process // nil: it runs in its own unit
+	supervisor *process.Process // nil: the supervisor runs in its own unit
 	gone       <-chan struct{}  // closed when the supervisor has ended
 	orders     *os.File
 	mu         sync.Mutex // for writing to orders
@@ -37,7 +37,7 @@ func startSupervised(ctx context.Context, self []string, job supervisorJob, stdi
 	if err != nil {
 		return nil, err
 	}
-	g, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
+	s, err := armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
 		return process.Start(process.Config{
 			Path: self[0], Args: self[1:], Env: os.Environ(),
 			Stdin: stdin, Stdout: os.Stdout, Stderr: os.Stderr,
@@ -53,15 +53,17 @@ func startSupervised(ctx context.Context, self []string, job supervisorJob, stdi
 		return nil, errors.Join(err, deathR.Close())
 	}
 	go func() {
-		<-g.gone
+		<-s.gone
 		_ = deathR.Close()
 	}()
-	return g, nil
+	return s, nil
 }
 
 // startSupervisedInUnit starts a supervisor in its own unit, and gives it its job. self is this binary, and work
 // names what is supervised.
-func startSupervisedInUnit(ctx context.Context, startHelper func(context.Context, systemd.Helper) error, self, work string, job supervisorJob) (*supervised, error) {
+func startSupervisedInUnit(
+	ctx context.Context, startHelper func(context.Context, systemd.Helper) error, self, work string, job supervisorJob,
+) (*supervised, error) {
 	return armSupervisor(ctx, job, func(orders, reports *os.File) (*process.Process, error) {
 		return nil, startHelper(ctx, systemd.Helper{
 			Unit: "podmaster-guard-" + rand.Text()[:10], Text: "podmaster's supervisor of " + work,
@@ -87,35 +89,35 @@ func armSupervisor(ctx context.Context, job supervisorJob, start func(orders, re
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("guard: %w", err), ordersW.Close(), reportsR.Close())
 	}
-	g := &supervised{supervisor: p, orders: ordersW, ended: make(chan supervisorReport, 1), suspended: make(chan time.Duration, 1)}
+	s := &supervised{supervisor: p, orders: ordersW, ended: make(chan supervisorReport, 1), suspended: make(chan time.Duration, 1)}
 	silent := make(chan struct{})
-	g.gone = silent
+	s.gone = silent
 	if p != nil {
-		g.gone = p.Done()
+		s.gone = p.Done()
 	}
 	started := make(chan supervisorReport, 1)
 	go func() {
 		defer close(silent)
-		g.read(reportsR, started)
+		s.read(reportsR, started)
 	}()
-	if err := g.send(job); err != nil {
-		return nil, errors.Join(err, g.kill())
+	if err := s.send(job); err != nil {
+		return nil, errors.Join(err, s.kill())
 	}
 	select {
 	case r, ok := <-started:
 		switch {
 		case !ok:
-			return nil, errors.Join(errors.New("the supervisor ended before the command started"), g.kill())
+			return nil, errors.Join(errors.New("the supervisor ended before the command started"), s.kill())
 		case r.Err != "":
-			return nil, errors.Join(errors.New(r.Err), g.kill())
+			return nil, errors.Join(errors.New(r.Err), s.kill())
 		}
-		g.pid = r.PID
+		s.pid = r.PID
 		if p == nil {
 			go hangUp(reportsR, r.PID)
 		}
-		return g, nil
+		return s, nil
 	case <-ctx.Done():
-		return nil, errors.Join(errors.New("the lease ended while the command was started"), g.kill())
+		return nil, errors.Join(errors.New("the lease ended while the command was started"), s.kill())
 	}
 }
 
@@ -135,11 +137,11 @@ func hangUp(reports *os.File, pid int) {
 	_ = reports.SetReadDeadline(time.Now().Add(100 * time.Millisecond)) // reports that were already sent are still read
 }
 
-// read passes the supervisor's reports on: the first one to started, the last one to g.ended, and the
-// others to g.suspended.
-func (g *supervised) read(reports *os.File, started chan<- supervisorReport) {
+// read passes the supervisor's reports on: the first report to started, the last to s.ended, and the
+// others to s.suspended.
+func (s *supervised) read(reports *os.File, started chan<- supervisorReport) {
 	defer reports.Close()
-	defer close(g.ended)
+	defer close(s.ended)
 	defer close(started)
 	dec := json.NewDecoder(reports)
 	for {
@@ -148,15 +150,15 @@ func (g *supervised) read(reports *os.File, started chan<- supervisorReport) {
 			return
 		}
 		if r.Ended {
-			g.ended <- r
+			s.ended <- r
 			return
 		}
 		if r.Suspended != 0 {
 			select {
-			case <-g.suspended: // an earlier one that nobody has received
+			case <-s.suspended: // an earlier report that nobody has received
 			default:
 			}
-			g.suspended <- r.Suspended
+			s.suspended <- r.Suspended
 			continue
 		}
 		select {
@@ -167,15 +169,15 @@ func (g *supervised) read(reports *os.File, started chan<- supervisorReport) {
 }
 
 // send sends the supervisor its job or an order.
-func (g *supervised) send(message any) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
+func (s *supervised) send(message any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	b, err := json.Marshal(message)
 	if err != nil {
 		return err
 	}
 	// A stopped supervisor does not read, but the pipe has room for some thousand orders.
-	if err := writeWithin(g.orders, b, pipeWriteTimeout); err != nil {
+	if err := writeWithin(s.orders, b, pipeWriteTimeout); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
 	return nil
@@ -192,7 +194,7 @@ func writeWithin(pipe *os.File, b []byte, limit time.Duration) error {
 		return err
 	}
 	err = raw.Control(func(fd uintptr) {
-		n, _ := unix.Write(int(fd), b) // it does not block, and Write repeats an error
+		n, _ := unix.Write(int(fd), b) // the pipe does not block, and Write repeats an error
 		b = b[max(n, 0):]
 	})
 	if err != nil || len(b) == 0 {
@@ -208,7 +210,7 @@ const confirmEvery = 200 * time.Millisecond
 
 // follow sends the supervisor every new deadline, less margin, until ctx ends. It calls tell with true
 // when the supervisor has suspended the command, and with false before the supervisor may continue it.
-func (g *supervised) follow(ctx context.Context, term *lease.Term, margin time.Duration, tell func(suspended bool)) {
+func (s *supervised) follow(ctx context.Context, term *lease.Term, margin time.Duration, tell func(suspended bool)) {
 	suspended := false
 	set := func(now bool) {
 		if now != suspended {
@@ -219,7 +221,7 @@ func (g *supervised) follow(ctx context.Context, term *lease.Term, margin time.D
 	defer set(false)
 	end, moved := term.Deadline()
 	for {
-		if err := g.send(supervisorOrder{Deadline: end - margin}); err != nil {
+		if err := s.send(supervisorOrder{Deadline: end - margin}); err != nil {
 			return // the supervisor has ended, or it is stuck and keeps its last deadline
 		}
 		var confirm <-chan time.Time
@@ -232,7 +234,7 @@ func (g *supervised) follow(ctx context.Context, term *lease.Term, margin time.D
 			if (lease.Boottime{}).Now() < end-margin {
 				set(false)
 			}
-		case since := <-g.suspended:
+		case since := <-s.suspended:
 			if since == end-margin { // otherwise the supervisor has a later deadline to read
 				set(true)
 			}
@@ -249,9 +251,9 @@ const reapTimeout = 10 * time.Second
 
 // kill kills the supervisor, the command and all their descendants, whatever state they are in. It
 // returns lease.ErrUnconfirmed if any of them is left.
-func (g *supervised) kill() error {
-	defer g.close()
-	if g.supervisor == nil { // it is not our child, but acts when the pipe ends
+func (s *supervised) kill() error {
+	defer s.close()
+	if s.supervisor == nil { // the supervisor is not our child, but acts when the pipe ends
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), reapTimeout)
@@ -259,25 +261,25 @@ func (g *supervised) kill() error {
 	if err := process.KillDescendants(ctx); err != nil {
 		return fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 	}
-	g.supervisor.Wait()
-	process.ReapOrphans(g.supervisor)
+	s.supervisor.Wait()
+	process.ReapOrphans(s.supervisor)
 	return nil
 }
 
 // finish waits for the end of a supervisor that has nothing left to supervise, and kills it if that
 // takes too long.
-func (g *supervised) finish(patience time.Duration) error {
-	g.close()
+func (s *supervised) finish(patience time.Duration) error {
+	s.close()
 	select {
-	case <-g.gone:
+	case <-s.gone:
 		return nil
 	case <-time.After(patience):
-		return g.kill()
+		return s.kill()
 	}
 }
 
-func (g *supervised) close() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	_ = g.orders.Close()
+func (s *supervised) close() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	_ = s.orders.Close()
 }

@@ -35,7 +35,7 @@ type supervisorJob struct {
 	Unit    *supervisedUnit    `json:"unit,omitempty"`
 	Orphan  json.RawMessage    `json:"orphan,omitempty"` // for SupervisorMain's orphan
 	// Deadline is the moment by which the work must be dead, on CLOCK_BOOTTIME. A standby gets
-	// it, and Orphan, with the order Begin.
+	// Deadline and Orphan with the order Begin.
 	Deadline time.Duration `json:"deadline"`
 }
 
@@ -85,8 +85,8 @@ func supervisorMain(orders, reports *os.File, orphan func(context.Context, json.
 	}
 	// Catch these signals instead of ignoring them, because the command would inherit that.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT, syscall.SIGPIPE)
-	g := &supervisor{clock: lease.Boottime{}, reports: json.NewEncoder(reports), orphan: orphan}
-	return g.run(json.NewDecoder(orders))
+	s := &supervisor{clock: lease.Boottime{}, reports: json.NewEncoder(reports), orphan: orphan}
+	return s.run(json.NewDecoder(orders))
 }
 
 // supervisor kills the work at the deadline, or when podmaster dies.
@@ -97,7 +97,7 @@ type supervisor struct {
 
 	job     supervisorJob
 	work    killable
-	command *runningCommand // the work, if it is a command; nil: it is not
+	command *runningCommand // the work, if it is a command; otherwise nil
 }
 
 // killable is the work that a supervisor supervises: a runningCommand (supervisor_command.go), a
@@ -111,16 +111,16 @@ type killable interface {
 // holds a process.
 const killTimeout = time.Minute
 
-func (g *supervisor) run(orders *json.Decoder) error {
-	if err := orders.Decode(&g.job); err != nil {
+func (s *supervisor) run(orders *json.Decoder) error {
+	if err := orders.Decode(&s.job); err != nil {
 		return err // podmaster has died before anything began
 	}
-	pid, err := g.begin()
+	pid, err := s.begin()
 	if err != nil {
-		return errors.Join(err, g.reports.Encode(supervisorReport{Err: err.Error()}))
+		return errors.Join(err, s.reports.Encode(supervisorReport{Err: err.Error()}))
 	}
-	if err := g.reports.Encode(supervisorReport{PID: pid}); err != nil {
-		return errors.Join(err, g.orphaned())
+	if err := s.reports.Encode(supervisorReport{PID: pid}); err != nil {
+		return errors.Join(err, s.orphaned())
 	}
 	incoming := make(chan supervisorOrder)
 	go func() {
@@ -134,106 +134,106 @@ func (g *supervisor) run(orders *json.Decoder) error {
 		}
 	}()
 	var done <-chan struct{}
-	if g.command != nil {
-		done = g.command.Done()
+	if s.command != nil {
+		done = s.command.Done()
 	}
-	deadline, reported := g.job.Deadline, time.Duration(0)
+	deadline, reported := s.job.Deadline, time.Duration(0)
 	var fired <-chan struct{}
 	stopTimer := func() {}
-	if g.command == nil || !g.job.Command.Standby {
-		fired, stopTimer = g.clock.At(deadline)
+	if s.command == nil || !s.job.Command.Standby {
+		fired, stopTimer = s.clock.At(deadline)
 	}
 	for {
 		select {
 		case o, ok := <-incoming:
 			switch {
 			case !ok:
-				return g.orphaned()
+				return s.orphaned()
 			case o.Disarm:
 				return nil
 			}
 			if o.Deadline > deadline {
 				deadline = o.Deadline
 				stopTimer()
-				fired, stopTimer = g.clock.At(deadline)
-				if g.command != nil {
-					g.command.extend(g.clock, deadline)
+				fired, stopTimer = s.clock.At(deadline)
+				if s.command != nil {
+					s.command.extend(s.clock, deadline)
 				}
 			}
 			if o.Begin {
-				g.job.Orphan = o.Orphan
-				if !g.command.begin(g.clock, deadline) {
-					return g.end(true)
+				s.job.Orphan = o.Orphan
+				if !s.command.begin(s.clock, deadline) {
+					return s.end(true)
 				}
 			}
-			if g.command != nil && !g.command.sendSignals(o) {
-				return g.end(false)
+			if s.command != nil && !s.command.sendSignals(o) {
+				return s.end(false)
 			}
 		case <-fired:
-			if g.command == nil || !g.command.suspend() {
-				return g.end(true)
+			if s.command == nil || !s.command.suspend() {
+				return s.end(true)
 			}
 		case <-done:
-			return g.end(false)
+			return s.end(false)
 		}
-		if g.command == nil || g.command.resume == nil {
+		if s.command == nil || s.command.resume == nil {
 			continue
 		}
 		if deadline != reported {
-			if err := g.reports.Encode(supervisorReport{Suspended: deadline}); err != nil {
-				return errors.Join(err, g.orphaned())
+			if err := s.reports.Encode(supervisorReport{Suspended: deadline}); err != nil {
+				return errors.Join(err, s.orphaned())
 			}
 			reported = deadline
 		}
 		// Each order shows that podmaster does not hang, and starts this time again. The kill timer
 		// follows, in case somebody freezes the supervisor and then continues all processes.
-		until := g.clock.Now() + g.job.Command.Suspend
+		until := s.clock.Now() + s.job.Command.Suspend
 		stopTimer()
-		fired, stopTimer = g.clock.At(until)
-		g.command.moveKillTimer(until)
+		fired, stopTimer = s.clock.At(until)
+		s.command.moveKillTimer(until)
 	}
 }
 
 // begin starts the work, or allows it to start, unless the deadline has passed.
-func (g *supervisor) begin() (pid int, err error) {
-	switch j := g.job; {
+func (s *supervisor) begin() (pid int, err error) {
+	switch j := s.job; {
 	case j.Command != nil:
-		if g.command, err = j.Command.start(g.clock, j.Deadline); err != nil {
+		if s.command, err = j.Command.start(s.clock, j.Deadline); err != nil {
 			return 0, err
 		}
-		g.work = g.command
-		return g.command.PID(), nil
+		s.work = s.command
+		return s.command.PID(), nil
 	case j.Unit != nil:
-		g.work = j.Unit
-		return os.Getpid(), j.Unit.permit(g.clock, j.Deadline)
+		s.work = j.Unit
+		return os.Getpid(), j.Unit.permit(s.clock, j.Deadline)
 	default:
-		g.work = j.File
+		s.work = j.File
 		return os.Getpid(), nil
 	}
 }
 
 // end kills what is left of the work, and reports how the command ended.
-func (g *supervisor) end(expired bool) error {
-	if err := g.work.kill(); err != nil {
+func (s *supervisor) end(expired bool) error {
+	if err := s.work.kill(); err != nil {
 		return fmt.Errorf("guard: %w", err) // without a report of the end podmaster does not release the lock
 	}
 	r := supervisorReport{Ended: true, Expired: expired}
-	if g.command != nil {
-		e := g.command.Wait()
+	if s.command != nil {
+		e := s.command.Wait()
 		r.Code, r.Signal = e.Code, e.Signal
 	}
-	return g.reports.Encode(r)
+	return s.reports.Encode(r)
 }
 
 // orphaned kills the work after podmaster has died, and calls orphan.
-func (g *supervisor) orphaned() error {
-	if err := g.work.kill(); err != nil {
+func (s *supervisor) orphaned() error {
+	if err := s.work.kill(); err != nil {
 		return fmt.Errorf("guard: %w", err)
 	}
-	if g.orphan != nil && g.job.Orphan != nil {
+	if s.orphan != nil && s.job.Orphan != nil {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 		defer cancel()
-		g.orphan(ctx, g.job.Orphan)
+		s.orphan(ctx, s.job.Orphan)
 	}
 	return nil
 }

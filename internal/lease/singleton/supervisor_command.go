@@ -38,9 +38,9 @@ type runningCommand struct {
 	killTimer *process.KillTimer // nil: none
 	beginW    *os.File           // the other end of a standby's BeginFD
 
-	suspends bool   // at the deadline it is suspended, not killed
-	resume   func() // continues it; nil: it is not suspended
-	stopping bool   // it was told to stop
+	suspends bool   // at the deadline the command is suspended, not killed
+	resume   func() // continues the command; nil: the command is not suspended
+	stopping bool   // the command was told to stop
 }
 
 // start starts the command, unless the deadline has passed.
@@ -139,7 +139,7 @@ func (r *runningCommand) sendSignals(o supervisorOrder) bool {
 		_ = r.SignalGroup(syscall.SIGTERM)
 		_ = r.SignalGroup(syscall.SIGCONT)
 	}
-	return r.resume == nil || r.stopAll() // somebody may have sent it SIGCONT
+	return r.resume == nil || r.stopAll() // somebody may have sent the command SIGCONT
 }
 
 // extend gives the command until a later deadline, and continues it if it is suspended, unless
@@ -193,7 +193,7 @@ func (r *runningCommand) moveKillTimer(deadline time.Duration) {
 func (r *runningCommand) kill() error {
 	_ = r.Kill()
 	if r.killTimer != nil {
-		_ = r.killTimer.Set(0) // disarm it: the supervisor is acting, which may take longer
+		_ = r.killTimer.Set(0) // disarm the timer: the supervisor is acting, which may take longer
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), killTimeout)
 	defer cancel()

@@ -11,7 +11,7 @@ import (
 // turn returns how many candidates come before me for the free singleton key.
 //
 // All candidates calculate the same from the same list. They go through the free singletons in
-// the order in which these became free. Each one is counted for the first candidate in its
+// the order in which these became free. Each singleton is counted for the first candidate in its
 // queue, which then holds one more. So a singleton that becomes free later does not change the
 // earlier decisions, but takes them into account.
 func turn(infos []etcdlock.Info, key, me string) int {
@@ -21,7 +21,7 @@ func turn(infos []etcdlock.Info, key, me string) int {
 		switch {
 		case i.Holder != "":
 			held[i.Holder]++
-		case !i.Paused && i.Unreadable == "": // nobody can take an unreadable one
+		case !i.Paused && i.Unreadable == "": // nobody can take an unreadable singleton
 			free = append(free, i)
 		}
 	}
@@ -42,7 +42,7 @@ func turn(infos []etcdlock.Info, key, me string) int {
 }
 
 // queue returns the candidates in the order in which they may take the free singleton i. First
-// comes the one that an order names. Last comes the last holder, which is ending or has handed
+// comes the candidate that an order names. Last comes the last holder, which is ending or has handed
 // over. Between them the order is by priority, then by the number of singletons held, then by a
 // hash. The hash is the same for all who calculate it, and different for each singleton
 // (rendezvous hashing).

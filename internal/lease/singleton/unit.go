@@ -117,14 +117,14 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (runResult, error)
 	if u.cfg.Orphan != nil {
 		job.Orphan = u.cfg.Orphan(term.Token())
 	}
-	g, err := startSupervisedInUnit(ctx, u.bound.StartHelper, u.self, u.cfg.Unit, job)
+	sup, err := startSupervisedInUnit(ctx, u.bound.StartHelper, u.self, u.cfg.Unit, job)
 	if err != nil {
 		return notStarted(err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	go g.follow(background, term, margin, nil)
-	end := u.run(ctx, background, g)
+	go sup.follow(background, term, margin, nil)
+	end := u.run(ctx, background, sup)
 	u.pid.Store(0)
 	call(u.cfg.Events.Ended, end.String())
 	grace := u.cfg.StopGrace
@@ -132,15 +132,15 @@ func (u *Unit) runOnce(ctx context.Context, term *lease.Term) (runResult, error)
 		grace = u.cfg.StopTime / 4
 	}
 	if err := u.stop(ctx, grace, term.Lost()); err != nil {
-		g.close() // the supervisor keeps trying, and does not release the lock either
+		sup.close() // the supervisor keeps trying, and does not release the lock either
 		return runResult{}, fmt.Errorf("%w: %w", lease.ErrUnconfirmed, err)
 	}
-	_ = g.send(supervisorOrder{Disarm: true})
-	return end, g.finish(u.cfg.StopTime)
+	_ = sup.send(supervisorOrder{Disarm: true})
+	return end, sup.finish(u.cfg.StopTime)
 }
 
 // run starts the unit and waits until it has ended, or must end. background lasts longer than ctx.
-func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
+func (u *Unit) run(ctx, background context.Context, sup *supervised) runResult {
 	starting, cancel := context.WithCancel(background)
 	defer cancel()
 	started := make(chan error, 1)
@@ -150,7 +150,7 @@ func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
 		if err != nil {
 			return noStatus(err.Error())
 		}
-	case <-g.ended:
+	case <-sup.ended:
 		cancel()
 		return noStatus("the supervisor ended, and the unit with it: " + fmt.Sprint(<-started))
 	case <-ctx.Done():
@@ -164,14 +164,14 @@ func (u *Unit) run(ctx, background context.Context, g *supervised) runResult {
 			u.cfg.Logger.Warn("systemd reports no changes of the unit; it is asked regularly instead", "err", err)
 		}
 	}()
-	return u.await(ctx, background, g, changed)
+	return u.await(ctx, background, sup, changed)
 }
 
 // unitEvery is how often systemd is asked for the unit's state if it reports no change.
 const unitEvery = 2 * time.Second
 
 // await returns when the unit has ended on its own, or must end.
-func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-chan struct{}) runResult {
+func (u *Unit) await(ctx, background context.Context, sup *supervised, changed <-chan struct{}) runResult {
 	sick := make(chan error, 1)
 	if u.cfg.Health != nil {
 		go u.cfg.Health.watch(background, sick, u.cfg.Events.Health, nil)
@@ -204,7 +204,7 @@ func (u *Unit) await(ctx, background context.Context, g *supervised, changed <-c
 		case <-tick.C:
 		case err := <-sick:
 			return noStatus("unhealthy: " + err.Error())
-		case <-g.ended:
+		case <-sup.ended:
 			return noStatus("the supervisor ended, and the unit with it")
 		case <-ctx.Done():
 			return noStatus("stopped")

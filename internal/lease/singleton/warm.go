@@ -14,7 +14,7 @@ import (
 const BeginFD = 3
 
 // standbyProbeFactor is how many times more health probes a standby may fail than a holder. Nobody waits for
-// it, and each start costs the servers from which it fills its caches.
+// a standby, and each start loads the servers from which the standby fills its caches.
 const standbyProbeFactor = 10
 
 // successorFirst is how long a candidate whose lease has ended waits before it starts a standby. Filling its
@@ -26,7 +26,7 @@ const successorFirst = 2 * time.Second
 // deadline. A process serves at most one lease, and gets no PODMASTER_TOKEN.
 type Warm struct {
 	child   *Child
-	crashes budget        // across leases, because each crash ends one
+	crashes budget        // across leases, because each crash ends a lease
 	rest    time.Duration // successorFirst
 
 	cancel  context.CancelFunc // ends keep
@@ -36,7 +36,7 @@ type Warm struct {
 // standby is a command that waits for a lease. The zero value is none.
 type standby struct {
 	*supervised
-	answered bool // it has been healthy, so its start is over
+	answered bool // the command has been healthy, so its start is over
 }
 
 // NewWarm returns a Warm for c's command. It starts nothing.
@@ -57,7 +57,7 @@ func (w *Warm) standByAfter(wait time.Duration) {
 // StopStandby kills the command that waits, if there is one.
 func (w *Warm) StopStandby() {
 	if s := w.take(); s.supervised != nil {
-		_ = s.kill() // what is left of it has no effect
+		_ = s.kill() // what is left of a standby has no effect
 	}
 }
 
@@ -72,7 +72,7 @@ func (w *Warm) take() standby {
 }
 
 // Lead lets the command work for one lease: see lease.Elector.Run. When the command ends, the lock is
-// handed over, because the other candidates' commands are ready sooner than a new one.
+// handed over, because the other candidates' commands are ready sooner than a new process here.
 func (w *Warm) Lead(ctx context.Context, term *lease.Term) error {
 	p := w.child.policy()
 	p.handOver = &w.crashes
@@ -108,16 +108,16 @@ func (w *Warm) start(ctx context.Context) (*supervised, error) {
 	return startSupervised(ctx, w.child.cfg.Supervisor, supervisorJob{Command: &command}, nil)
 }
 
-// keep waits, then starts the command again and again until ctx ends, and returns the one that runs then.
+// keep waits, then starts the command again and again until ctx ends, and returns the standby that runs then.
 func (w *Warm) keep(ctx context.Context, wait time.Duration) standby {
 	cfg, clock := w.child.cfg, lease.Boottime{}
 	pause := backoff.Backoff{Base: DefaultRestartPause, Max: time.Minute}
 	for sleep.For(ctx, wait) {
 		start := clock.Now()
-		g, err := w.start(ctx)
+		started, err := w.start(ctx)
 		if err == nil {
-			cfg.Logger.Info("the command stands by", "pid", g.pid)
-			s := standby{supervised: g}
+			cfg.Logger.Info("the command stands by", "pid", started.pid)
+			s := standby{supervised: started}
 			if err = w.watch(ctx, &s); err == nil {
 				return s
 			}

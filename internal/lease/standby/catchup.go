@@ -46,14 +46,14 @@ type caches struct {
 // cache is what is known of one informer.
 type cache struct {
 	reading latest.Value[*reading]
-	target  atomic.Uint64 // the revision that it has to reach; 0: none yet
+	target  atomic.Uint64 // the revision that the informer has to reach; 0: none yet
 }
 
 // reading is an informer's latest list or watch.
 type reading struct {
 	selector string
 	from     uint64             // the informer has everything up to this revision
-	ripe     chan struct{}      // closed when a cut would not make it list again
+	ripe     chan struct{}      // closed when a cut would not make the informer list again
 	cut      context.CancelFunc // ends the request
 }
 
@@ -61,7 +61,8 @@ type reading struct {
 // is as fresh as a cold scheduler's, and is not followed.
 func (cs *caches) serve(w http.ResponseWriter, r *http.Request, begun bool, next http.Handler) {
 	claims, _ := path.Match("/apis/resource.k8s.io/*/resourceclaims", r.URL.Path)
-	if !begun && (claims || r.URL.Path == "/api/v1/pods") {
+	recordsDecisions := claims || r.URL.Path == "/api/v1/pods"
+	if recordsDecisions && !begun {
 		c := new(cache)
 		c.reading.Set(&reading{selector: r.URL.Query().Get("fieldSelector")})
 		cs.byPath.LoadOrStore(r.URL.Path, c)
@@ -160,19 +161,19 @@ type matchWriter struct {
 	found      func()
 }
 
-func (s *matchWriter) Write(p []byte) (int, error) {
-	n, err := s.ResponseWriter.Write(p)
-	if s.found == nil {
+func (w *matchWriter) Write(p []byte) (int, error) {
+	n, err := w.ResponseWriter.Write(p)
+	if w.found == nil {
 		return n, err
 	}
-	s.tail = append(s.tail, p...)
-	if bytes.Contains(s.tail, s.want) {
-		s.found()
-		s.found = nil
+	w.tail = append(w.tail, p...)
+	if bytes.Contains(w.tail, w.want) {
+		w.found()
+		w.found = nil
 	}
-	s.tail = append(s.tail[:0], s.tail[max(0, len(s.tail)-len(s.want)):]...)
+	w.tail = append(w.tail[:0], w.tail[max(0, len(w.tail)-len(w.want)):]...)
 	return n, err
 }
 
 // Unwrap lets the proxy flush.
-func (s *matchWriter) Unwrap() http.ResponseWriter { return s.ResponseWriter }
+func (w *matchWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

@@ -13,7 +13,7 @@ import (
 // election are the flags that make kube-scheduler wait for the proxy's answer, for as long as that takes.
 var election = []string{
 	"--leader-elect=true",
-	// No API server accepts this name, so a scheduler that found another way to one could not win there.
+	// No API server accepts this name, so a scheduler that found another way to an API server could not win there.
 	"--leader-elect-resource-name=podmaster_standby",
 	"--leader-elect-resource-namespace=kube-system",
 	"--leader-elect-lease-duration=200000h",
@@ -21,7 +21,7 @@ var election = []string{
 	"--leader-elect-retry-period=2s",
 }
 
-// scheduler is kube-scheduler's command line, and where it has its way to the API from.
+// scheduler is kube-scheduler's command line, and the files that lead the scheduler to the API.
 type scheduler struct {
 	command    []string
 	kubeconfig string     // the file's path
@@ -46,7 +46,7 @@ func parse(command []string) (*scheduler, error) {
 	flags := map[string]string{}
 	for _, arg := range command[1:] {
 		name, value, ok := strings.Cut(arg, "=")
-		if !ok || !strings.HasPrefix(name, "--") { // it might take the next argument as its value, or end the flags
+		if !ok || !strings.HasPrefix(name, "--") { // the flag might take the next argument as its value, or end the flags
 			return nil, fmt.Errorf("argument %q: want --NAME=VALUE", arg)
 		}
 		name = strings.ReplaceAll(name[2:], "_", "-")

@@ -43,8 +43,8 @@ func (p proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.caches.serve(w, r, begun, p.api)
 }
 
-// elect answers so that client-go's election wins and goes on winning: there is no Lease, and each one
-// that it writes is accepted.
+// elect answers so that client-go's election wins and goes on winning: there is no Lease, and each Lease
+// that the election writes is accepted.
 func elect(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodGet {
 		http.NotFound(w, r)
@@ -64,8 +64,8 @@ func readBody(r *http.Request) []byte {
 
 // forward returns a handler that sends requests to the API.
 //
-// When a connection to the API breaks, it closes the scheduler's. client-go then resumes its watches where they
-// were. After an error status, or the reset of an HTTP/2 stream, it would list all pods again.
+// When a connection to the API breaks, the handler closes the scheduler's connection. client-go then resumes its watches where they
+// were. After an error status, or the reset of an HTTP/2 stream, client-go would list all pods again.
 func forward(api http.RoundTripper, errors *log.Logger) http.Handler {
 	reverse := &httputil.ReverseProxy{
 		Rewrite: func(*httputil.ProxyRequest) {}, Transport: api, ErrorLog: errors,

@@ -41,7 +41,7 @@ func (u *upstream) RoundTrip(r *http.Request) (*http.Response, error) {
 	return route.transport.RoundTrip(r)
 }
 
-// current returns the route for the files as they are, or the last one that worked: during a renewal,
+// current returns the route for the files as they are, or the last route that worked: during a renewal,
 // certificate and key do not match for a moment.
 func (u *upstream) current() (*route, error) {
 	u.mu.Lock()
@@ -51,7 +51,8 @@ func (u *upstream) current() (*route, error) {
 	}
 	u.readAt = time.Now()
 	k, err := pki.ReadKubeconfig(u.kubeconfig)
-	if err == nil && (u.route == nil || !reflect.DeepEqual(k, u.route.from)) {
+	unchanged := u.route != nil && reflect.DeepEqual(k, u.route.from)
+	if err == nil && !unchanged {
 		var next *route
 		if next, err = newRoute(k); err == nil {
 			u.route = next // the old connection ends with its last watch
