@@ -30,7 +30,7 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Apply hands this master over to hactl in its turn, and returns when all masters have been. cfg.File is the
+// Apply hands this master over to hactl in its turn, and returns when hactl runs all masters. cfg.File is the
 // configuration from Plan.
 func Apply(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
@@ -78,7 +78,8 @@ func (s *session) check(ctx context.Context) (string, error) {
 	if s.before != nil {
 		s.before.Elections.Join(given)
 		if text, err := config.Marshal(given); err != nil || string(text) != s.before.Config {
-			return "", exitcode.Errorf(exitcode.Refused, "%s is not the configuration with which this adoption began", s.cfg.File).WithHint("use that one, or hactl adopt undo first")
+			return "", exitcode.Errorf(exitcode.Refused, "%s is not the configuration with which this adoption began", s.cfg.File).
+				WithHint("use that one, or hactl adopt undo first")
 		}
 		return "continuing", nil
 	}
@@ -128,7 +129,7 @@ func (s *session) backup(ctx context.Context) (string, error) {
 		return "", err
 	}
 	path := filepath.Join(s.dir(), "etcd.db")
-	if _, err := admin.Save(ctx, path, nil); err != nil && !errors.Is(err, fs.ErrExist) { // the file only appears once it is verified
+	if _, err := admin.Save(ctx, path, nil); err != nil && !errors.Is(err, fs.ErrExist) { // the file only appears once the snapshot is verified
 		return "", err
 	}
 	return "a verified snapshot of etcd is in " + path, nil
@@ -158,7 +159,11 @@ func (s *session) install(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for path, data := range map[string][]byte{filepath.Join(s.layout.PKI(), pki.GossipKeyFile): pki.GossipKeyOf(key), kube.EncryptionFile(s.layout): []byte(noEncryption)} {
+	keys := map[string][]byte{
+		filepath.Join(s.layout.PKI(), pki.GossipKeyFile): pki.GossipKeyOf(key),
+		kube.EncryptionFile(s.layout):                    []byte(noEncryption),
+	}
+	for path, data := range keys {
 		if exists(path) {
 			continue
 		}
@@ -193,7 +198,8 @@ func (s *session) takeTurn(ctx context.Context) (string, error) {
 	return "it is this master's", s.enter(ctx, turning)
 }
 
-// stopControllers comes first, since hactl replaces their kubeconfigs, and its own need their ports.
+// stopControllers stops kubeadm's scheduler and controller manager. That comes first, since hactl replaces their
+// kubeconfigs, and hactl's own scheduler and controller manager need their ports.
 func (s *session) stopControllers(ctx context.Context) (string, error) {
 	scheduler, manager := s.before.Pods[plan.Scheduler], s.before.Pods[plan.ControllerManager]
 	if err := errors.Join(scheduler.withdraw(), manager.withdraw()); err != nil {
@@ -202,11 +208,11 @@ func (s *session) stopControllers(ctx context.Context) (string, error) {
 	if err := s.until(ctx, func(context.Context) error { return errors.Join(scheduler.gone(), manager.gone()) }); err != nil {
 		return "", err
 	}
-	return "kubeadm's scheduler and controller manager have stopped", s.converge(ctx, converge.Written())
+	return "kubeadm's scheduler and controller manager have stopped", s.converge(ctx, converge.Written)
 }
 
-// requestsTime is how long kubeadm's API server gets for its last requests. It never ends its watches, whose
-// clients would hear nothing from it once its member is gone.
+// requestsTime is how long kubeadm's API server gets for its last requests. That server never ends its watches, whose
+// clients would hear nothing more once the server's etcd member is gone.
 const requestsTime = 5 * time.Second
 
 // takePort lets the balancer listen as soon as kubeadm's API server no longer does.
@@ -234,7 +240,7 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 	end := time.Now().Add(requestsTime)
 	return "hactl's balancer serves at " + address, s.until(ctx, func(context.Context) error {
 		if pid := pod.pid(); pid != 0 && time.Now().After(end) {
-			_ = syscall.Kill(pid, syscall.SIGKILL) // gone tells
+			_ = syscall.Kill(pid, syscall.SIGKILL) // pod.gone reports a process that survives
 		}
 		return pod.gone()
 	})
@@ -243,7 +249,7 @@ func (s *session) takePort(ctx context.Context) (string, error) {
 // takeEtcd runs the same member, with the same data, in hactl.
 func (s *session) takeEtcd(ctx context.Context) (string, error) {
 	if err := s.converge(ctx, converge.Started(s.vacateMember, systemd.FileName(master.Etcd))); err != nil {
-		if ctx.Err() == nil && steps.Uncoded(err) { // the others have their own hints
+		if ctx.Err() == nil && steps.Uncoded(err) { // errors with a code have their own hints
 			err = exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("journalctl -u %s; hactl adopt undo starts kubeadm's member again", master.Etcd)
 		}
 		return "", err
@@ -278,7 +284,7 @@ func (s *session) start(ctx context.Context) (string, error) {
 			return "", err
 		}
 	}
-	// As a goal, so that a full disk or another command shows while the bridge still serves.
+	// The bridge is removed within a goal, so that a full disk or another command's lock shows while the bridge still serves.
 	vacate := func(ctx context.Context) error { return s.remove(ctx, systemd.FileName(bridgeUnit)) }
 	if err := s.converge(ctx, converge.Started(vacate)); err != nil {
 		return "", err

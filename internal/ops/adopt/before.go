@@ -23,14 +23,14 @@ import (
 	"github.com/hactl/hactl/internal/pki"
 )
 
-// before is a master as kubeadm had it, and how far it is from that. It is written before anything changes.
+// before records how kubeadm had set up a master, and how far the adoption has come there. It is written before anything changes.
 type before struct {
 	Master string `json:"master"`
-	Stage  stage  `json:"stage"`  // a copy of the record's, so that a turn can be finished without a quorum
-	Last   bool   `json:"last"`   // its turn is the last, so it is the first to return
+	Stage  stage  `json:"stage"`  // a copy of the stage in the shared record, so that a turn can be finished without a quorum
+	Last   bool   `json:"last"`   // this master's turn is the last, so the master is the first to return
 	Config string `json:"config"` // cluster.yaml
-	Etcd   string `json:"etcd"`   // the minor release of kubeadm's, such as 3.7
-	// Disk is the directory on etcd's disk that hactl makes for its state; empty: it needs none.
+	Etcd   string `json:"etcd"`   // the minor release of kubeadm's etcd, such as 3.7
+	// Disk is the directory on etcd's disk that hactl makes for its state; empty: hactl needs no such directory.
 	Disk string `json:"disk,omitempty"`
 
 	Clients    []string `json:"clients,omitempty"`    // each host:port at which the API answered here
@@ -62,7 +62,7 @@ func (b *before) write(l layout.Layout) error {
 	}
 	mode := fs.FileMode(0o700)
 	if os.Getuid() == 0 {
-		mode = 0 // it has keys, and an older release's units are root without capabilities
+		mode = 0 // the directory has keys, and an older release's units are root without capabilities
 	}
 	return atomicfile.MkdirWrite(l.AdoptionFile(), text, 0o600, mode)
 }
@@ -71,7 +71,7 @@ func (b *before) write(l layout.Layout) error {
 func (b *before) capture(l layout.Layout, manifests map[string]plan.Pod) error {
 	b.Pods, b.Files = map[string]staticPod{}, map[string]file{}
 	paths := keyFiles(l)
-	for _, pattern := range []string{"*.yaml", "*.jsonl"} { // one that no flag names may be where hactl writes its own
+	for _, pattern := range []string{"*.yaml", "*.jsonl"} { // a file that no flag names may be where hactl writes its own
 		more, _ := filepath.Glob(filepath.Join(l.Kubernetes(), pattern))
 		paths = append(paths, more...)
 	}
@@ -109,10 +109,12 @@ func keyFiles(l layout.Layout) []string {
 func (b *before) restore(paths ...string) error {
 	for _, path := range paths {
 		f, existed := b.Files[path]
-		if now, err := os.ReadFile(path); !existed || err == nil && bytes.Equal(now, f.Data) {
+		now, err := os.ReadFile(path)
+		unchanged := err == nil && bytes.Equal(now, f.Data)
+		if !existed || unchanged {
 			continue
 		}
-		if err := atomicfile.Write(path, f.Data, f.Mode); err != nil { // its temporary name begins with a dot, which the kubelet ignores
+		if err := atomicfile.Write(path, f.Data, f.Mode); err != nil { // the temporary file's name begins with a dot, which the kubelet ignores
 			return err
 		}
 	}

@@ -79,7 +79,7 @@ func clientAddresses(l layout.Layout, c *config.Cluster, f plan.Facts, local []n
 		all = append(all, withPort(service, 443).String())
 	}
 	for _, user := range []string{"admin", "kubelet"} {
-		k, _ := pki.ReadKubeconfig(l.Kubeconfig(user)) // then it has no server
+		k, _ := pki.ReadKubeconfig(l.Kubeconfig(user)) // an unreadable kubeconfig names no server
 		if u, err := url.Parse(k.Server); err == nil && u.Host != "" {
 			all = append(all, net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443")))
 		}
@@ -113,10 +113,10 @@ func (s *session) answering(ctx context.Context, addresses []string) (found []st
 	return found
 }
 
-// awaitClients keeps the turn until the API answers wherever it did before the adoption.
+// awaitClients keeps the turn until the API answers wherever it answered before the adoption.
 func (s *session) awaitClients(ctx context.Context) (string, error) {
 	for _, address := range s.before.Clients {
-		// An address may lead to the masters in turn, so it must answer several times in a row.
+		// An address may lead to the masters in turn, so the API must answer several times in a row.
 		for answers := 0; answers < 2*len(s.cluster.Masters); answers++ {
 			err := s.until(ctx, func(ctx context.Context) error {
 				if ready(ctx, s.layout, address) == nil {

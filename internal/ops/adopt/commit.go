@@ -19,14 +19,14 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Commit makes the adoption final for all masters, lets podmaster alone elect on this one, and returns when
+// Commit makes the adoption final for all masters, lets podmaster alone elect on this master, and returns when
 // the Secrets are encrypted.
 func Commit(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		switch {
 		case s.before == nil && exists(s.layout.Adopted()):
 			return nil, nil
-		case s.before == nil || s.before.Stage != adopted && s.before.Stage != committed:
+		case s.before == nil, s.before.Stage != adopted && s.before.Stage != committed:
 			return nil, exitcode.Errorf(exitcode.Refused, "hactl has not taken this master over").WithHint("hactl adopt apply")
 		}
 		return []steps.Step{
@@ -83,7 +83,7 @@ func (s *session) settle(context.Context) (string, error) {
 // nothing else would have its keys, not even the one that opens the backups.
 func (s *session) copyKeys() error {
 	return filepath.WalkDir(s.layout.PKI()+"/", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), ".") { // the agent may be writing it
+		if err != nil || entry.IsDir() || strings.HasPrefix(entry.Name(), ".") { // the agent may be writing such a temporary file
 			return err
 		}
 		data, err := os.ReadFile(path)

@@ -17,7 +17,7 @@ import (
 // path becomes a link. Unlike a mount, a link needs no entry in fstab, and the units' sandboxes hide its target.
 
 // placeData refuses unless a rename can move the member's data from kubeadm's directory to hactl's, and hactl's
-// member can use it. It sets p.Disk if that takes a link.
+// member can use the data. It sets p.Disk if that takes a link.
 func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 	if resolved, err := filepath.EvalSymlinks(theirs); err == nil {
 		theirs = resolved
@@ -32,7 +32,7 @@ func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 	if mounts.Same(theirs, l.EtcdData()) {
 		return
 	}
-	// kubeadm reset empties its directory, so a place beside that is better than one in it.
+	// kubeadm reset empties its directory, so a place beside that directory is better than a place inside.
 	disk := filepath.Dir(theirs)
 	if !mounts.Same(theirs, disk) {
 		disk = theirs
@@ -67,7 +67,7 @@ func refuseForeign(p *plan.Plan, path string, uid int) {
 	}
 }
 
-// refuseClosed refuses if that user cannot pass through dir, or a directory above it. These may have the files
+// refuseClosed refuses if that user cannot pass through dir, or a directory above dir. These may have the files
 // of others, so the cure must not be a change of owners.
 func refuseClosed(p *plan.Plan, dir string, uid int) {
 	for ; dir != filepath.Dir(dir); dir = filepath.Dir(dir) {
@@ -93,7 +93,7 @@ func (b *before) linked(l layout.Layout) bool {
 	return err == nil && target == b.Disk
 }
 
-// linkState puts hactl's state on etcd's disk, if it has one. It replaces nothing but an empty directory.
+// linkState puts hactl's state on etcd's disk, if etcd has a disk of its own. It replaces nothing but an empty directory.
 func (b *before) linkState(l layout.Layout) error {
 	if b.Disk == "" {
 		return nil

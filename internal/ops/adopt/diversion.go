@@ -14,13 +14,13 @@ import (
 var (
 	loopback4 = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 	loopback6 = netip.IPv6Loopback()
-	// undiverted leads to a server that listens on all addresses, and no client uses it.
+	// undiverted leads to a server that listens on all addresses, and no client uses this address.
 	undiverted = loopback4.Next()
 )
 
-// localAddresses returns those of this machine's interfaces.
+// localAddresses returns the addresses of this machine's interfaces.
 func localAddresses() []netip.Addr {
-	all, _ := localnet.Addresses() // then only the configured addresses are known
+	all, _ := localnet.Addresses() // after an error, only the configured addresses are known
 	return all
 }
 
@@ -40,7 +40,7 @@ func (s *session) diversions(local []netip.Addr) map[netip.AddrPort]netip.AddrPo
 	for _, name := range append(c.FrontDoor.Names(), s.self.Address, loopback4.String(), loopback6.String()) {
 		switch a, err := netip.ParseAddr(name); {
 		case err != nil:
-		case a.Is4() == own.Is4() && !a.IsLoopback(): // it may be a virtual IP that is on another master now
+		case a.Is4() == own.Is4() && !a.IsLoopback(): // the address may be a virtual IP that is on another master now
 			routes[withPort(a, c.FrontDoor.Port)] = withPort(own, c.APIServer.Port)
 		case c.FrontDoor.AllAddresses && slices.Contains(local, a):
 			routes[withPort(a, c.FrontDoor.Port)] = withPort(a, c.APIServer.Port)
@@ -49,7 +49,7 @@ func (s *session) diversions(local []netip.Addr) map[netip.AddrPort]netip.AddrPo
 	return routes
 }
 
-// awaitKubeadmsServer waits until that API server is ready behind the diversions.
+// awaitKubeadmsServer waits until kubeadm's API server is ready behind the diversions.
 func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.AddrPort]netip.AddrPort) error {
 	if len(diverted) == 0 {
 		return s.awaitReady(ctx, s.cluster.BalancerAddress(s.self))
@@ -62,7 +62,7 @@ func (s *session) awaitKubeadmsServer(ctx context.Context, diverted map[netip.Ad
 	// An API server only becomes ready if it reaches itself: at ::1 if it listens there, or else at 127.0.0.1.
 	for _, a := range []netip.Addr{loopback6, loopback4} {
 		delete(diverted, withPort(a, port))
-		_ = divert(diverted) // it fails where it has failed before, and returnPort has said so
+		_ = divert(diverted) // divert only fails where it has failed before, and returnPort has said so
 		if accepts(ctx, withPort(a, port).String()) {
 			break
 		}

@@ -19,7 +19,7 @@ const (
 )
 
 // divert sends new TCP connections, also this machine's own, from each key of routes to its value, which has the
-// same family. Other addresses are no longer diverted, but their connections go on. Its nftables tables outlast
+// same family. Other addresses are no longer diverted, but their connections go on. The nftables tables outlast
 // the process, but not a reboot.
 func divert(routes map[netip.AddrPort]netip.AddrPort) error {
 	return errors.Join(divertFamily(nftables.TableFamilyIPv4, routes), divertFamily(nftables.TableFamilyIPv6, routes))
@@ -40,7 +40,9 @@ func divertFamily(family nftables.TableFamily, routes map[netip.AddrPort]netip.A
 	table := conn.AddTable(&nftables.Table{Name: divertTable, Family: family})
 	conn.FlushTable(table)
 	for hookName, hook := range map[string]*nftables.ChainHook{"prerouting": nftables.ChainHookPrerouting, "output": nftables.ChainHookOutput} {
-		chain := conn.AddChain(&nftables.Chain{Table: table, Name: hookName, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: nftables.ChainPriorityRef(divertPriority)})
+		chain := conn.AddChain(&nftables.Chain{
+			Table: table, Name: hookName, Type: nftables.ChainTypeNAT, Hooknum: hook, Priority: nftables.ChainPriorityRef(divertPriority),
+		})
 		for _, exprs := range rules {
 			conn.AddRule(&nftables.Rule{Table: table, Chain: chain, Exprs: exprs})
 		}
@@ -52,7 +54,7 @@ func divertFamily(family nftables.TableFamily, routes map[netip.AddrPort]netip.A
 }
 
 func divertRule(family nftables.TableFamily, from, to netip.AddrPort) []expr.Any {
-	destination := uint32(16) // its offset in the IP header
+	destination := uint32(16) // the offset of the destination address in the IP header
 	if family == nftables.TableFamilyIPv6 {
 		destination = 24
 	}
@@ -77,7 +79,7 @@ func undivert() error {
 	return flushTables(&conn)
 }
 
-// divertTables returns those that divert has made.
+// divertTables returns the tables that divert has made.
 func divertTables(conn *nftables.Conn) []*nftables.Table {
 	all, _ := conn.ListTables() // without nftables, divert has failed too
 	return slices.DeleteFunc(all, func(t *nftables.Table) bool { return t.Name != divertTable })

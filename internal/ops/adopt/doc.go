@@ -1,5 +1,5 @@
-// Package adopt takes over a running kubeadm cluster, and gives it back (design/decisions/0042). Every
-// master runs the same command, and runs it again to continue.
+// Package adopt takes over a running kubeadm cluster, and gives the cluster back (design/decisions/0042). Every
+// master runs the same command, and repeats the command to continue.
 //
 //	kubeadm ──Apply──▶ hactl, with a way back ──Commit──▶ hactl
 //	   ▲                        │
@@ -14,11 +14,11 @@
 // Guarantees:
 //
 //   - One master at a time is changed, and its member only stops while all others are healthy.
-//   - A master keeps its turn until the API answers at every address at which it did from there before.
-//   - A member's data is in one place at any time, and no etcd is started on a directory without it.
+//   - A master keeps its turn until the API answers at every address at which the master reached the API before.
+//   - A member's data is in one place at any time, and no etcd is started on a directory without the data.
 //   - kubeadm's etcd only gets data of its own release back.
 //   - hactl's scheduler and controller manager take part in kubeadm's elections until Commit, which needs
-//     all of kubeadm's to be gone.
+//     all of kubeadm's schedulers and controller managers to be gone.
 //   - Secrets are stored as kubeadm stores them until Commit.
 //   - Once any master has had its turn in Undo, none commits, and the other way round.
 //

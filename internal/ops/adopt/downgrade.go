@@ -21,7 +21,7 @@ import (
 const memberStartTime = 2 * time.Minute
 
 // downgrade prepares etcd for kubeadm's older release, which refuses the data of a newer cluster. etcd has
-// raised its version if hactl has run all members; then the first master to return lowers it for all.
+// raised its version if hactl has run all members; then the first master to return lowers the version for all members.
 func (s *session) downgrade(ctx context.Context) (string, error) {
 	if needed, err := s.prepareDowngrade(ctx); !needed {
 		return "", err
@@ -39,8 +39,8 @@ func (s *session) downgrade(ctx context.Context) (string, error) {
 	})
 }
 
-// prepareDowngrade reports whether one may be needed, and then starts hactl's member for it. If that fails,
-// the undo can only go on if nothing has been upgraded.
+// prepareDowngrade reports whether a downgrade may be needed, and if so starts hactl's member, which has to take part.
+// If the member does not start, the undo can only go on if no member's data has been upgraded.
 func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error) {
 	release := s.before.Etcd
 	if release == plan.EtcdRelease || !hasMember(s.layout.EtcdData()) {
@@ -56,10 +56,12 @@ func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error)
 	short, cancel := context.WithTimeout(ctx, memberStartTime)
 	defer cancel()
 	failed := s.cfg.Host.Start(short, systemd.FileName(master.Etcd))
-	if failed == nil || s.active(ctx, systemd.FileName(master.Etcd)) { // one that serves only stops in its turn
+	// A member that serves although Start has failed is left running: it may only stop in this master's turn.
+	if failed == nil || s.active(ctx, systemd.FileName(master.Etcd)) {
 		return true, nil
 	}
-	if err := units.StopInstalled(ctx, s.cfg.Host, master.Etcd); err != nil { // the version only rises while all members answer
+	// The member must not come up later: etcd raises its version as soon as all members answer.
+	if err := units.StopInstalled(ctx, s.cfg.Host, master.Etcd); err != nil {
 		return false, err
 	}
 	own, err := etcddata.Release(datadir.ToBackendFileName(s.layout.EtcdData()))
@@ -70,7 +72,7 @@ func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error)
 		WithHint("journalctl -u %s, and hactl etcd member replace if its data is damaged; then hactl adopt undo again", master.Etcd)
 }
 
-// endDowngrade follows the return of an older member, which holds the version from then on. During a
+// endDowngrade is called when kubeadm's older member runs again, and so keeps the cluster's version from rising. During a
 // downgrade, etcd would not let a damaged member of hactl join again.
 func (s *session) endDowngrade(ctx context.Context) error {
 	admin, err := s.admin()
@@ -85,8 +87,8 @@ func heldAt(release string, members []etcdadmin.MemberStatus) bool {
 	return slices.ContainsFunc(members, func(m etcdadmin.MemberStatus) bool { return plan.ReleaseOf(m.Version) == release })
 }
 
-// neverUpgraded reports whether a stopped member's data, which needs etcd own, and that of all its peers is
-// of that release. The member may have stopped before it heard of the upgrade.
+// neverUpgraded reports whether the data of a stopped member and of all its peers is still of that release. own is the
+// release that the stopped member's data needs. The peers count because the member may have stopped before it heard of the upgrade.
 func neverUpgraded(release, own string, members []etcdadmin.MemberStatus, peers int) bool {
 	for _, m := range members {
 		if plan.ReleaseOf(m.StorageVersion) == release {

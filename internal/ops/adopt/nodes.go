@@ -23,7 +23,7 @@ import (
 )
 
 // The kubernetes Service may get the new port as early as the first turn. So each master first lets the nodes connect
-// to its bridge. hactl cannot run a program on them, but a kubelet makes a pod's probes from its node, to any host.
+// to its bridge. hactl cannot run a program on the nodes, but a kubelet makes a pod's probes from its node, to any host.
 // A pod has one pause container for the new port, and one for the old, which tells a firewall from a node that is slow
 // or has never reached this master.
 
@@ -32,7 +32,7 @@ const (
 	maxProbed    = 32 // nodes
 	probeEvery   = time.Second
 	probePolls   = 60 // then the pods that have not reported are given up
-	blockedPolls = 20 // so often in a row, a node that is blocked reaches only the old port
+	blockedPolls = 20 // a node counts as blocked if it reaches only the old port so often in a row
 
 	newPort, oldPort = "new-port", "old-port" // the containers
 )
@@ -45,7 +45,7 @@ func trimNode(n corev1.Node) corev1.Node {
 
 func isPauseImage(name string) bool { return strings.Contains(name, "/pause:") }
 
-// tryNodes refuses if a node reaches this master at the API server's old port, but not at its new one.
+// tryNodes refuses if a node reaches this master at the API server's old port, but not at the new port.
 func (s *session) tryNodes(ctx context.Context) (string, error) {
 	if s.before.NodesTried {
 		return "they were tried before", nil
@@ -68,7 +68,7 @@ func (s *session) probeNodes(ctx context.Context, api *apiclient.Client) (string
 	if err != nil {
 		return "", fmt.Errorf("list the nodes: %w", err)
 	}
-	if err := s.deleteProbes(ctx, api); err != nil { // those of a command that was killed
+	if err := s.deleteProbes(ctx, api); err != nil { // the pods of a command that was killed
 		return "", err
 	}
 	defer func() { _ = s.deleteProbes(context.WithoutCancel(ctx), api) }() // otherwise they end at their deadline
@@ -103,7 +103,8 @@ func (s *session) watchProbes(ctx context.Context, api *apiclient.Client, waitin
 	looks, suspects := 0, false
 	more := func() (string, error) {
 		looks++
-		if len(waiting) > 0 && (looks < probePolls || suspects) {
+		patient := looks < probePolls || suspects
+		if len(waiting) > 0 && patient {
 			return "some pods have yet to report", nil
 		}
 		return "", nil
@@ -160,7 +161,7 @@ func sample(nodes []corev1.Node) (some []corev1.Node) {
 	return some
 }
 
-// pauseImage returns the first one that a node reports. Each only reports its largest images.
+// pauseImage returns the first pause image that a node reports. Each node only reports its largest images.
 func pauseImage(nodes []corev1.Node) string {
 	for _, n := range nodes {
 		for _, image := range n.Status.Images {

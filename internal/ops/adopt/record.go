@@ -13,17 +13,17 @@ type stage string
 
 const (
 	untouched stage = ""
-	prepared  stage = "prepared" // its bridge serves
-	turning   stage = "turning"  // it has the turn to stop kubeadm's pods
+	prepared  stage = "prepared" // the master's bridge serves
+	turning   stage = "turning"  // the master has the turn to stop kubeadm's pods
 	adopted   stage = "adopted"
 	committed stage = "committed"
-	returning stage = "returning" // it has the turn to give them back
-	returned  stage = "returned"  // only its bridge is left
+	returning stage = "returning" // the master has the turn to start kubeadm's pods again
+	returned  stage = "returned"  // only the master's bridge is left
 	clean     stage = "clean"
 )
 
-// record is what the masters share in etcd. Turns follow from it alone and never expire, so a master whose
-// command was killed keeps its turn, and no second one goes down.
+// record is what the masters share in etcd. Turns follow from the record alone and never expire, so a master whose
+// command was killed keeps its turn, and no second master goes down.
 type record struct {
 	Config  string           `json:"config"`  // a hash of the configuration
 	Masters []string         `json:"masters"` // in the order of their turns; undo goes backwards
@@ -33,7 +33,7 @@ type record struct {
 
 // order puts the master of etcd's leader last. A write that is under way when the leader changes may be lost,
 // and its client would wait for seven seconds. By the last turn all writes go to hactl's members, which
-// repeat it.
+// repeat a lost write.
 func order(masters []config.Master, leader string) (names []string) {
 	for _, m := range masters {
 		names = append(names, m.Name)
@@ -63,10 +63,11 @@ func (r *record) advance(self, hash string, to stage) (wait string, err error) {
 	case forward && r.Undo:
 		return "", exitcode.Errorf(exitcode.Refused, "the adoption is being undone").WithHint("hactl adopt undo, on every master")
 	case at < 0, forward && hash != r.Config:
-		return "", exitcode.Errorf(exitcode.Refused, "another master has begun with a different configuration").WithHint("hactl adopt undo on all masters; then use the same file on all")
+		return "", exitcode.Errorf(exitcode.Refused, "another master has begun with a different configuration").
+			WithHint("hactl adopt undo on all masters; then use the same file on all")
 	case !forward && r.among(r.Masters, committed) != "":
 		return "", errCommitted()
-	case (to == returned || to == clean) && !r.Undo: // the undo is over, and this is not its record
+	case to == returned && !r.Undo, to == clean && !r.Undo: // the undo is over, and this is not its record
 		return "", nil
 	}
 	waitFor := func(what, who string) string {

@@ -11,7 +11,7 @@ import (
 )
 
 // routePodsTo sets the port at which pods reach the API servers through the kubernetes Service. An API server
-// only writes its own when it stops, not when it starts: left alone, the port would be that of the
+// only writes its own port there when it stops, not when it starts: left alone, the port would be that of the
 // servers that are gone.
 func (s *session) routePodsTo(ctx context.Context, port int) error {
 	api, err := kube.API(s.layout.Kubeconfig("admin"))

@@ -112,7 +112,7 @@ func (s *session) use(b *before) (err error) {
 
 func (s *session) isOnlyMaster() bool { return len(s.cluster.Masters) == 1 }
 
-// until calls try until it returns nil or a refusal, and prints why it waits.
+// until calls try until try returns nil or a refusal, and prints the reasons to wait.
 func (s *session) until(ctx context.Context, try func(context.Context) error) error {
 	return steps.Wait{
 		Every: pause, Limit: attemptTime, Passing: func(err error) bool { return exitcode.Of(err) != exitcode.Refused && unitwatch.Passing(err) },
@@ -132,7 +132,7 @@ func (s *session) awaitPort(ctx context.Context, why string, done func(context.C
 
 // reach waits until the record lets this master be at a stage, and go on from there.
 func (s *session) reach(ctx context.Context, to stage) error {
-	if s.isOnlyMaster() { // it needs nobody's consent, and must get by while its member is down
+	if s.isOnlyMaster() { // a single master needs nobody's consent, and must get by while its member is down
 		return nil
 	}
 	client, err := connect.Etcd(s.layout, s.cluster.EtcdClientURLs()...)
@@ -222,10 +222,10 @@ func (s *session) admin() (*etcdadmin.Admin, error) {
 	return etcdadmin.New(etcdadmin.Config{Endpoints: s.cluster.EtcdClientURLs(), TLS: conf}), err
 }
 
-// awaitMembers waits until the members of all masters are healthy voters, except perhaps one.
+// awaitMembers waits until the members of all masters are healthy voters, but for the master that except names.
 func (s *session) awaitMembers(ctx context.Context, except string) error {
 	admin, err := s.admin()
-	if err != nil || s.isOnlyMaster() && except != "" {
+	if noneToAwait := s.isOnlyMaster() && except != ""; err != nil || noneToAwait {
 		return err
 	}
 	watch := unitwatch.New(s.cfg.Host, s.Say)
@@ -286,8 +286,8 @@ func ready(ctx context.Context, l layout.Layout, address string) error {
 	return nil
 }
 
-// bridgeUnit is an API server that serves at hactl's port while a master has no other there. It uses the
-// other masters' members, so it does not notice when its own is exchanged.
+// bridgeUnit is an API server that serves at hactl's port while a master has no other API server there. The bridge uses the
+// other masters' members, so it does not notice when its own master's member is exchanged.
 const bridgeUnit = "hactl-adopt-apiserver"
 
 // startBridge returns when the bridge is ready.
@@ -297,7 +297,7 @@ func (s *session) startBridge(ctx context.Context) (string, error) {
 	if !s.isOnlyMaster() {
 		others := slices.DeleteFunc(c.EtcdClientURLs(), func(url string) bool { return url == s.self.EtcdClientURL() })
 		c.APIServer.ExtraArgs["etcd-servers"] = strings.Join(others, ",")
-		// The kubernetes Service has one port for all masters, and others may have nothing at this one yet.
+		// The kubernetes Service has one port for all masters, and other masters may not listen at the bridge's port yet.
 		c.APIServer.ExtraArgs["endpoint-reconciler-type"] = "none"
 	}
 	if c.FrontDoor.AllAddresses {

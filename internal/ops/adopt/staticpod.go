@@ -12,7 +12,7 @@ import (
 	"github.com/hactl/hactl/internal/base/ondisk"
 )
 
-// staticPod is one of kubeadm's.
+// staticPod is a pod of kubeadm's control plane.
 type staticPod struct {
 	File string   `json:"file"`
 	Argv []string `json:"argv"`

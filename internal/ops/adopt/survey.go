@@ -184,7 +184,11 @@ func judge(ctx context.Context, l layout.Layout, f plan.Facts) plan.Plan {
 			p.Refuse("copy it from another master; an external CA is not supported", "%s is missing", file)
 		}
 	}
-	for _, file := range []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Join(l.PKI(), pki.GossipKeyFile), etcddata.IntentFile(l.State()), filepath.Join(l.EtcdData(), "member")} {
+	needed := []string{
+		kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Join(l.PKI(), pki.GossipKeyFile),
+		etcddata.IntentFile(l.State()), filepath.Join(l.EtcdData(), "member"),
+	}
+	for _, file := range needed {
 		if exists(file) {
 			p.Refuse("move it elsewhere, and change the flags that name it", "%s exists, and hactl needs that path", file)
 		}

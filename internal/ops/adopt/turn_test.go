@@ -61,7 +61,7 @@ func inItsTurn(t *testing.T) (*session, *starter) {
 	}
 	must.WriteFile(t, l.Under("/var/lib/etcd/member/wal/0"), "log")
 	must.Get(master.EnsureSecrets(l, m.Cluster))(t)
-	must.Do(t, s.converge(t.Context(), converge.Written()))
+	must.Do(t, s.converge(t.Context(), converge.Written))
 	must.Do(t, h.Install(t.Context(), map[string][]byte{systemd.FileName(bridgeUnit): nil}))
 	serveAPI(t, s, m.Cluster.APIServerAddress(s.self), func(http.ResponseWriter, *http.Request) {}) // the bridge
 	return s, h

@@ -31,8 +31,8 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Undo gives this master back to kubeadm in its turn, from wherever Apply has come to, and returns when all
-// masters have been.
+// Undo gives this master back to kubeadm in its turn, from wherever Apply has come to, and returns when kubeadm
+// runs all masters.
 func Undo(ctx context.Context, cfg converge.Config) (*Result, error) {
 	return run(ctx, cfg, func(s *session) ([]steps.Step, error) {
 		begin := steps.Step{Name: "turn", Do: s.takeUndoTurn}
@@ -161,7 +161,7 @@ func (s *session) returnEtcd(ctx context.Context) (string, error) {
 func (s *session) giveBack(ctx context.Context) {
 	paths := []string{s.layout.EtcdData(), s.layout.Logs()}
 	if log := s.cluster.APIServer.ExtraArgs["audit-log-path"]; filepath.IsAbs(log) {
-		paths = append(paths, log, strings.TrimSuffix(log, filepath.Ext(log))+"-20*") // a rotated one has its date there
+		paths = append(paths, log, strings.TrimSuffix(log, filepath.Ext(log))+"-20*") // a rotated log has its date there
 	}
 	if err := systemd.GiveBack(ctx, paths...); err != nil {
 		s.Say("root may not own everything in %s: %v", strings.Join(paths, ", "), err)
@@ -182,7 +182,7 @@ func (s *session) moveLeader(ctx context.Context) error {
 }
 
 func (s *session) returnPort(ctx context.Context) (string, error) {
-	if _, err := s.startUndoBridge(ctx); err != nil { // unless stop has done it
+	if _, err := s.startUndoBridge(ctx); err != nil { // unless stop has started the bridge
 		return "", err
 	}
 	diverted := s.diversions(localAddresses())
@@ -201,7 +201,8 @@ func (s *session) returnPort(ctx context.Context) (string, error) {
 	return "kubeadm's API server serves at " + s.cluster.BalancerAddress(s.self), divert(nil)
 }
 
-// returnControllers keeps the turn until they work, so that the last working ones are not stopped.
+// returnControllers keeps the turn until kubeadm's scheduler and controller manager work, so that the next master does not
+// stop the last pair that works.
 func (s *session) returnControllers(ctx context.Context) (string, error) {
 	if err := s.before.restore(s.before.Pods[plan.Scheduler].File, s.before.Pods[plan.ControllerManager].File); err != nil {
 		return "", err
@@ -240,7 +241,7 @@ func (s *session) clean(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if api, err := kube.API(s.layout.Kubeconfig("admin")); err == nil {
-		_ = s.deleteProbes(ctx, api) // those of an apply that was killed; they have stopped, or soon will
+		_ = s.deleteProbes(ctx, api) // the pods of an apply that was killed; they have stopped, or soon will
 		api.Close()
 	}
 	names, err := s.cfg.Host.Rendered()
@@ -276,17 +277,18 @@ func (b *before) removeAdded(l layout.Layout, keep ...string) error {
 		_, failed := mounts.RemoveAll(path, keep...)
 		err = errors.Join(err, failed)
 	}
-	_ = syscall.Rmdir(l.State()) // it stays if it is a link or a mount point, or if others use it
+	_ = syscall.Rmdir(l.State()) // the directory stays if it is a link, a mount point, or in use by others
 	return errors.Join(err, b.unlinkState(l))
 }
 
 // added lists what hactl writes outside its state, whether kubeadm had it or not.
 func added(l layout.Layout) []string {
-	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile))})
+	gossipDir := filepath.Dir(filepath.Join(l.PKI(), pki.GossipKeyFile))
+	return slices.Concat(keyFiles(l), kube.OwnFiles(l), []string{kube.EncryptionFile(l), l.AdoptionDropIn(), gossipDir})
 }
 
 // keepRecoveryKeys saves the key without which the backups made meanwhile cannot be opened. The same
-// file gets the keys of earlier undos, whose directory this one replaces.
+// file gets the keys of earlier undos, whose directory this undo replaces.
 func (s *session) keepRecoveryKeys() error {
 	name := filepath.Base(pki.RecoveryKeyFile)
 	kept := filepath.Join(s.dir(), name) // exists if this undo was interrupted

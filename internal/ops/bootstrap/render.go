@@ -25,7 +25,7 @@ type UnitsOptions struct {
 	Worker         bool   // only a load balancer, for a machine that is not a master
 	Listen         string // with Worker; empty: the control-plane endpoint's port on every address
 	Hactl          string // path of the binary, with podmaster in the same directory
-	SystemdVersion int    // 0: the one that runs here, or else an old one
+	SystemdVersion int    // 0: the version that runs here, or else an old version
 }
 
 // Units renders unit files, and says whose they are.

@@ -27,7 +27,7 @@ func Run(ctx context.Context, cfg converge.Config) (*converge.Result, error) {
 type run struct{ *membership.Candidate }
 
 // RunWith makes this machine a master, or returns the reason why it cannot. It runs every step each
-// time; a step whose work is done already notices that. ctx limits the time.
+// time; a step whose work is done already does nothing. ctx limits the time.
 func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, wanted converge.Wanted) (*converge.Result, error) {
 	if planned, err := membership.Discover(ctx, cfg, req); planned != nil || err != nil {
 		return planned, err
@@ -48,7 +48,7 @@ func RunWith(ctx context.Context, cfg converge.Config, req membership.Request, w
 	return r.runSteps(ctx, r.steps(r.preflight, r.Meet, r.intent))
 }
 
-// steps lists the steps that make this machine a master. The arguments are those in which Rejoin differs.
+// steps lists the steps that make this machine a master. The arguments are the steps in which Rejoin differs.
 func (r *run) steps(preflight, meet, intent steps.Func) []steps.Step {
 	return slices.Concat(
 		[]steps.Step{
@@ -67,7 +67,7 @@ func (r *run) steps(preflight, meet, intent steps.Func) []steps.Step {
 	)
 }
 
-// awaitVoter also holds the pods after an undo, before this master's API server starts. The undo itself cannot,
+// awaitVoter also holds the pods after an undo, before this master's API server starts. The undo itself cannot hold them,
 // because each member has its own copy of the data.
 func (r *run) awaitVoter(ctx context.Context) (string, error) {
 	note, err := r.AwaitVoter(ctx)
@@ -139,7 +139,7 @@ func (r *run) refuseInMaintenance(ctx context.Context) error {
 }
 
 // intent gets this machine the permission to start a member: to create the cluster, or to take
-// the place that the cluster has added for it.
+// the place that the cluster has added for this machine.
 func (r *run) intent(ctx context.Context) (string, error) {
 	own, err := local.ReadState(r.Layout, r.Cluster)
 	if err != nil {
@@ -148,7 +148,7 @@ func (r *run) intent(ctx context.Context) (string, error) {
 	if own.Phase == rendezvous.Member {
 		return r.Resume(ctx, own)
 	}
-	if r.StandsBy() { // the cluster exists, and its agent is at the rendezvous
+	if r.StandsBy() { // the cluster exists, and this spare's agent is at the rendezvous
 		return r.JoinOrStandBy(ctx)
 	}
 	n, err := r.Agree(ctx)

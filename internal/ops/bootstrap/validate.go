@@ -17,7 +17,7 @@ import (
 type ValidateOptions struct {
 	Layout layout.Layout
 	Files  []string // a file and its drop-ins; empty: those of Layout
-	// Member is set on a master: what is refused for a new cluster is only a warning for one that runs.
+	// Member is set on a master: what is refused for a new cluster is only a warning for a cluster that runs.
 	Member bool
 }
 
@@ -28,7 +28,7 @@ type Validation struct {
 	Faults, Warnings []*config.FieldError
 }
 
-// Validate finds all faults of a configuration. It returns an error only if it cannot be read.
+// Validate finds all faults of a configuration. It returns an error only if the configuration cannot be read.
 func Validate(o ValidateOptions) (v Validation, err error) {
 	if len(o.Files) > 0 {
 		v.File = o.Files[0]

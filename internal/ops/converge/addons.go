@@ -20,13 +20,13 @@ import (
 
 const (
 	addonsTime = 30 * time.Second // limits the requests for the add-ons
-	// previewTime limits them before the first step, when etcd may be what the command will repair.
+	// previewTime limits those requests before the first step, when etcd may be what the command will repair.
 	previewTime = 5 * time.Second
 )
 
 // RecordAddons offers a master's configuration to the cluster as the source of its built-in add-ons, and
-// returns those that are enabled. The agents apply them. It returns settings.ErrKept instead of disabling
-// one of keep.
+// returns the enabled add-ons, which the agents apply. It returns settings.ErrKept instead of disabling
+// an add-on that keep names.
 func RecordAddons(ctx context.Context, l layout.Layout, c *config.Cluster, name string, keep ...string) (enabled []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, addonsTime)
 	defer cancel()
@@ -68,7 +68,7 @@ func (m *Master) disables(ctx context.Context, within time.Duration) (names []st
 	return names, err
 }
 
-// previewDisables is disables before the first step. If it fails, the step serve finds out.
+// previewDisables calls disables before the first step. If that fails, the step serve asks again.
 func (m *Master) previewDisables(ctx context.Context) ([]string, error) {
 	own, err := local.ReadState(m.Layout, m.Cluster)
 	if err != nil || own.Phase != rendezvous.Member {
@@ -105,8 +105,8 @@ func (m *Master) confirmDisabling(names []string) error {
 	return nil
 }
 
-// recordAddons returns what to add to the note of the step serve. A file without add-ons must not fail
-// because of them, nor one that is run again for a larger quota.
+// recordAddons returns what to add to the note of the step serve. An error of the add-ons does not fail a command
+// whose configuration has none, nor a command that is run to give etcd a larger quota.
 func (m *Master) recordAddons(ctx context.Context, outOfSpace bool) (note string, err error) {
 	var enabled []string
 	disabled, err := m.disables(ctx, addonsTime)
@@ -117,6 +117,7 @@ func (m *Master) recordAddons(ctx context.Context, outOfSpace bool) (note string
 		keep := slices.DeleteFunc(config.EssentialAddons(), func(name string) bool { return slices.Contains(m.mayDisable, name) })
 		enabled, err = RecordAddons(ctx, m.Layout, m.Cluster, m.Self.Name, keep...)
 	}
+	tolerable := outOfSpace || len(m.Cluster.Addons.Enabled()) == 0 || errors.Is(err, addons.ErrNewer)
 	switch {
 	case err == nil:
 		if len(enabled) > 0 {
@@ -128,7 +129,7 @@ func (m *Master) recordAddons(ctx context.Context, outOfSpace bool) (note string
 		return note, nil
 	case errors.Is(err, settings.ErrKept):
 		return "; the add-ons stay as they are: " + err.Error() + " (see hactl bootstrap --dry-run)", nil
-	case ctx.Err() == nil && (outOfSpace || len(m.Cluster.Addons.Enabled()) == 0 || errors.Is(err, addons.ErrNewer)):
+	case tolerable && ctx.Err() == nil:
 		return "; the add-ons stay as they are: " + err.Error(), nil
 	}
 	return "", fmt.Errorf("record the add-ons: %w", err)

@@ -15,11 +15,11 @@ import (
 
 // Config describes the machine on which a command runs, and how to talk to its user.
 type Config struct {
-	// File is the configuration to install; empty: use the installed one.
+	// File is the configuration to install; empty: use the installed configuration.
 	File   string
 	Layout layout.Layout
 	Name   string // of this master; empty: determined from its addresses
-	// Offline means that Layout has the files of another machine, whose address this one lacks.
+	// Offline means that Layout has the files of another machine, whose address this machine lacks.
 	Offline   bool
 	AllowEven bool // accept an even number of masters
 	DryRun    bool // say what would be done, and change nothing
@@ -39,15 +39,15 @@ type Config struct {
 	// interrupt commands there.
 	Journaled func(step, state string)
 	// IsLocal reports whether an address is this machine's; nil: look at its interfaces. Tests use
-	// it to simulate a copied disk.
+	// IsLocal to simulate a copied disk.
 	IsLocal func(netip.Addr) bool
 
 	Progress io.Writer    // gets a line for each step and each reason to wait; nil: none
 	Logger   *slog.Logger // nil: nothing is logged
 }
 
-// machineHost is a units.Host that is a whole machine, not a set of processes that shares one. It
-// needs root and the master's address, and may have a hardware watchdog.
+// machineHost is a units.Host that is a whole machine, unlike the hosts of hactl dev, which share a machine. Such a
+// host needs root and the master's address, and may have a hardware watchdog.
 type machineHost interface {
 	UseHardwareWatchdog(context.Context) (string, error)
 	LeaveHardwareWatchdog(context.Context) error

@@ -20,7 +20,7 @@ func (m *Master) InstallSteps() []steps.Step {
 	return []steps.Step{{Name: journal.StepFiles, Do: m.files}, {Name: journal.StepUnits, Do: m.units}}
 }
 
-// StartSteps make a master serve once its etcd member votes, and make it a node if it should be one.
+// StartSteps make a master serve once its etcd member votes, and make the master a node if mastersAsNodes says so.
 func (m *Master) StartSteps() []steps.Step {
 	return []steps.Step{{Name: journal.StepStart, Do: m.start}, {Name: journal.StepServe, Do: m.serve}, {Name: journal.StepNode, Do: m.node}}
 }
@@ -28,21 +28,17 @@ func (m *Master) StartSteps() []steps.Step {
 // A Goal is a desired state of a master, for Run. It returns the steps that lead there.
 type Goal func(*Master) []steps.Step
 
-// Installed is a master that has its certificates, binaries and unit files, beside another installer's running
-// programs. It has no kubeconfigs of its own yet, and its units are neither enabled nor started.
-func Installed() Goal {
-	return func(m *Master) []steps.Step {
-		return []steps.Step{
-			{Name: journal.StepFiles, Do: func(context.Context) (string, error) { return "", m.master.WriteSharedFiles() }},
-			{Name: journal.StepUnits, Do: m.units},
-		}
+// Installed is the Goal of a master that has its certificates, binaries and unit files, beside another installer's
+// running programs. The master has no kubeconfigs of its own yet, and its units are neither enabled nor started.
+func Installed(m *Master) []steps.Step {
+	return []steps.Step{
+		{Name: journal.StepFiles, Do: func(context.Context) (string, error) { return "", m.master.WriteSharedFiles() }},
+		{Name: journal.StepUnits, Do: m.units},
 	}
 }
 
-// Written is a master that has all the files which its programs read.
-func Written() Goal {
-	return func(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepFiles, Do: m.files}} }
-}
+// Written is the Goal of a master that has all the files which its programs read.
+func Written(m *Master) []steps.Step { return []steps.Step{{Name: journal.StepFiles, Do: m.files}} }
 
 // Started is a master on which the named, installed units run in place of another program, whatever the other
 // units do. They start as soon as vacate has stopped that program: by then the lock is held and the journal is
@@ -74,7 +70,7 @@ func Rendered(units ...string) Goal {
 }
 
 // Restarted is a master that serves with new processes of the named units, whose binaries were replaced.
-// Their files are rewritten first, because an older program may not know a newer one's flags.
+// Their files are rewritten first, because an older program may not know a newer release's flags.
 func Restarted(units ...string) Goal {
 	return func(m *Master) []steps.Step {
 		render := m.render
@@ -102,7 +98,7 @@ type Wanted struct {
 	FromBackup bool
 }
 
-// AsRepair adds what every command wants that brings a control plane back: no question and no node holds it up.
+// AsRepair adds what every command wants that brings a control plane back: neither a question nor the node delays the repair.
 func (w Wanted) AsRepair() Wanted {
 	w.KeepAddons, w.NodeOptional = true, true
 	return w
@@ -134,7 +130,7 @@ func run(ctx context.Context, cfg Config, goal Goal, check func(layout.Layout, *
 		return err
 	}
 	m.Journal.Master = m.Self.Name
-	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone { // it has stopped the units, and needs its journal
+	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone { // the restore has stopped the units, and needs its journal
 		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine").
 			WithHint("repeat hactl restore, or hactl restore --undo")
 	}
@@ -150,7 +146,7 @@ func run(ctx context.Context, cfg Config, goal Goal, check func(layout.Layout, *
 	return m.Journal.Finish()
 }
 
-// awaitJournal opens the journal once no other command has it open.
+// awaitJournal opens the journal once no other command has the journal open.
 func (m *Master) awaitJournal(ctx context.Context) error {
 	locked := func(err error) bool { return errors.Is(err, steps.ErrLocked) }
 	return steps.Wait{Every: pauseTime, Passing: locked, Say: m.SayWaiting}.Retry(ctx, func(context.Context) error {

@@ -21,7 +21,7 @@
 //   - The journal lists the unit before its file changes, and until it has restarted. So every step can be
 //     run again, and an interrupted command forgets no restart.
 //   - A restart waits for its turn in turn.go, which asks package restart. [Fresh], [Relaunch] and [DropCache]
-//     say which ones need no turn.
+//     say which restarts need no turn.
 //   - [Wanted] has all that an upgrade, a repair or a restore wants differently.
 //
 // stop.go is the way back. The package does not change etcd's members or data (packages membership and restore).

@@ -25,7 +25,7 @@ func (m *Master) dropVIP(ctx context.Context) error {
 	return m.drop(ctx, vipUnit)
 }
 
-// dropSingletons removes the units of singletons that the configuration no longer has. Kubernetes' own
+// dropSingletons removes the units of singletons that the configuration no longer has. Kubernetes' own singletons
 // stay: a list that omits them is usually a mistake, of which preflight warns.
 func (m *Master) dropSingletons(ctx context.Context) error {
 	if !slices.Contains(m.order, Socket) { // only some units were rendered
@@ -48,8 +48,8 @@ func (m *Master) dropSingletons(ctx context.Context) error {
 	return nil
 }
 
-// dropEgress removes the API server's proxy if the configuration no longer has one. The API server
-// must have been restarted without it.
+// dropEgress removes the API server's proxy if the configuration no longer has a proxy. The API server
+// must already have been restarted with flags that do not name the proxy.
 func (m *Master) dropEgress(ctx context.Context) error {
 	if m.Cluster.Tunnels() || !slices.Contains(m.order, apiServerUnit) {
 		return nil

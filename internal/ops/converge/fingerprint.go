@@ -17,15 +17,15 @@ import (
 )
 
 // fingerprint is a hash of what a unit's program reads only when it starts, and that is not on
-// its command line. If it changes, the unit needs a new process; the release of hactl is part of
-// it. self is the unit's master; zero on a worker.
+// its command line. If the hash changes, the unit needs a new process; the release of hactl is part of
+// the hash. self is the unit's master; zero on a worker.
 func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units.Unit, release string) string {
 	var parts []string
 	switch {
 	case u.Name == master.Etcd:
-		// It learns the other members' addresses from the cluster.
+		// etcd learns the other members' addresses from the cluster.
 		parts = []string{c.Name, self.Address, c.EtcdLocalAddress(self), fmt.Sprint(c.Etcd.Heartbeat, c.Etcd.Election, c.Etcd.Quota)}
-		// These settings tell it who may write Kubernetes' keys.
+		// These settings tell etcd who may write Kubernetes' keys.
 		for _, flag := range []string{"etcd-certfile", "etcd-prefix"} {
 			if value := c.APIServer.ExtraArgs[flag]; len(value) > 0 {
 				parts = append(parts, flag, fmt.Sprint(value))
@@ -37,8 +37,8 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 			}
 		}
 	case u.Name == master.Balancer:
-		// It picks up changes of the list of masters. A worker's has its addresses on the command
-		// line.
+		// A master's balancer picks up changes of the list of masters. A worker's balancer has the masters' addresses on
+		// its command line.
 		parts = []string{fmt.Sprintf("%+v", c.LoadBalancer)}
 		if self.Address != "" {
 			parts = append(parts, c.BalancerAddress(self))
@@ -47,12 +47,13 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 		parts = []string{c.TunnelAddress(self), fmt.Sprint(c.TunnelRanges())}
 	case u.Name == master.VIP:
 		f := c.FrontDoor
-		parts = append(c.EtcdClientURLs(), fmt.Sprintf("%s %q %q %q %q %v", self.Address, c.VirtualAddresses(), f.VIPInterface, f.VIPHooks.Take, f.VIPHooks.Release, f.VIPHooks.Limit()))
+		vip := fmt.Sprintf("%s %q %q %q %q %v", self.Address, c.VirtualAddresses(), f.VIPInterface, f.VIPHooks.Take, f.VIPHooks.Release, f.VIPHooks.Limit())
+		parts = append(c.EtcdClientURLs(), vip)
 		if f.VIPHooks.Repeat {
 			parts = append(parts, "repeat")
 		}
 	case u.Name == master.Agent:
-		parts = []string{self.Address} // it picks up changes of everything else
+		parts = []string{self.Address} // the agent picks up changes of everything else
 	case u.Name == master.APIServer, strings.HasPrefix(u.Name, master.Podmaster) && ofKubernetes(c, u.Name):
 		parts = filesOf(l, u.Exec)
 	default:
@@ -60,7 +61,7 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 	}
 	if slices.Contains([]string{master.Etcd, master.Egress, master.Balancer, master.VIP, master.Agent}, u.Name) {
 		// An upgrade puts another program at the same path. Podmasters keep running with the old
-		// one, and so do the programs that they run.
+		// program, and so do the programs that they run.
 		parts = append(parts, release)
 	}
 	sum := sha256.Sum256([]byte(strings.Join(parts, "\x00")))
@@ -71,12 +72,12 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 // programs use the files on their command lines.
 func ofKubernetes(c *config.Cluster, unit string) bool {
 	name := strings.TrimPrefix(unit, master.Podmaster)
-	return (name == config.KubeScheduler || name == config.KubeControllerManager) &&
-		!slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return s.Name == name && len(s.Command) > 0 })
+	builtIn := name == config.KubeScheduler || name == config.KubeControllerManager
+	return builtIn && !slices.ContainsFunc(c.Singletons, func(s config.Singleton) bool { return s.Name == name && len(s.Command) > 0 })
 }
 
-// followed are flags of Kubernetes' binaries for files that the programs read again when they
-// change, or write.
+// followed are flags of Kubernetes' binaries for files that the programs write, or read again when the files
+// change.
 var followed = []string{"authentication-config", "authorization-config", "encryption-provider-config", "audit-log-path"}
 
 // filesOf returns the files on the command line of one of Kubernetes' binaries, each with its

@@ -17,7 +17,8 @@ func (m *Master) Identify() error {
 		return err
 	}
 	if m.Cluster.Discovery != nil {
-		return exitcode.Errorf(exitcode.Usage, "the configuration names no masters, and a restore needs all of them").WithHint("use masters: instead of discovery: in %s", m.File)
+		return exitcode.Errorf(exitcode.Usage, "the configuration names no masters, and a restore needs all of them").
+			WithHint("use masters: instead of discovery: in %s", m.File)
 	}
 	if err := m.CheckCount(); err != nil {
 		return err
@@ -50,7 +51,8 @@ func (m *Master) CheckAddress() error {
 		return err
 	}
 	return exitcode.Errorf(exitcode.Usage, "this machine does not have the address %s of master %s", m.Self.Address, m.Self.Name).
-		WithHint("compare ip address with cluster.yaml, and correct the address there or --name; if the disk was copied from %s: give this machine its own name and address there, then hactl reset", m.Self.Name)
+		WithHint("compare ip address with cluster.yaml, and correct the address there or --name; "+
+			"if the disk was copied from %s: give this machine its own name and address there, then hactl reset", m.Self.Name)
 }
 
 // whyUnlisted explains err, which says that this machine is none of the masters, if they were

@@ -11,10 +11,10 @@ import (
 	"github.com/hactl/hactl/internal/ops/local"
 )
 
-// InstallConfig is the step that copies the configuration to the place where every part reads it.
+// InstallConfig is the step that copies the configuration to the place from which every part reads.
 func (m *Master) InstallConfig(context.Context) (string, error) {
 	note := "cluster " + m.Cluster.Name + ", this is " + m.Self.Name
-	if err := networks.Record(m.Layout, m.Cluster); err != nil { // preflight has accepted them
+	if err := networks.Record(m.Layout, m.Cluster); err != nil { // preflight has accepted the networks
 		return "", err
 	}
 	place := m.Layout.ConfigFile()
@@ -33,7 +33,7 @@ func (m *Master) InstallConfig(context.Context) (string, error) {
 	return note + "; " + m.File + " installed as " + place, m.installFile(m.File, place)
 }
 
-// installFile copies a configuration file, and keeps the one that it replaces.
+// installFile copies a configuration file, and keeps a copy of the file that is replaced.
 func (m *Master) installFile(from, to string) error {
 	if ondisk.Same(from, to) {
 		return nil

@@ -25,7 +25,7 @@ func (m *Master) kubeSource(ctx context.Context) (bin binaries.Bin, source strin
 }
 
 // pinKubernetes makes this master run Kubernetes from binDir/VERSION, where neither a package nor
-// `hactl kube get` replaces it.
+// `hactl kube get` replaces the binaries.
 func (m *Master) pinKubernetes(ctx context.Context) error {
 	bin, source, managed := m.kubeSource(ctx)
 	if !managed {

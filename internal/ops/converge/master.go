@@ -23,7 +23,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Master is this machine while a command changes it.
+// Master is this machine while a command changes the machine's files and units.
 type Master struct {
 	Config
 	*steps.Runner
@@ -37,7 +37,7 @@ type Master struct {
 	Provides []string // files that this machine lacks, and that the command will write
 
 	// CloseRendezvous frees the port that the agent needs. Companions returns the other machines on which
-	// this one has met a command like its own.
+	// this command has met the same command.
 	CloseRendezvous func()
 	Companions      func() []string
 
@@ -45,7 +45,7 @@ type Master struct {
 	master      *master.Host
 	order       []string // unit files in the order in which they are started
 	trialPodRan bool     // the kubelet has shown that it starts static pods
-	mayDisable  []string // essential add-ons for which that is confirmed
+	mayDisable  []string // essential add-ons that the user has agreed to disable
 	late        sync.Map // the members that sayLate has named during this step
 
 	takeTurn func(ctx context.Context, unit string) (release func(), err error) // turn, unless a test replaces it
@@ -67,7 +67,7 @@ func (m *Master) Phase() rendezvous.Phase {
 	return p
 }
 
-// SetPhase changes that.
+// SetPhase sets what Phase returns.
 func (m *Master) SetPhase(p rendezvous.Phase) { m.phase.Store(p) }
 
 // StandsBy reports whether this machine is already a spare: it has the cluster's keys, and its
@@ -119,7 +119,7 @@ func (m *Master) OpenJournal(name string) (last journal.Record, err error) {
 	return last, nil
 }
 
-// SayResuming says so if the previous run of this command was interrupted.
+// SayResuming tells the user if the previous run of this command was interrupted.
 func (m *Master) SayResuming(last journal.Record) {
 	if step := last.InterruptedAt(); step != "" && last.Command == m.Journal.Command {
 		m.Say("continuing: the previous run was interrupted at the step %s", step)
@@ -127,7 +127,7 @@ func (m *Master) SayResuming(last journal.Record) {
 }
 
 // RunSteps runs the steps in order. It stops if this machine turns out to be a spare: the
-// remaining steps follow when it replaces a master.
+// remaining steps follow when the spare replaces a master.
 func (m *Master) RunSteps(ctx context.Context, all []steps.Step) error {
 	for _, s := range all {
 		if err := m.RunStep(ctx, s); err != nil || m.Result.Spare {
@@ -137,7 +137,7 @@ func (m *Master) RunSteps(ctx context.Context, all []steps.Step) error {
 	return nil
 }
 
-// RunStep runs one step, and adds it to the result.
+// RunStep runs one step, and adds the step's note to the result.
 func (m *Master) RunStep(ctx context.Context, s steps.Step) error {
 	m.late.Clear()
 	done, err := m.Run(ctx, s)

@@ -16,12 +16,12 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// Node makes a master a node, or no node, as mastersAsNodes says. Package worker has one.
+// Node makes a master a node, or no node, as mastersAsNodes says. Package worker implements it.
 type Node interface {
-	// Check returns the findings of the checks for a node; nil if the master will be none. Its error
-	// says why the master cannot stop being one.
+	// Check returns the findings of the checks for a node; nil if the master will not be a node. Its error
+	// says why the master cannot stop being a node.
 	Check(ctx context.Context, c *config.Cluster, ignore []string) (*preflight.Report, error)
-	// Reserved returns the bytes of memory that pods must leave to the control plane; 0 if it needs no
+	// Reserved returns the bytes of memory that pods must leave to the control plane; 0 if the control plane needs no
 	// protection.
 	Reserved(c *config.Cluster) (int64, error)
 	// Apply runs while the master serves, under the machine's command lock. An empty note means that
@@ -42,7 +42,7 @@ type priorityHost interface {
 	SetPriority(ctx context.Context, p systemd.Priority, moves func(service string) error) error
 }
 
-// prioritize gives the control plane priority if the master is a node, and otherwise takes it away. The
+// prioritize gives the control plane priority if the master is a node, and otherwise takes the priority away. The
 // units that this moves are restarted in their turn.
 func (m *Master) prioritize(ctx context.Context) (err error) {
 	host, ok := m.Host.(priorityHost)
@@ -58,13 +58,14 @@ func (m *Master) prioritize(ctx context.Context) (err error) {
 	}
 	for _, name := range m.order {
 		unit, service := strings.CutSuffix(name, ".service")
-		if p.Memory > 0 && service && (!strings.HasPrefix(unit, master.Podmaster) || ofKubernetes(m.Cluster, unit)) {
+		controlPlane := !strings.HasPrefix(unit, master.Podmaster) || ofKubernetes(m.Cluster, unit)
+		if p.Memory > 0 && service && controlPlane {
 			p.Services = append(p.Services, name)
 		}
 	}
 	return host.SetPriority(ctx, p, func(service string) error {
 		if !slices.Contains(m.order, service) {
-			return nil // it is no longer in the configuration
+			return nil // the service is no longer in the configuration
 		}
 		return m.Journal.MustRestart(service, false)
 	})

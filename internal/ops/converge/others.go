@@ -14,7 +14,7 @@ import (
 // for how long a process counts as just started.
 const startWithin = time.Minute
 
-// awaitOthers sets the status with which the command ends; report is the current one. Masters that
+// awaitOthers sets the status with which the command ends; report is the current status. Masters that
 // start at the same time get a moment to finish, because until then the cluster is degraded
 // without any fault.
 func (m *Master) awaitOthers(ctx context.Context, report *status.Report) {
@@ -55,8 +55,11 @@ func stillStarting(r *status.Report, self string, companions []string) (names []
 			return runs && p.Restarts == 0 && r.Time.Sub(p.Since) < startWithin
 		})
 		crashes := slices.ContainsFunc(m.Processes, func(p status.Process) bool { return p.Restarts >= status.FlapRestarts })
-		up := m.Agent.Reachable && (r.IsSpare(m.Name) || len(notServing(r, m.Name)) == 0 && !notUsedYet(r, m.Name))
-		if m.Name != self && !up && !crashes && (fresh || slices.Contains(companions, m.Name)) {
+		serves := len(notServing(r, m.Name)) == 0 && !notUsedYet(r, m.Name)
+		ready := r.IsSpare(m.Name) || serves
+		up := m.Agent.Reachable && ready
+		expected := fresh || slices.Contains(companions, m.Name)
+		if m.Name != self && expected && !up && !crashes {
 			names = append(names, m.Name)
 		}
 	}

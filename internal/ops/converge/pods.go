@@ -20,14 +20,15 @@ import (
 )
 
 // With supervisor: kubelet, a master first serves under systemd, because its kubelet is set up through the
-// API, and a repair must not depend on it. The last step then moves the components into static pods.
+// API, and a repair must not depend on the kubelet. The last step then moves the components into static pods.
 
 // supervised returns the configuration with the supervisor that this master is ready for.
 func (m *Master) supervised(ctx context.Context) (*config.Cluster, error) {
 	if !m.Cluster.StaticPods() || m.trialPodRan {
 		return m.Cluster, nil
 	}
-	if in, err := m.inPods(); err != nil || in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx) {
+	in, err := m.inPods()
+	if stays := err == nil && in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx); err != nil || stays {
 		return m.Cluster, err
 	}
 	c := *m.Cluster
@@ -35,14 +36,15 @@ func (m *Master) supervised(ctx context.Context) (*config.Cluster, error) {
 	return &c, nil
 }
 
-// startsKubelet reports whether the kubelet is down, and this command's last step will start it. The steps
+// startsKubelet reports whether the kubelet is down until this command's last step. The steps
 // before would wait for a pod in vain.
 func (m *Master) startsKubelet(ctx context.Context) bool {
 	if m.Node == nil {
 		return false
 	}
 	s, err := m.Host.State(ctx, kubeletUnit)
-	return errors.Is(err, units.ErrNoUnit) || err == nil && s.Active != units.Active
+	stopped := err == nil && s.Active != units.Active
+	return stopped || errors.Is(err, units.ErrNoUnit)
 }
 
 // inPods reports whether the installed units have the wrappers of static pods.
@@ -57,7 +59,7 @@ const kubeletUnit, trialPod = "kubelet.service", "hactl-trial"
 const trialWithin = 2 * time.Minute
 
 // moveIntoPods restarts Kubernetes' components as static pods, each in its turn, if they should be and are
-// not. It first has the kubelet run a trial pod, so that one that cannot does not cost the API server.
+// not. The kubelet first runs a trial pod, so that a kubelet which cannot start pods does not cost the API server.
 func (m *Master) moveIntoPods(ctx context.Context) (note string, err error) {
 	if !m.Cluster.StaticPods() {
 		return "", nil
@@ -90,7 +92,8 @@ func (m *Master) tryPod(ctx context.Context) error {
 	program := filepath.Join(m.Cluster.Kubernetes.BinDir, master.APIServer)
 	if err := staticpod.Try(ctx, m.master.Pod(trialPod, program, "--version")); err != nil {
 		return exitcode.Errorf(exitcode.Unhealthy, "Kubernetes' components still run under systemd: %w", err).
-			WithHint("journalctl -u kubelet; it needs the image %s, and the staticPodPath %s; then run the same command again", images.Pause, staticpod.Manifests(m.Layout))
+			WithHint("journalctl -u kubelet; it needs the image %s, and the staticPodPath %s; then run the same command again",
+				images.Pause, staticpod.Manifests(m.Layout))
 	}
 	return nil
 }

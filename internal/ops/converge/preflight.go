@@ -16,7 +16,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/preflight"
 )
 
-// Preflight is the step that checks whether this machine can be a master. Its phase must be set.
+// Preflight is the step that checks whether this machine can be a master. The machine's phase must be set.
 func (m *Master) Preflight(ctx context.Context) (string, error) {
 	if err := m.Check(ctx, nil); err != nil { // reports every problem with its fix
 		return "", err
@@ -43,16 +43,16 @@ type Checks struct {
 	Ignore []string // names of checks whose errors are ignored
 
 	facts   *preflight.Facts                   // of this machine
-	node    *preflight.Report                  // of the checks for a node; nil: the master will be none
+	node    *preflight.Report                  // of the checks for a node; nil: the master will not be a node
 	blocked map[string][]preflight.BlockedPort // ports that cannot be reached, by the other machine's address
 	shown   map[string]bool                    // findings that were printed
 }
 
-// durations matches lengths of time. A finding that differs only in them is not printed again.
+// durations matches lengths of time. A finding that differs only in a length of time is not printed again.
 var durations = regexp.MustCompile(`\b[0-9][0-9.]*(ns|µs|ms|h|m|s)[0-9hms.]*\b`)
 
-// Check judges this machine alone and in comparison with those seen at the rendezvous. It prints
-// each finding once, and returns an error if one of them prevents a master.
+// Check judges this machine alone and in comparison with the machines seen at the rendezvous. It prints
+// each finding once, and returns an error if a finding keeps this machine from being a master.
 func (m *Master) Check(ctx context.Context, seen []rendezvous.Seen) error {
 	c := m.Checks
 	if c == nil {

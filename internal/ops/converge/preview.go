@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/ops/steps"
 )
 
-// Note adds a step that a dry run would take to the result, and prints it.
+// Note adds a step that a dry run would take to the result, and prints the step.
 func (m *Master) Note(step, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)
 	m.Result.Steps = append(m.Result.Steps, steps.Result{Name: step, Note: text})

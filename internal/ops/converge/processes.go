@@ -31,7 +31,7 @@ const (
 )
 
 // Processes are those of a master whose keys have been replaced. Its unit files stay as they are, and the time
-// at which a process started shows whether it is outdated. So no journal is needed, and no command is locked out.
+// at which a process started shows whether the process is outdated. So no journal is needed, and no command is locked out.
 type Processes struct {
 	Manager        units.Manager
 	Etcd           *clientv3.Client // for the restart lock
@@ -40,13 +40,13 @@ type Processes struct {
 	Logger         *slog.Logger
 }
 
-// Fresh is a wanted state of processes that only read a file when they start: they have started since it changed.
+// Fresh is a wanted state of processes that only read a file when they start: they have started since the file changed.
 // A unit that is not running is left alone.
 type Fresh struct {
 	Since time.Time
 	// Units are restarted in this order, each in its turn.
 	Units []string
-	// Singletons are restarted only where their program runs, so that one moves only if it must. They need no turn:
+	// Singletons are restarted only where their program runs, so that a singleton moves only if it must. They need no turn:
 	// they serve no clients, and another master takes over immediately.
 	Singletons []string
 	// Broken are units that cannot make or accept a connection with what they have read. They are restarted together,
@@ -54,7 +54,7 @@ type Fresh struct {
 	Broken []string
 }
 
-// Converge restarts the processes that are not as fresh as wanted. If the cluster cannot spare one now, the error
+// Converge restarts the processes that are not as fresh as wanted. If the cluster cannot spare a process now, the error
 // says why, and the caller tries again later.
 func (p Processes) Converge(ctx context.Context, want Fresh) error {
 	states, err := p.Manager.Units(ctx)
@@ -93,7 +93,8 @@ func (f Fresh) outdates(pid int, started func(pid int) (time.Time, error)) bool 
 		return false
 	}
 	began, err := started(pid)
-	return err != nil || !began.IsZero() && !began.After(f.Since)
+	tooEarly := !began.IsZero() && !began.After(f.Since)
+	return err != nil || tooEarly
 }
 
 func (p Processes) restart(ctx context.Context, unit string) error {
@@ -138,7 +139,7 @@ func (p Processes) restartAtOnce(ctx context.Context, broken []string) {
 	restarts.Wait()
 }
 
-// Relaunch restarts units at once, and does not wait until the master serves. It refuses those that need a turn.
+// Relaunch restarts units at once, and does not wait until the master serves. It refuses units that need a turn.
 func Relaunch(ctx context.Context, m units.Manager, names ...string) error {
 	for _, name := range names {
 		if restart.PartOf(strings.TrimSuffix(name, ".service")) != restart.Other {
@@ -151,8 +152,8 @@ func Relaunch(ctx context.Context, m units.Manager, names ...string) error {
 	return nil
 }
 
-// DropCache restarts the master's API server if it ran before the exchange e, and reports whether it
-// did. One that has another history in its cache is killed: it must not finish its requests.
+// DropCache restarts the master's API server if that ran before the exchange e, and reports whether there was a
+// restart. An API server that has another history in its cache is killed, because it must not finish its requests.
 func DropCache(ctx context.Context, m units.Manager, e etcddata.Exchange) (bool, error) {
 	all, err := m.Units(ctx)
 	if err != nil {
@@ -165,7 +166,7 @@ func DropCache(ctx context.Context, m units.Manager, e etcddata.Exchange) (bool,
 	case e.OtherHistory:
 		err = m.Signal(ctx, master.APIServer, syscall.SIGKILL) // its supervisor starts it again
 	case all[i].Active == units.Deactivating:
-		return false, nil // somebody is stopping it
+		return false, nil // somebody is stopping the API server
 	default:
 		err = m.Restart(ctx, master.APIServer, false)
 	}

@@ -14,8 +14,8 @@ import (
 var apiServerUnit, etcdUnit = systemd.FileName(master.APIServer), systemd.FileName(master.Etcd)
 
 // renderAPIServer updates the API server's unit file, and records that the units must be restarted.
-// The new flags need an etcd member of this release. If that was not restarted since hactl was
-// upgraded, it comes first. They also need the egress proxy, which cluster.yaml may have gained since
+// The new flags need an etcd member of this release. If the member was not restarted since hactl was
+// upgraded, the member comes first. The flags also need the egress proxy, which cluster.yaml may have gained since
 // the last hactl bootstrap.
 func (m *Master) renderAPIServer(ctx context.Context, units []string) error {
 	if address := m.Cluster.EtcdLocalAddress(m.Self); backstop.Free(address) != nil {

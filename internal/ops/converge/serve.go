@@ -41,14 +41,14 @@ func (m *Master) serve(ctx context.Context) (string, error) {
 	return "API server, balancer and singletons serve" + addons, nil
 }
 
-// awaitServing returns the report in which this master serves. It does not wait for an obstacle to the
-// administrators' rights to go, because the agent goes on trying.
+// awaitServing returns the report in which this master serves. If something keeps the administrators from getting
+// their rights, awaitServing returns that obstacle and does not wait, because the agent goes on trying.
 func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obstacle *apiclient.Obstacle, err error) {
 	var ready time.Time
 	var waits string
 	watch := unitwatch.New(m.Host, m.Say)
 	ended := func(ctx context.Context, reason error) error {
-		if waits == "" { // it serves, and only waited to be used
+		if waits == "" { // this master serves, and only waited to be used
 			return nil
 		}
 		return TimedOut(ctx, reason.Error(), "hactl status")
@@ -59,7 +59,7 @@ func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obsta
 		}
 		waits = strings.Join(notServing(report, m.Self.Name), "; ")
 		if waits == "" && !outOfSpace(report) && obstacle == nil {
-			// Users who copy admin.conf after this get the final one.
+			// Users who copy admin.conf after this get the final file.
 			_, err := m.master.Bind(ctx)
 			obstacle = apiclient.ObstacleOf(err)
 			if err != nil && obstacle == nil && !errors.Is(err, bindings.ErrNoRight) {
@@ -71,7 +71,8 @@ func (m *Master) awaitServing(ctx context.Context) (report *status.Report, obsta
 			return waits, watch.Check(ctx, m.order...)
 		}
 		ready = cmp.Or(ready, time.Now())
-		if (notUsedYet(report, m.Self.Name) || vipOnItsWay(report)) && time.Since(ready) < settle {
+		unused := notUsedYet(report, m.Self.Name) || vipOnItsWay(report)
+		if unused && time.Since(ready) < settle {
 			return "this master is not in use yet", nil
 		}
 		return "", nil
@@ -130,6 +131,6 @@ func notServing(r *status.Report, self string) []string {
 }
 
 // outOfSpace reports whether etcd refuses all writes, so that no singleton can get a lease. That
-// lasts until every master has a larger quota: waiting for it here would keep the next master
-// from getting its own.
+// lasts until every master has a larger quota: waiting for a lease here would keep the next master
+// from getting the larger quota.
 func outOfSpace(r *status.Report) bool { return r.Etcd.OutOfSpace() }

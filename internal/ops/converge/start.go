@@ -19,10 +19,10 @@ import (
 	"github.com/hactl/hactl/internal/units/systemd"
 )
 
-// start starts everything else. The agent needs the rendezvous's port, so that is closed first.
+// start starts every unit that does not run yet. The agent needs the rendezvous's port, so the rendezvous is closed first.
 func (m *Master) start(ctx context.Context) (string, error) {
 	m.CloseRendezvous()
-	if err := m.settleRestore(); err != nil { // its member votes, and its units are enabled
+	if err := m.settleRestore(); err != nil { // by now this master's etcd member is a voter, and the units are enabled
 		return "", err
 	}
 	if host, ok := m.Host.(usersHost); ok { // a restore moves the old data after the units are installed
@@ -33,7 +33,7 @@ func (m *Master) start(ctx context.Context) (string, error) {
 	if err := m.dropVIP(ctx); err != nil {
 		return "", err
 	}
-	if err := m.dropSingletons(ctx); err != nil { // another may need its metrics port
+	if err := m.dropSingletons(ctx); err != nil { // a new singleton may need a removed singleton's metrics port
 		return "", err
 	}
 	// First restart the running units that changed, one after the other; then start the rest
@@ -53,11 +53,11 @@ func (m *Master) start(ctx context.Context) (string, error) {
 		case isUp(s):
 			err = m.BringUp(ctx, name)
 			if err != nil && m.waitsForQuota(ctx, name) {
-				err = m.Journal.Restarted(name) // systemd keeps trying to start it, with the new file
+				err = m.Journal.Restarted(name) // systemd keeps trying to start the unit, with the new file
 			}
-		case strings.HasPrefix(name, master.Egress+"."): // it is new, and the API server is about to need it
+		case strings.HasPrefix(name, master.Egress+"."): // the API server is about to need this new proxy
 			err = m.BringUp(ctx, name)
-		default: // it will start with the new file
+		default: // the unit will start with the new file
 			err = m.Journal.Restarted(name)
 		}
 		if err != nil {
@@ -79,7 +79,7 @@ func (m *Master) start(ctx context.Context) (string, error) {
 // StandBy makes this machine a spare: only its agent runs, and watches for a lost master. It returns a note
 // for a step.
 func (m *Master) StandBy(ctx context.Context, record journal.SpareRecord) (string, error) {
-	m.CloseRendezvous() // the agent needs its port
+	m.CloseRendezvous() // the agent needs the rendezvous's port
 	// If the command is interrupted after this, the next run must not need the port again.
 	m.Journal.Spare = &record
 	if err := m.Journal.Write(); err != nil {
@@ -99,7 +99,7 @@ func (m *Master) StandBy(ctx context.Context, record journal.SpareRecord) (strin
 	return "all member slots are taken: this machine is a spare", nil
 }
 
-// settleRestore ends a pending restore, whether it was completed or abandoned.
+// settleRestore ends a pending restore, whether the restore was completed or abandoned.
 func (m *Master) settleRestore() error {
 	l := m.Layout
 	if _, pending := checkpoint.Pending(l); !pending {
@@ -112,7 +112,7 @@ func (m *Master) settleRestore() error {
 	return checkpoint.Settle(l, own.ClusterID)
 }
 
-// BringUp makes one unit run with its current file, and returns when it is active.
+// BringUp makes one unit run with its current file, and returns when the unit is active.
 func (m *Master) BringUp(ctx context.Context, name string) error {
 	if err := m.agentFirst(ctx, name); err != nil {
 		return err
@@ -153,7 +153,7 @@ type usersHost interface {
 }
 
 // agentFirst restarts the agent of a release whose units all ran as root, before another unit gets its own user. That
-// agent could not use the unit's files and sockets, and would take it for broken.
+// agent could not use the unit's files and sockets, and would take the unit for broken.
 func (m *Master) agentFirst(ctx context.Context, next string) error {
 	agent := systemd.FileName(master.Agent)
 	host, ok := m.Host.(usersHost)
@@ -163,10 +163,10 @@ func (m *Master) agentFirst(ctx context.Context, next string) error {
 	return m.BringUp(ctx, agent)
 }
 
-// isUp includes a unit that is still starting: it uses the old file, and may never become active.
+// isUp includes a unit that is still starting: such a unit uses the old file, and may never become active.
 func isUp(s units.State) bool { return s.Active == units.Active || s.Active == units.Activating }
 
-// stateForRestart returns a unit's state, but for a closed socket that of its service. systemd does not
+// stateForRestart returns a unit's state, but for a closed socket the state of the socket's service. systemd does not
 // start a socket whose service runs or still drains, and an interrupted restart can leave the two like that.
 func (m *Master) stateForRestart(ctx context.Context, name string) (units.State, error) {
 	s, err := m.Host.State(ctx, name)
@@ -179,7 +179,7 @@ func (m *Master) stateForRestart(ctx context.Context, name string) (units.State,
 	return s, err
 }
 
-// restart stops a unit and starts it with its current file.
+// restart gives a unit a new process, with its current file.
 func (m *Master) restart(ctx context.Context, name string) error {
 	switch name {
 	case master.Egress + ".socket": // systemd does not start a socket whose service runs
@@ -187,12 +187,14 @@ func (m *Master) restart(ctx context.Context, name string) error {
 			return err
 		}
 	case Socket, systemd.FileName(master.Balancer):
-		if m.canPassVIP(ctx) { // it has come here during the wait for this turn, and its clients have no other address
+		// The virtual IP may have moved here while this master waited for its turn. Its clients know no other address,
+		// so the virtual IP moves on before the balancer restarts.
+		if m.canPassVIP(ctx) {
 			if err := m.Host.Restart(ctx, vipUnit, false); err != nil {
 				return m.unitError(ctx, vipUnit, err)
 			}
 		}
-		// An unchanged socket stays open: closing it resets the connections in its queue.
+		// An unchanged socket stays open: closing the socket would reset the connections in its queue.
 		if slices.Contains(m.Journal.Restart, Socket) {
 			return m.reopenSocket(ctx)
 		}
@@ -251,7 +253,7 @@ func (m *Master) printStatus(ctx context.Context, name string) (stop func()) {
 	return func() { cancel(); printing.Wait() }
 }
 
-// awaitActive waits until every unit is active, and reports each one.
+// awaitActive waits until every unit is active, and reports each unit.
 func (m *Master) awaitActive(ctx context.Context) error {
 	waiting, watch := slices.Clone(m.order), unitwatch.New(m.Host, m.Say)
 	ended := func(ctx context.Context, reason error) error {
@@ -276,7 +278,8 @@ func (m *Master) awaitActive(ctx context.Context) error {
 				waiting = slices.DeleteFunc(waiting, func(n string) bool { return n == name })
 				m.Say("%s will start when etcd has space again", name)
 				continue
-			case err == nil && (s.Active == units.Inactive || s.Active == units.Failed):
+			case err != nil: // ctx has ended
+			case s.Active == units.Inactive || s.Active == units.Failed:
 				// The target has been started, so this unit's job failed or was cancelled.
 				if err := m.Host.Start(ctx, name); err != nil {
 					m.Logger.Debug("a unit does not start yet", "unit", name, "err", err)
@@ -294,7 +297,7 @@ func (m *Master) awaitActive(ctx context.Context) error {
 }
 
 // waitsForQuota reports whether a unit cannot start because etcd has no space left. That lasts until
-// every master has a larger quota, which this command may be about to give it.
+// every master has a larger quota, which this command may be about to give this master.
 func (m *Master) waitsForQuota(ctx context.Context, name string) bool {
 	if !strings.HasPrefix(name, master.Podmaster) {
 		return false

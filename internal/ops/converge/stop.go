@@ -35,7 +35,7 @@ func together(names []string, do func(name string) error) error {
 	return all.Wait()
 }
 
-// stoppable lists hactl's units except the node's fencer. Without an API, that would stop pods when it ends.
+// stoppable lists hactl's units except the node's fencer. Without an API, the fencer would stop pods as it ends.
 func (m *Master) stoppable() ([]string, error) {
 	names, err := m.Host.Rendered()
 	return slices.DeleteFunc(names, func(name string) bool { return name == layout.FenceUnit }), err
@@ -60,7 +60,10 @@ func (m *Master) StopAll(ctx context.Context) (string, error) {
 // stopRank orders units for stopping: the reverse of the order in Host.Units, and last the
 // target, which would stop them simultaneously.
 func stopRank(name string) int {
-	for i, prefix := range []string{"hactl-agent", master.Upgrade, "podmaster@", master.VIP, Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd"} {
+	order := []string{
+		"hactl-agent", master.Upgrade, "podmaster@", master.VIP, Socket, "hactl-lb", "kube-apiserver", "hactl-egress.socket", "hactl-egress", "hactl-etcd",
+	}
+	for i, prefix := range order {
 		if strings.HasPrefix(name, prefix) {
 			return i
 		}
@@ -89,13 +92,13 @@ func Quiesce(ctx context.Context, cfg Config) (string, error) {
 		return "", err
 	}
 	// The other masters stop, too. Without a quorum of etcd an API server takes more than a minute
-	// to stop, waiting for requests that nobody can answer. It keeps no state, so it can be
+	// to stop, waiting for requests that nobody can answer. An API server keeps no state, so it can be
 	// killed.
 	stopping, stopped := context.WithCancel(ctx)
 	defer stopped()
 	go func() {
 		for sleep.For(stopping, drainTime) {
-			_ = m.Host.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends it
+			_ = m.Host.Signal(stopping, master.APIServer, syscall.SIGKILL) // if this fails, systemd's own time limit ends the API server
 		}
 	}()
 	if _, err := m.Disable(ctx); err != nil {
@@ -121,7 +124,7 @@ func (m *Master) RemoveUnits(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%d unit files are removed", len(names)), m.Host.Remove(ctx, names...)
 }
 
-// LeaveHardwareWatchdog undoes what the step units has done to the machine's watchdog, if it has one.
+// LeaveHardwareWatchdog undoes what the step units has done to the machine's watchdog, if there is such a watchdog.
 func LeaveHardwareWatchdog(ctx context.Context, h units.Host) error {
 	if machine, whole := h.(machineHost); whole {
 		return machine.LeaveHardwareWatchdog(ctx)

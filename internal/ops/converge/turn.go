@@ -50,8 +50,8 @@ func (m *Master) turn(ctx context.Context, name string) (release func(), err err
 // lockWait is how long an agent waits for another master's restart before the user is told.
 const lockWait = 5 * time.Second
 
-// turn is that of an agent. It asks the same rule under the same lock, but returns the reason instead of waiting, so
-// that a rotation can show it. due is when the restart became necessary.
+// turn is an agent's counterpart of Master.turn. It asks the same rule under the same lock, but returns the reason
+// instead of waiting, so that a rotation can show the reason. due is when the restart became necessary.
 func (p Processes) turn(ctx context.Context, unit string, due time.Time) (release func(), err error) {
 	lock, err := restart.TryFor(ctx, p.Etcd, lockWait)
 	if err != nil {
@@ -77,7 +77,7 @@ func (m *Master) membersView(ctx context.Context) (restart.View, error) {
 	if err != nil {
 		return restart.View{}, err
 	}
-	all, _ := admin.Members(ctx) // if none is reachable, all says so
+	all, _ := admin.Members(ctx) // if no member is reachable, all says so
 	isOwn := func(s etcdadmin.MemberStatus) bool { return s.IDText != "" && s.IDText == own.Intent.MemberID }
 	return restart.View{Members: restart.Members(all, isOwn)}, nil
 }

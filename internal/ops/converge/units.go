@@ -30,7 +30,7 @@ func (m *Master) unitFiles(ctx context.Context) (map[string][]byte, []string, er
 		return nil, nil, err
 	}
 	if m.Cluster.HasSpares() && m.Phase() != rendezvous.Member {
-		// It may turn out to be a spare, whose boot must not start a member.
+		// This machine may turn out to be a spare, whose boot must not start a member.
 		plan.Description, plan.Only = "hactl: a spare of cluster "+m.Cluster.Name, []string{master.Agent}
 	}
 	files, err := m.Host.Render(ctx, plan)
@@ -65,19 +65,19 @@ func (m *Master) units(ctx context.Context) (string, error) {
 		return "", err
 	}
 	for _, directory := range agentDirs(m.Cluster, m.Layout) {
-		// The agent can only write to directories that exist when it starts. If one cannot be created,
-		// the first backup to it reports why.
+		// The agent can only write to directories that exist when it starts. If a directory cannot be created,
+		// the first backup there reports why.
 		if err := os.MkdirAll(directory, 0o700); err != nil {
 			m.Say("%v", err)
 		}
 	}
 	for _, dir := range auditLogDirs(m.Cluster) {
-		if err := os.MkdirAll(dir, 0o700); err != nil { // the sandbox would not let the API server do it
+		if err := os.MkdirAll(dir, 0o700); err != nil { // the sandbox would not let the API server make the directory
 			return "", fmt.Errorf("apiServer.extraArgs.audit-log-path: %w", err)
 		}
 	}
 	if _, whole := m.Host.(machineHost); whole && m.Cluster.MastersAreNodes() {
-		if err := systemd.MakeKubeletDir(m.Layout); err != nil { // it must not hold up a repair; the node's step fails later
+		if err := systemd.MakeKubeletDir(m.Layout); err != nil { // a failure must not hold up a repair; the node's step fails later
 			m.Say("%v", err)
 		}
 	}
@@ -133,7 +133,7 @@ func (m *Master) Emulate(ctx context.Context, want config.Emulation) error {
 // without a restart.
 func (m *Master) record(changed []string, want map[string][]byte) error {
 	for _, name := range changed {
-		if name == Target { // it has no processes
+		if name == Target { // the target has no processes
 			continue
 		}
 		have, err := m.Host.Installed(name)

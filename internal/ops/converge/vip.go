@@ -13,14 +13,17 @@ import (
 
 var vipUnit = systemd.FileName(master.VIP)
 
-// vipOnItsWay reports whether the virtual IP does not serve yet. Bootstrap waits for that only briefly: it may
-// be keepalived's until the last master has been changed.
+// vipOnItsWay reports whether the virtual IP does not serve yet. Bootstrap waits for that only briefly: keepalived may
+// hold the address until the last master has been changed.
 func vipOnItsWay(r *status.Report) bool {
-	return r.VIP != nil && (r.VIP.HeldBy() == "" || r.FrontDoor != nil && r.FrontDoor.Serving != status.Yes)
+	held := r.VIP != nil && r.VIP.HeldBy() != ""
+	reachable := r.FrontDoor == nil || r.FrontDoor.Serving == status.Yes
+	serves := held && reachable
+	return r.VIP != nil && !serves
 }
 
-// handOverVIP moves the virtual IP to another master, if this one holds it and has to restart its unit or
-// the balancer. The API server restarts at the same time, since only it can make the clients reconnect
+// handOverVIP moves the virtual IP to another master, if this master holds the address and has to restart the address's
+// unit or the balancer. The API server restarts at the same time, since nothing else can make the clients reconnect
 // without a failed request.
 func (m *Master) handOverVIP(ctx context.Context) error {
 	due := slices.ContainsFunc(m.Journal.Restart, func(name string) bool {
@@ -42,7 +45,7 @@ func (m *Master) handOverVIP(ctx context.Context) error {
 	return errors.Join(m.Journal.Restarted(apiServerUnit), m.Journal.Restarted(vipUnit))
 }
 
-// canPassVIP reports whether this master holds a virtual IP, and there are others to take it.
+// canPassVIP reports whether this master holds a virtual IP, and there are other masters to take the address.
 func (m *Master) canPassVIP(ctx context.Context) bool {
 	if m.Cluster.FrontDoor.VIP == "" || len(m.Cluster.Masters) < 2 {
 		return false

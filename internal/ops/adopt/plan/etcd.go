@@ -75,7 +75,8 @@ func (p *Plan) etcdArgs(m master) map[string]string {
 	}
 	maps.DeleteFunc(args, func(name, value string) bool {
 		want, known := usual[name]
-		return known && value == want || strings.HasPrefix(name, "initial-") ||
+		isUsual := known && value == want
+		return isUsual || strings.HasPrefix(name, "initial-") ||
 			slices.Contains([]string{"name", "data-dir", "listen-client-urls", "listen-metrics-urls", "snapshot-count", "watch-progress-notify-interval"}, name)
 	})
 	return args

@@ -17,7 +17,7 @@ const EncryptionFlag = "encryption-provider-config"
 
 const removeFlag = "remove the flag from the manifests of all masters"
 
-// kept has Kubernetes' defaults of flags for which hactl's would break something that works.
+// kept has Kubernetes' defaults of flags for which hactl's defaults would break something that works.
 var kept = map[string]string{
 	"kubelet-certificate-authority":           "",      // kubeadm's kubelets sign their own certificates
 	"authentication-config":                   "",      // kubeadm join reads cluster-info anonymously
@@ -26,7 +26,7 @@ var kept = map[string]string{
 	"terminated-pod-gc-threshold":             "12500",
 }
 
-// auditRetention returns Kubernetes' defaults for a cluster that writes an audit log already. With hactl's, the first
+// auditRetention returns Kubernetes' defaults for a cluster that writes an audit log already. With hactl's defaults, the first
 // API server would delete most of the rotated logs.
 func auditRetention(minor int) map[string]string {
 	if minor < 36 {
@@ -50,7 +50,7 @@ var added = map[string]string{
 	"flex-volume-plugin-dir": "", "cluster-cidr": "", "service-cluster-ip-range": "", "leader-elect": "", "authorization-mode": "",
 }
 
-// extraArgs returns the flags with which hactl's component behaves like m's. plain has none.
+// extraArgs returns the flags with which hactl's component behaves like that of m. plain is the configuration without any.
 func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[string]string {
 	var l layout.Layout
 	argv, err := kube.APIServer(l, plain, m.name())
@@ -68,7 +68,7 @@ func (p *Plan) extraArgs(plain *config.Cluster, m master, component string) map[
 		own, set := ours[name]
 		switch {
 		case set && own == value && path.Dir(value) == l.Kubernetes() && !strings.HasSuffix(value, ".conf"):
-			args[name] = value // it is the user's file, which hactl would otherwise replace by its own
+			args[name] = value // this is the user's file, which hactl would otherwise replace by its own
 		case set && own == value, replaced(m, component, name, value):
 		case strings.HasPrefix(own, l.PKI()), strings.HasSuffix(own, ".conf"):
 			p.Refuse("use kubeadm's usual files", "%s: --%s is %q, and hactl needs %s", component, name, value, own)
@@ -118,7 +118,7 @@ func (p *Plan) onlyOurs(args map[string]string, component, name string) {
 func replaced(m master, component, name, value string) bool {
 	switch name {
 	case "secure-port":
-		return component == APIServer // the balancer takes it
+		return component == APIServer // the balancer takes the port
 	case "bind-address":
 		a, _ := netip.ParseAddr(value)
 		return component == APIServer && a.IsUnspecified()
@@ -137,7 +137,7 @@ func replaced(m master, component, name, value string) bool {
 const electFlag = "leader-elect"
 
 // election returns the flags with which hactl's copy of a component takes part in the election of m's.
-// podmaster alone would let it run beside theirs.
+// podmaster alone would let hactl's copy run beside kubeadm's.
 func (p *Plan) election(m master, component string) map[string]string {
 	args, _ := parseFlags(m[component].Argv())
 	maps.DeleteFunc(args, func(name, _ string) bool { return !strings.HasPrefix(name, electFlag) })
@@ -151,7 +151,7 @@ func (p *Plan) election(m master, component string) map[string]string {
 // Elections has those flags by component. They are not in the user's file, which stays valid after the commit.
 type Elections map[string]map[string]string
 
-// takeElections moves them out of c.
+// takeElections moves the election's flags out of c.
 func takeElections(c *config.Cluster) Elections {
 	e := Elections{}
 	for _, s := range c.Singletons {
@@ -166,7 +166,7 @@ func takeElections(c *config.Cluster) Elections {
 	return e
 }
 
-// Join lets c's scheduler and controller manager take part.
+// Join lets c's scheduler and controller manager take part in kubeadm's elections.
 func (e Elections) Join(c *config.Cluster) {
 	for i, s := range c.Singletons {
 		flags := map[string]string{}

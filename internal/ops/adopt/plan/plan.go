@@ -40,9 +40,9 @@ type Facts struct {
 type Plan struct {
 	Cluster     *config.Cluster `json:"-"` // nil if the facts do not add up to one
 	Elections   Elections       `json:"-"`
-	Etcd        string          `json:"-"`      // the minor release of kubeadm's
+	Etcd        string          `json:"-"`      // the minor release of kubeadm's etcd
 	Disk        string          `json:"-"`      // where this master's hactl keeps its state, if etcd has a disk of its own
-	Master      string          `json:"master"` // the one whose facts these are
+	Master      string          `json:"master"` // the master whose facts these are
 	Differences []string        `json:"differences"`
 	Refusals    []Refusal       `json:"refusals"`
 }
@@ -92,7 +92,8 @@ func Make(f Facts) Plan {
 		if p.Cluster == nil {
 			p.Cluster = c
 		} else if parts := append(Deviations(p.Cluster, c), differing(p.Cluster.Etcd, c.Etcd, "etcd")...); len(parts) > 0 {
-			p.Refuse("make their manifests alike: hactl has one configuration for all masters", "%s and %s differ in %s", masters[0].name(), m.name(), strings.Join(parts, ", "))
+			p.Refuse("make their manifests alike: hactl has one configuration for all masters",
+				"%s and %s differ in %s", masters[0].name(), m.name(), strings.Join(parts, ", "))
 		}
 	}
 	p.Elections = takeElections(p.Cluster)
@@ -132,7 +133,7 @@ func Make(f Facts) Plan {
 	return p
 }
 
-// masters returns all masters by name. For this one its manifests count, not their mirrors.
+// masters returns all masters by name. For this master, the manifests count, not their mirrors.
 func (p *Plan) masters(f Facts) []master {
 	own := master{}
 	for _, file := range slices.Sorted(maps.Keys(f.Manifests)) {
@@ -217,7 +218,8 @@ func (p *Plan) convert(f Facts, m master, all []master) *config.Cluster {
 	}
 	version := m[APIServer].tag()
 	if !config.Supported(version) || m[ControllerManager].tag() != version || m[Scheduler].tag() != version {
-		p.Refuse("finish kubeadm upgrade, to a release that hactl supports", "%s runs images of %s, %s and %s", m.name(), version, m[ControllerManager].tag(), m[Scheduler].tag())
+		p.Refuse("finish kubeadm upgrade, to a release that hactl supports",
+			"%s runs images of %s, %s and %s", m.name(), version, m[ControllerManager].tag(), m[Scheduler].tag())
 		return nil
 	}
 	doc := map[string]any{
@@ -226,7 +228,7 @@ func (p *Plan) convert(f Facts, m master, all []master) *config.Cluster {
 			"serviceSubnet": m[APIServer].Flag("service-cluster-ip-range"), "podSubnet": m[ControllerManager].Flag("cluster-cidr"), "dnsDomain": s.Networking.DNSDomain,
 		},
 	}
-	// Twice: what hactl would run with kubeadm's ranges tells which flags it needs to be told.
+	// The document is imported twice: the first result, without extraArgs, shows which flags hactl must be given.
 	plain := p.imported(doc, m, all)
 	if plain == nil {
 		return nil

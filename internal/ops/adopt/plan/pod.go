@@ -17,7 +17,7 @@ const (
 	Scheduler         = config.KubeScheduler
 )
 
-// Components lists them.
+// Components lists those programs.
 func Components() []string { return []string{Etcd, APIServer, ControllerManager, Scheduler} }
 
 // Pod is the part of a static pod, or of its mirror in the API, that matters here.

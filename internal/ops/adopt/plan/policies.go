@@ -51,7 +51,8 @@ func (p *Plan) CheckPolicies(standard []networkingv1.NetworkPolicy, others []Plu
 // covers reports whether a certainly selects all pods that b does.
 func covers(a, b networkingv1.NetworkPolicy) bool {
 	selector := a.Spec.PodSelector
-	return a.Namespace == b.Namespace && (reflect.DeepEqual(selector, metav1.LabelSelector{}) || reflect.DeepEqual(selector, b.Spec.PodSelector))
+	selectsAll := reflect.DeepEqual(selector, metav1.LabelSelector{}) || reflect.DeepEqual(selector, b.Spec.PodSelector)
+	return a.Namespace == b.Namespace && selectsAll
 }
 
 // allows reports whether a policy lets its pods connect to a master's port. Peers that select pods do not count:
@@ -78,6 +79,8 @@ func allows(policy networkingv1.NetworkPolicy, m config.Master, port int) bool {
 	}
 	return slices.Contains(policy.Spec.PolicyTypes, networkingv1.PolicyTypeEgress) &&
 		slices.ContainsFunc(policy.Spec.Egress, func(rule networkingv1.NetworkPolicyEgressRule) bool {
-			return (len(rule.To) == 0 || slices.ContainsFunc(rule.To, isMaster)) && (len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, isPort))
+			toMaster := len(rule.To) == 0 || slices.ContainsFunc(rule.To, isMaster)
+			toPort := len(rule.Ports) == 0 || slices.ContainsFunc(rule.Ports, isPort)
+			return toMaster && toPort
 		})
 }

@@ -23,7 +23,7 @@ func (p Pod) variable(name string) string {
 }
 
 // proxy keeps the API servers' proxy, through which they may reach an OIDC issuer or webhooks. They only use
-// HTTPS for that, and the other components only connect to them. The masters' exceptions may differ, since
+// HTTPS for that, and the other components only connect to the API servers. The masters' exceptions may differ, since
 // each has those of the shell in which kubeadm ran.
 func (p *Plan) proxy(masters []master) {
 	var addresses, exceptions []string
@@ -37,7 +37,8 @@ func (p *Plan) proxy(masters []master) {
 	switch { // an address may contain a password, and is never printed
 	case len(addresses) == 0:
 	case slices.Contains(addresses, "") && c.APIServer.OIDC == nil && !callsOut(c.APIServer.ExtraArgs):
-		p.Differs("The API servers no longer use their proxy, because it needs a login or is no HTTP proxy. Webhooks outside the cluster must be reachable without it.")
+		p.Differs("The API servers no longer use their proxy, because it needs a login or is no HTTP proxy. " +
+			"Webhooks outside the cluster must be reachable without it.")
 	case slices.Contains(addresses, ""):
 		p.Refuse("let them reach these servers directly, or through an HTTP proxy without a login",
 			"the API servers may need their proxy for an OIDC issuer or a webhook, but it needs a login or is no HTTP proxy")
@@ -56,7 +57,7 @@ func (p *Plan) proxy(masters []master) {
 	}
 }
 
-// proxyURL completes the value of HTTPS_PROXY as Go does. It returns "" if proxy.url cannot express it.
+// proxyURL completes the value of HTTPS_PROXY as Go does. It returns "" if proxy.url cannot express the value.
 func proxyURL(value string) string {
 	if !strings.Contains(value, "://") {
 		value = "http://" + value

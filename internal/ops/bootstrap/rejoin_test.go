@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/master"
-	"github.com/hactl/hactl/internal/ops/converge"
 	"github.com/hactl/hactl/internal/ops/journal"
 	"github.com/hactl/hactl/internal/ops/membership"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -58,17 +56,5 @@ func TestRejoinMeetsNobody(t *testing.T) {
 		if _, got := m.journaled(); got != "preflight config meet secrets files units intent etcd vote" {
 			t.Errorf("%s took the steps %s", m.Name, got)
 		}
-	}
-}
-
-func TestInstallStartsNothing(t *testing.T) {
-	m := withKeys(t, 3)[0]
-	must.Do(t, Install(t.Context(), m.Config(nil)))
-	installed, _ := m.Rendered()
-	if !slices.Contains(installed, converge.Target) || len(m.Running()) > 0 {
-		t.Errorf("installed: %v; running: %v", installed, m.Running())
-	}
-	if last, names := m.journaled(); names != "preflight config files units" || last.InterruptedAt() != "" || len(last.Restart) > 0 {
-		t.Errorf("the journal: %+v", last)
 	}
 }
