@@ -54,7 +54,7 @@ func (s *Store) Amend(ctx context.Context, r Record, spec Spec) (Record, error) 
 func (s *Store) Disarm(ctx context.Context) error {
 	all, err := s.List(ctx)
 	for _, a := range all {
-		if state := a.Status.State; a.Err == nil && a.Armed() && (state == Ready || state == Waiting || state == Disabled) {
+		if a.Err == nil && a.Armed() && a.Status.State.Settled() {
 			if _, err := s.Amend(ctx, a.Record, a.Disarmed()); err != nil && !errors.Is(err, ErrChanged) {
 				return err
 			}

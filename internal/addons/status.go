@@ -17,6 +17,9 @@ const (
 	Disabled    State = "disabled"
 )
 
+// Settled reports whether a change is complete in this state, as far as the cluster allows.
+func (s State) Settled() bool { return s == Ready || s == Waiting || s == Disabled }
+
 // Status is what the applier last found. It is written only when it changes.
 type Status struct {
 	Generation int64     `json:"generation"` // of the Record that it is about

@@ -127,7 +127,9 @@ func (s *Store) Objects(ctx context.Context, r Record) ([]*unstructured.Unstruct
 		value = kv.Value
 	}
 	objects, text, err := unpack(value, s.sealer)
-	if err == nil && (len(objects) == 0 || !slices.ContainsFunc(s.keys, func(key []byte) bool { return digest(key, text, objects) == r.Digest })) {
+	signed := func(key []byte) bool { return digest(key, text, objects) == r.Digest }
+	genuine := err == nil && len(objects) > 0 && slices.ContainsFunc(s.keys, signed)
+	if err == nil && !genuine {
 		err = errors.New("they are not those that were stored")
 	}
 	if err != nil {
@@ -215,7 +217,8 @@ func (s *Store) Update(ctx context.Context, name string, objects []*unstructured
 			return Record{}, err
 		}
 		var writes []clientv3.Op
-		if objects != nil && (digest != old.Digest || !s.readable(ctx, old)) {
+		stored := objects != nil && digest == old.Digest && s.readable(ctx, old)
+		if objects != nil && !stored {
 			r.Objects, r.Digest = len(objects), digest
 			writes = append(writes, clientv3.OpPut(keyObjects+name, string(value)))
 		}

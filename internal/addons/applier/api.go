@@ -148,7 +148,9 @@ func stageOf(ref addons.Ref) stage {
 
 // holdsData reports whether deleting the object destroys what applying it again does not bring back.
 func holdsData(ref addons.Ref) bool {
-	return stageOf(ref) <= definitions || ref.Group == "" && (ref.Kind == "PersistentVolume" || ref.Kind == "PersistentVolumeClaim")
+	isVolume := ref.Kind == "PersistentVolume" || ref.Kind == "PersistentVolumeClaim"
+	isCoreVolume := ref.Group == "" && isVolume
+	return stageOf(ref) <= definitions || isCoreVolume
 }
 
 // definedBy returns the kind that a CRD defines.

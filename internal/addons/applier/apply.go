@@ -54,15 +54,19 @@ func (it *item) cleanup() (opts ssa.ApplyCleanupOptions) {
 	return opts
 }
 
-// apply applies the items in order, and sets their errors. One that fails holds up only the webhooks.
+// apply applies the items in order, and sets their errors. An item that fails holds up only the webhooks.
 func (p *pass) apply(ctx context.Context, items []*item) error {
 	for i, it := range items {
 		if i > 0 && stageOf(items[i-1].Ref) == definitions && stageOf(it.Ref) != definitions {
 			p.establish(ctx, items[:i])
 		}
+		if it.err != nil || it.shared || p.finished(it) {
+			continue
+		}
 		// The pods of an earlier release have no certificate from the CA, so verifying begins when they are replaced.
-		begins := it.live == nil && stageOf(it.Ref) == webhooks || it.lacksCA
-		if it.err != nil || it.shared || p.finished(it) || begins && !p.canServe(it, items[:i]) || it.lacksCA && !it.newCA {
+		early := it.needsPods() && !p.canServe(it, items[:i])
+		awaitsCA := it.lacksCA && !it.newCA
+		if early || awaitsCA {
 			continue
 		}
 		it.err = p.converge(ctx, it)
@@ -88,7 +92,8 @@ func (p *pass) apply(ctx context.Context, items []*item) error {
 // pods may wait for theirs.
 func (p *pass) canServe(it *item, earlier []*item) bool {
 	return !slices.ContainsFunc(earlier, func(e *item) bool {
-		return e.err != nil || p.BuiltIn && it.Kind == "APIService" && runsPods(e.Ref) && p.unready(e) != ""
+		awaitsPods := e.err == nil && p.BuiltIn && it.Kind == "APIService" && runsPods(e.Ref) && p.unready(e) != ""
+		return e.err != nil || awaitsPods
 	})
 }
 
@@ -107,7 +112,8 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 		return err
 	}
 	before, opts := it.live, ssa.ApplyOptions{Cleanup: it.cleanup()}
-	opts.Cleanup.FieldManagers = slices.Concat(opts.Cleanup.FieldManagers, []ssa.FieldManager{{Name: updateManager, OperationType: metav1.ManagedFieldsOperationUpdate}})
+	updates := ssa.FieldManager{Name: updateManager, OperationType: metav1.ManagedFieldsOperationUpdate}
+	opts.Cleanup.FieldManagers = slices.Concat(opts.Cleanup.FieldManagers, []ssa.FieldManager{updates})
 	change, err := p.manager(it).Apply(ctx, p.body(it), opts)
 	updated, err := p.update(ctx, it, err)
 	if updated != nil {
@@ -131,7 +137,8 @@ func (p *pass) converge(ctx context.Context, it *item) error {
 }
 
 func (p *pass) mayWrite(it *item) bool {
-	return p.Policy == addons.Managed || p.Policy == addons.CreateOnce && it.live == nil
+	creates := p.Policy == addons.CreateOnce && it.live == nil
+	return p.Policy == addons.Managed || creates
 }
 
 // compare notes an object that differs from its manifest.
@@ -187,8 +194,13 @@ func (p *pass) explain(ctx context.Context, it *item, err error) error {
 	if len(l.claims) > 0 && it.keepsItsPods() {
 		r = replacement{loss{uids: []types.UID{it.live.GetUID()}}, metav1.DeletePropagationOrphan}
 	}
-	switch allowed := (p.Recreate || p.previews && it.disposable()) && p.consents(r.loss); {
-	case (holdsData(it.Ref) || len(r.loss.claims) > 0) && (!allowed || p.Prune != addons.PruneAll):
+	previewsJob := p.previews && it.disposable()
+	asked := p.Recreate || previewsJob
+	allowed := asked && p.consents(r.loss)
+	losesData := holdsData(it.Ref) || len(r.loss.claims) > 0
+	mayLoseData := allowed && p.Prune == addons.PruneAll
+	switch {
+	case losesData && !mayLoseData:
 		return fmt.Errorf("%w; to replace it, and lose its data: %s", err,
 			p.advice("--recreate --prune all", "hactl addon rm "+p.Name+" --prune all, which deletes all of the add-on's data"))
 	case !allowed:

@@ -69,12 +69,15 @@ func (p *pass) amend(ctx context.Context, spec addons.Spec) error {
 
 // mayAdopt reports whether an object that belongs to no add-on may be taken over.
 func (p *pass) mayAdopt(live *unstructured.Unstructured) bool {
-	return p.Adopt && (p.previews || p.Policy != addons.Managed || p.Consent != nil && p.rules.shown(p.Consent.Adopt, live.GetUID()))
+	confirmed := p.Consent != nil && p.rules.shown(p.Consent.Adopt, live.GetUID())
+	allowed := p.previews || p.Policy != addons.Managed || confirmed
+	return p.Adopt && allowed
 }
 
 // consents reports whether the user has seen all that a deletion destroys. A preview is what they will see.
 func (p *pass) consents(l loss) bool {
-	return p.previews || p.Consent != nil && !slices.ContainsFunc(l.uids, func(uid types.UID) bool { return !p.rules.shown(p.Consent.Delete, uid) })
+	confirmed := p.Consent != nil && !slices.ContainsFunc(l.uids, func(uid types.UID) bool { return !p.rules.shown(p.Consent.Delete, uid) })
+	return p.previews || confirmed
 }
 
 // loss is what goes when one object is deleted.

@@ -58,7 +58,9 @@ type Change struct {
 
 // Diff returns what the applier would do, in its order, if the add-on had this spec and these objects.
 // The server checks each object in a dry run, so this is also their validation. It changes nothing.
-func (a *API) Diff(ctx context.Context, store *addons.Store, name string, spec addons.Spec, objects []*unstructured.Unstructured) (changes []Change, err error) {
+func (a *API) Diff(
+	ctx context.Context, store *addons.Store, name string, spec addons.Spec, objects []*unstructured.Unstructured,
+) (changes []Change, err error) {
 	p := &pass{Record: addons.Record{Name: name, Spec: spec}, store: store, rules: safeRules(), previews: true}
 	if p.kube, err = a.client(ctx, func(*http.Request) error { return nil }); err != nil {
 		return nil, err
@@ -220,7 +222,8 @@ func (p *pass) validateElsewhere(ctx context.Context, it *item) error {
 	err := p.kube.Create(ctx, o, client.DryRunAll)
 	refusal, _ := errors.AsType[*apierrors.StatusError](err)
 	inField := func(c metav1.StatusCause) bool { return c.Field != "" }
-	if interrupted(err) || refusal != nil && refusal.ErrStatus.Details != nil && slices.ContainsFunc(refusal.ErrStatus.Details.Causes, inField) {
+	namesField := refusal != nil && refusal.ErrStatus.Details != nil && slices.ContainsFunc(refusal.ErrStatus.Details.Causes, inField)
+	if interrupted(err) || namesField {
 		return err
 	}
 	return nil

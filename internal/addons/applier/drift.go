@@ -39,7 +39,8 @@ func checkIgnored(o *unstructured.Unstructured) error {
 		return f.want, len(unknown) == 0
 	})
 	if len(unknown) > 0 {
-		return fmt.Errorf("metadata.annotations[%s]: Invalid value: %q is no field of the manifest: write a JSON pointer, such as /spec/template/spec/containers/*/resources", annotationIgnore, unknown[0])
+		return fmt.Errorf("metadata.annotations[%s]: Invalid value: %q is no field of the manifest: "+
+			"write a JSON pointer, such as /spec/template/spec/containers/*/resources", annotationIgnore, unknown[0])
 	}
 	return nil
 }
@@ -73,7 +74,9 @@ func (it *item) yielding() (o *unstructured.Unstructured, left []string) {
 func contains(live, want any) bool {
 	same := true
 	pair{want: want, live: live}.edit(func(f pair) (any, bool) {
-		same = same && (!f.isLeaf() || f.want == nil || reflect.DeepEqual(f.want, f.live))
+		if same && f.isLeaf() && f.want != nil {
+			same = reflect.DeepEqual(f.want, f.live)
+		}
 		return nil, !same
 	})
 	return same
@@ -102,13 +105,17 @@ func (it *item) theirs(f pair) bool {
 	case ownerOf(it.live) == "": // the value may be that of the installation that is adopted
 		return false
 	default:
-		return (stageOf(it.Ref) == webhooks || stageOf(it.Ref) == definitions) && slices.ContainsFunc(filledIn, f.matches)
+		hasPlaceholders := stageOf(it.Ref) == webhooks || stageOf(it.Ref) == definitions
+		return hasPlaceholders && slices.ContainsFunc(filledIn, f.matches)
 	}
 }
 
 // noteRepair records that a write has changed an item from before, unless its generation is still being applied.
 func (p *pass) noteRepair(it *item, before *unstructured.Unstructured) {
-	if p.inventory.Applied != p.Generation || it.newCA && before != nil || it.expires() && before != nil || slices.ContainsFunc(p.repairs, func(r addons.Repair) bool { return r.Ref == it.Ref }) {
+	changesByItself := it.newCA || it.expires()
+	expected := before != nil && changesByItself
+	noted := slices.ContainsFunc(p.repairs, func(r addons.Repair) bool { return r.Ref == it.Ref })
+	if p.inventory.Applied != p.Generation || expected || noted {
 		return
 	}
 	r := addons.Repair{Ref: it.Ref}

@@ -126,7 +126,10 @@ func (f pair) ownedBy(prefixes ...string) bool {
 
 // matches reports whether the field is at a JSON pointer in which * stands for any one key or index.
 func (f pair) matches(pattern string) bool {
-	return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(f.pointer, "/"), func(a, b string) bool { return a == b || a == "*" && b != "" })
+	return slices.EqualFunc(strings.Split(pattern, "/"), strings.Split(f.pointer, "/"), func(want, key string) bool {
+		wildcard := want == "*" && key != ""
+		return want == key || wildcard
+	})
 }
 
 // String is the pointer, and who has set the field.

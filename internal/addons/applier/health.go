@@ -30,7 +30,7 @@ func runsPods(ref addons.Ref) bool {
 // unready says why an object is not ready; empty: it is.
 func (p *pass) unready(it *item) string {
 	switch {
-	case it.live == nil && (p.finished(it) || p.Policy == addons.LeaveAlone):
+	case it.live == nil && p.finished(it), it.live == nil && p.Policy == addons.LeaveAlone:
 		return ""
 	case it.live == nil:
 		return "it does not exist yet"
@@ -68,7 +68,7 @@ func ownRule(it *item) (why string, known bool) {
 	suspended, _, _ := unstructured.NestedBool(o.Object, "spec", "suspend")
 	onDelete := text(o, "spec", "updateStrategy", "type") == "OnDelete"
 	switch kind := kindOf(it.Ref).String(); {
-	case kind == "Job.batch" && (condition(o, "Complete") || suspended):
+	case kind == "Job.batch" && condition(o, "Complete"), kind == "Job.batch" && suspended:
 		return "", true
 	case o.GetDeletionTimestamp() != nil:
 		return "", false
@@ -88,9 +88,13 @@ func ownRule(it *item) (why string, known bool) {
 
 // hasFailed reports whether the item has ended without success, so that waiting does not help.
 func hasFailed(it *item) bool {
+	if it.live == nil || it.terminating() {
+		return false
+	}
 	kind := kindOf(it.Ref).String()
-	return it.live != nil && it.live.GetDeletionTimestamp() == nil &&
-		(kind == "Job.batch" && condition(it.live, "Failed") || kind == "Pod" && text(it.live, "status", "phase") == "Failed")
+	jobFailed := kind == "Job.batch" && condition(it.live, "Failed")
+	podFailed := kind == "Pod" && text(it.live, "status", "phase") == "Failed"
+	return jobFailed || podFailed
 }
 
 // waitsForPod reports whether the item is a claim that is only bound once a pod uses it, such as a CronJob's.
@@ -123,7 +127,8 @@ func lacksAddress(it *item) bool {
 // noPodAvailable tells an outage from a roll-out or a node that is down, in which some pods serve.
 func noPodAvailable(it *item) bool {
 	count, counts := map[string]string{"Deployment.apps": "availableReplicas", "DaemonSet.apps": "numberAvailable"}[kindOf(it.Ref).String()]
-	return counts && (it.live == nil || number(it.live, "status", count) == 0)
+	available := it.live != nil && number(it.live, "status", count) != 0
+	return counts && !available
 }
 
 // status sums up a pass that left these items, and failed if failed is not nil.
@@ -193,7 +198,9 @@ func listed[T any](all []T) []T { return all[:min(len(all), addons.MaxListed)] }
 // way for too long.
 func after(last, s addons.Status, now time.Time) addons.Status {
 	underway := s.State == addons.Progressing || s.State == addons.Removing
-	if underway && (last.State == addons.Degraded || last.State == s.State && now.Sub(last.Since) > progressDeadline) {
+	stuck := last.State == s.State && now.Sub(last.Since) > progressDeadline
+	overdue := stuck || last.State == addons.Degraded
+	if underway && overdue {
 		s.State = addons.Degraded
 	}
 	s.Since = last.Since

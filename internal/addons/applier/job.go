@@ -19,12 +19,15 @@ func (it *item) expires() bool { return it.Kind == "Job" && hasTTL(it.want) }
 
 // disposable reports whether Kubernetes or Helm would have deleted the item before its next version comes.
 func (it *item) disposable() bool {
-	return it.expires() || (it.Kind == "Job" || it.Kind == "Pod") && it.want.GetAnnotations()["helm.sh/hook"] != ""
+	runsOnce := it.Kind == "Job" || it.Kind == "Pod"
+	isHook := runsOnce && it.want.GetAnnotations()["helm.sh/hook"] != ""
+	return it.expires() || isHook
 }
 
 // holdsBackTTL reports whether the item is applied without its ttlField. Other policies could not add it later.
 func (p *pass) holdsBackTTL(it *item) bool {
-	return it.expires() && p.Policy == addons.Managed && !p.started(it) && (it.live == nil || !hasTTL(it.live))
+	gotTTL := it.live != nil && hasTTL(it.live)
+	return it.expires() && p.Policy == addons.Managed && !p.started(it) && !gotTTL
 }
 
 // finished reports whether the item is a Job that Kubernetes has deleted after its end, as it asks.
@@ -40,10 +43,11 @@ func (p *pass) started(it *item) bool {
 // noteStart adds an expiring Job to the inventory before it can vanish, so that it runs once in a generation. It
 // reports whether the inventory has changed.
 func (p *pass) noteStart(it *item) bool {
+	complete := it.live != nil && condition(it.live, "Complete")
 	switch {
-	case it.err != nil || !it.expires() || p.started(it) || p.Policy == addons.LeaveAlone || it.live != nil && it.live.GetDeletionTimestamp() != nil:
+	case it.err != nil || !it.expires() || p.started(it) || p.Policy == addons.LeaveAlone || it.terminating():
 		return false
-	case p.holdsBackTTL(it) && (it.live == nil || !condition(it.live, "Complete")):
+	case p.holdsBackTTL(it) && !complete:
 		return false
 	}
 	started := map[string]int64{it.String(): p.Generation}

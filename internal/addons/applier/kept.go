@@ -16,7 +16,8 @@ import (
 // awaitUndelete returns an error for a missing object that would start the application anew while its data is kept. Only
 // the user knows whether the deletion was a mistake.
 func (p *pass) awaitUndelete(ctx context.Context, it *item) error {
-	if it.live != nil || p.BuiltIn || p.inventory.Applied == 0 || p.Recreate && p.Prune == addons.PruneAll {
+	givesUpData := p.Recreate && p.Prune == addons.PruneAll
+	if it.live != nil || p.BuiltIn || p.inventory.Applied == 0 || givesUpData {
 		return nil
 	}
 	held, err := p.heldClaims(ctx)
@@ -30,7 +31,8 @@ func (p *pass) awaitUndelete(ctx context.Context, it *item) error {
 		return nil
 	}
 	namespace, err := get(ctx, p.kube, addons.Ref{Kind: "Namespace", Name: it.Namespace})
-	if err == nil && (namespace == nil || namespace.GetAnnotations()[annotations.Undeleting] != "") {
+	unfinished := namespace == nil || namespace.GetAnnotations()[annotations.Undeleting] != ""
+	if err == nil && unfinished {
 		return fmt.Errorf("it waits until hactl undelete namespace/%s has finished", it.Namespace)
 	}
 	return err

@@ -178,7 +178,8 @@ func (p *pass) awaitReady(ctx context.Context, items []*item, deadline time.Time
 	ctx, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	awaited := slices.DeleteFunc(slices.Clone(items), func(it *item) bool {
-		return it.live == nil || !runsPods(it.Ref) && it.Kind != "APIService" || p.unready(it) == ""
+		getsReady := runsPods(it.Ref) || it.Kind == "APIService"
+		return it.live == nil || !getsReady || p.unready(it) == ""
 	})
 	if len(awaited) == 0 {
 		<-ctx.Done()
@@ -199,7 +200,9 @@ func (p *pass) awaitReady(ctx context.Context, items []*item, deadline time.Time
 }
 
 // once makes one pass and records its result. Unless it fails, await is that pass's awaitReady.
-func (a *Applier) once(ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string) (_ addons.Status, await func(deadline time.Time), err error) {
+func (a *Applier) once(
+	ctx context.Context, l Lease, addon addons.Addon, verified map[addons.Ref]string,
+) (_ addons.Status, await func(deadline time.Time), err error) {
 	defer func() { // an object that makes a library panic must not take down each master's agent in turn
 		if v := recover(); v != nil {
 			err = fmt.Errorf("panic: %v", v)

@@ -33,7 +33,16 @@ type item struct {
 
 	// These two are only set for an object with annotationCAFrom.
 	lacksCA bool // live has no caBundle
-	newCA   bool // want has another one than live
+	newCA   bool // want has another caBundle than live
+}
+
+// terminating reports whether the object exists, and its deletion has begun.
+func (it *item) terminating() bool { return it.live != nil && it.live.GetDeletionTimestamp() != nil }
+
+// needsPods reports whether applying the item makes the API servers begin to call, or to verify, the add-on's pods.
+func (it *item) needsPods() bool {
+	isNewWebhook := it.live == nil && stageOf(it.Ref) == webhooks
+	return isNewWebhook || it.lacksCA
 }
 
 // ownershipError is the error for an object that is somebody else's.
@@ -114,7 +123,7 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 		return err
 	}
 	switch owner := ownerOf(it.live); {
-	case owner == p.Name || owner == "" && p.mayAdopt(it.live) && !it.bareNamespace():
+	case owner == p.Name, owner == "" && p.mayAdopt(it.live) && !it.bareNamespace():
 		return nil
 	case owner != "":
 		others, err := p.others(ctx)
@@ -129,7 +138,8 @@ func (p *pass) read(ctx context.Context, it *item) (err error) {
 	case stageOf(it.Ref) == namespaces:
 		it.shared = true
 	case p.BuiltIn:
-		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --take-over", p.Name))
+		return ownershipError(fmt.Sprintf("it exists, and belongs to no add-on: "+
+			"keep yours with hactl addon disable %[1]s, or replace it with hactl addon enable %[1]s --take-over", p.Name))
 	default:
 		return ownershipError("it exists, and belongs to no add-on: delete it, or take it over with " + p.advice("--take-over", "--take-over "+p.Name))
 	}
@@ -180,7 +190,9 @@ func prepare(o *unstructured.Unstructured, addon string) *unstructured.Unstructu
 func dropPlaceholders(o *unstructured.Unstructured) {
 	dropCA := func(m map[string]any, path ...string) {
 		path = append(path, "caBundle")
-		if ca, found, _ := unstructured.NestedFieldNoCopy(m, path...); found && (ca == nil || ca == "" || ca == "Cg==") { // a newline
+		ca, found, _ := unstructured.NestedFieldNoCopy(m, path...)
+		empty := ca == nil || ca == "" || ca == "Cg==" // a newline
+		if found && empty {
 			unstructured.RemoveNestedField(m, path...)
 		}
 	}

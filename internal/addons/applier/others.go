@@ -29,7 +29,8 @@ func (p *pass) others(ctx context.Context) (claims, error) {
 	}
 	found := claims{}
 	for _, a := range all {
-		if a.Name == p.Name || a.Err == nil && !a.Wanted() {
+		unwanted := a.Err == nil && !a.Wanted()
+		if a.Name == p.Name || unwanted {
 			continue
 		}
 		objects, err := p.store.Objects(ctx, a.Record)
@@ -57,7 +58,8 @@ func (c claims) wants(addon string, ref addons.Ref) bool {
 
 // names reports whether written, which may lack a namespace or have a needless one, means the object ref.
 func names(written, ref addons.Ref) bool {
-	return kindOf(written) == kindOf(ref) && written.Name == ref.Name && (ref.Namespace == "" || ref.Namespace == cmp.Or(written.Namespace, "default"))
+	sameNamespace := ref.Namespace == "" || ref.Namespace == cmp.Or(written.Namespace, "default")
+	return kindOf(written) == kindOf(ref) && written.Name == ref.Name && sameNamespace
 }
 
 // heir returns an add-on that wants the object; empty: none.
@@ -69,7 +71,9 @@ func (c claims) heir(ref addons.Ref) string {
 func (c claims) dependent(live *unstructured.Unstructured) string {
 	stage := stageOf(addons.RefOf(live))
 	return c.first(func(r addons.Ref) bool {
-		return stage == namespaces && r.Namespace == live.GetName() || stage == definitions && kindOf(r) == definedBy(live)
+		inNamespace := stage == namespaces && r.Namespace == live.GetName()
+		ofKind := stage == definitions && kindOf(r) == definedBy(live)
+		return inNamespace || ofKind
 	})
 }
 

@@ -106,10 +106,8 @@ func (p *pass) run(ctx context.Context) ([]*item, error) {
 	done, pruneErr := p.prune(ctx, p.stale(items))
 	rest := slices.DeleteFunc(slices.Clone(p.inventory.Objects), func(r addons.Ref) bool { return done[r] })
 	applied := p.Generation
-	if slices.ContainsFunc(items, func(it *item) bool {
-		return it.live == nil && stageOf(it.Ref) == webhooks || it.lacksCA || it.live != nil && it.live.GetDeletionTimestamp() != nil
-	}) {
-		applied = p.inventory.Applied // one still waits for its pods, or for its predecessor to go
+	if slices.ContainsFunc(items, func(it *item) bool { return it.needsPods() || it.terminating() }) {
+		applied = p.inventory.Applied // an item still waits for its pods, or for its predecessor to go
 	}
 	if err := p.save(ctx, rest, applied); err != nil {
 		return nil, err

@@ -38,8 +38,9 @@ func decide(r addons.Record, live *unstructured.Unstructured, others claims) ver
 		return verdict{fate: forgotten}
 	}
 	ref := addons.RefOf(live)
+	precious := holdsData(ref) || live.GetAnnotations()["helm.sh/resource-policy"] == "keep"
 	switch heir, dependent := others.heir(ref), others.dependent(live); {
-	case r.Policy == addons.LeaveAlone || r.Policy == addons.CreateOnce && r.Wanted():
+	case r.Policy == addons.LeaveAlone, r.Policy == addons.CreateOnce && r.Wanted():
 		return verdict{fate: kept, why: "the policy is " + string(r.Policy)}
 	case heir != "":
 		return verdict{fate: released, why: "it moves to add-on " + heir, heir: heir}
@@ -47,7 +48,7 @@ func decide(r addons.Record, live *unstructured.Unstructured, others claims) ver
 		return verdict{fate: released, why: "it will belong to no add-on"}
 	case dependent != "":
 		return verdict{fate: kept, why: "add-on " + dependent + " needs it"}
-	case r.Prune != addons.PruneAll && (holdsData(ref) || live.GetAnnotations()["helm.sh/resource-policy"] == "keep"):
+	case precious && r.Prune != addons.PruneAll:
 		return verdict{fate: kept, why: "it may hold data: only --prune all deletes it"}
 	}
 	return verdict{fate: deleted}

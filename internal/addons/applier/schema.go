@@ -70,7 +70,8 @@ func simplify(s *spec.Schema) {
 		return
 	}
 	s.Ref, s.PatternProperties, s.AdditionalItems, s.Dependencies = spec.Ref{}, nil, nil, nil
-	if len(s.Type) > 0 && !s.Type.Contains("string") || !strfmt.Default.ContainsName(s.Format) || strings.HasPrefix(s.Format, "k8s") {
+	notString := len(s.Type) > 0 && !s.Type.Contains("string")
+	if notString || !strfmt.Default.ContainsName(s.Format) || strings.HasPrefix(s.Format, "k8s") {
 		s.Format = ""
 	}
 	for name, below := range s.Properties {
@@ -118,7 +119,7 @@ func conform(value any, s *spec.Schema, path string, open bool) (faults []string
 	for name := range fields {
 		var below *spec.Schema
 		switch property, declared := s.Properties[name]; {
-		case resource && (name == "apiVersion" || name == "kind" || name == "metadata"):
+		case resource && slices.Contains([]string{"apiVersion", "kind", "metadata"}, name):
 		case declared:
 			below = &property
 		case s.AdditionalProperties != nil:
@@ -127,7 +128,7 @@ func conform(value any, s *spec.Schema, path string, open bool) (faults []string
 			faults = append(faults, path+"."+name+": field not declared in schema")
 		}
 		fields[name] = orDefault(fields[name], below)
-		if fields[name] == nil && (below == nil || !below.Nullable) {
+		if nullable := below != nil && below.Nullable; fields[name] == nil && !nullable {
 			delete(fields, name)
 		}
 		faults = append(faults, conform(fields[name], below, path+"."+name, open)...)

@@ -15,7 +15,8 @@ const updateManager = fieldManager + "-update"
 
 // unions matches the parts of built-in kinds whose fields or entries exclude each other. A server-side apply
 // removes only what it has set itself, so it is refused there if a default or somebody else's choice is in the way.
-var unions = regexp.MustCompile(`^/spec/(.+/)?(strategy|updateStrategy|ports|(liveness|readiness|startup)Probe|postStart|preStop|seccompProfile|(volumes|env)/\d+)$`)
+var unions = regexp.MustCompile(`^/spec/(.+/)?(strategy|updateStrategy|ports|` +
+	`(liveness|readiness|startup)Probe|postStart|preStop|seccompProfile|(volumes|env)/\d+)$`)
 
 // update makes in place, as kubectl does, a change that the server has refused as a server-side apply. The server
 // merges all but the unions, and the result is written in one request with the manifest's unions. It returns the

@@ -149,10 +149,12 @@ func (f *findings) object(c *config.Cluster, addon string, before, o *unstructur
 		i := slices.IndexFunc(is.Containers, func(c corev1.Container) bool { return c.Name == old.Name })
 		lost := slices.DeleteFunc(old.Args, func(arg string) bool {
 			flag, _, _ := strings.Cut(arg, "=")
-			return i < 0 || !strings.HasPrefix(flag, "-") || slices.ContainsFunc(is.Containers[i].Args, func(a string) bool { return a == flag || strings.HasPrefix(a, flag+"=") })
+			isFlag := func(a string) bool { return a == flag || strings.HasPrefix(a, flag+"=") }
+			return i < 0 || !strings.HasPrefix(flag, "-") || slices.ContainsFunc(is.Containers[i].Args, isFlag)
 		})
 		if merged && len(lost) > 0 {
-			f.warn(path, "replaces all args of %s, which loses %s; to add one, write [{op: add, path: /spec/template/spec/containers/%d/args/-, value: …}]", old.Name, strings.Join(lost, " "), i)
+			f.warn(path, "replaces all args of %s, which loses %s; to add one, write [{op: add, path: /spec/template/spec/containers/%d/args/-, value: …}]",
+				old.Name, strings.Join(lost, " "), i)
 		}
 	}
 }
@@ -226,7 +228,8 @@ func replacesArgs(patch string) bool {
 	var operations []operation
 	_ = yaml.Unmarshal([]byte(patch), &operations) // a strategic merge patch is no list
 	if slices.ContainsFunc(operations, func(o operation) bool {
-		return (o.Op == "add" || o.Op == "replace") && strings.HasSuffix(o.Path, "/args")
+		sets := o.Op == "add" || o.Op == "replace"
+		return sets && strings.HasSuffix(o.Path, "/args")
 	}) {
 		return true
 	}

@@ -45,7 +45,8 @@ func (f *findings) dns(c *config.Cluster, text string, ownImage bool) {
 		}
 		for _, key := range server.words {
 			zone, port, _ := strings.Cut(strings.TrimPrefix(strings.TrimSuffix(key, ","), "dns://"), ":")
-			if strings.Contains(key, "/") && !strings.HasPrefix(key, "dns://") || cmp.Or(port, "53") != "53" { // another transport, or a network
+			notPlainDNS := strings.Contains(key, "/") && !strings.HasPrefix(key, "dns://") // another transport, or a network
+			if notPlainDNS || cmp.Or(port, "53") != "53" {
 				continue
 			}
 			switch id := strings.ToLower(strings.TrimSuffix(zone, ".")); {
@@ -70,7 +71,8 @@ func (f *findings) dns(c *config.Cluster, text string, ownImage bool) {
 // servesCluster reports whether a server block may answer for the cluster's domain.
 func servesCluster(server directive, domain string) bool {
 	return server.words[0] == "import" || server.has("import") || slices.ContainsFunc(server.block, func(d directive) bool {
-		return d.words[0] == "kubernetes" && (len(d.words) == 1 || slices.ContainsFunc(d.words[1:], func(zone string) bool { return inZone(domain, zone) }))
+		hasDomain := len(d.words) == 1 || slices.ContainsFunc(d.words[1:], func(zone string) bool { return inZone(domain, zone) })
+		return d.words[0] == "kubernetes" && hasDomain
 	})
 }
 

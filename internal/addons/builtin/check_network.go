@@ -17,7 +17,8 @@ func (f *findings) flannelRanges(c *config.Cluster, path string, before, o *unst
 	const file = "net-conf.json"
 	ours, had, _ := unstructured.NestedString(before.Object, "data", file)
 	text, has, _ := unstructured.NestedString(o.Object, "data", file)
-	if !had || has && !json.Valid([]byte(text)) { // the caller reports that
+	malformed := has && !json.Valid([]byte(text)) // the caller reports that
+	if !had || malformed {
 		return
 	}
 	conf := struct {
@@ -37,11 +38,14 @@ func (f *findings) flannelRanges(c *config.Cluster, path string, before, o *unst
 		network      netip.Prefix
 	}{{"Network", true, conf.EnableIPv4, conf.Network}, {"IPv6Network", false, conf.EnableIPv6, conf.IPv6Network}} {
 		ranges := c.Kubernetes.PodRanges()
-		switch i := slices.IndexFunc(ranges, func(r netip.Prefix) bool { return r.Addr().Is4() == family.is4 }); {
-		case family.enabled && (i < 0 || !family.network.Overlaps(ranges[i])):
+		i := slices.IndexFunc(ranges, func(r netip.Prefix) bool { return r.Addr().Is4() == family.is4 })
+		fits := i >= 0 && family.network.Overlaps(ranges[i])
+		covers := family.enabled && fits && family.network.Bits() <= ranges[i].Bits()
+		switch {
+		case family.enabled && !fits:
 			f.fault(path, "flannel would not start: %s has no %s that fits kubernetes.clusterCIDR %s; %s", file, family.field, c.Kubernetes.ClusterCIDR, advice)
 			return
-		case i >= 0 && (!family.enabled || family.network.Bits() > ranges[i].Bits()):
+		case i >= 0 && !covers:
 			f.warn(path, "flannel would not serve all of the pods' range %s; %s", ranges[i], advice)
 		}
 	}

@@ -55,7 +55,8 @@ func addChecksums(objects []*unstructured.Unstructured) error {
 
 func mounts(pod corev1.PodSpec, o *unstructured.Unstructured) bool {
 	return slices.ContainsFunc(pod.Volumes, func(v corev1.Volume) bool {
-		return o.GetKind() == "ConfigMap" && v.ConfigMap != nil && v.ConfigMap.Name == o.GetName() ||
-			o.GetKind() == "Secret" && v.Secret != nil && v.Secret.SecretName == o.GetName()
+		asConfigMap := o.GetKind() == "ConfigMap" && v.ConfigMap != nil && v.ConfigMap.Name == o.GetName()
+		asSecret := o.GetKind() == "Secret" && v.Secret != nil && v.Secret.SecretName == o.GetName()
+		return asConfigMap || asSecret
 	})
 }

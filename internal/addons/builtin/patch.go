@@ -167,7 +167,8 @@ func keepOwnCertificate(objects []*unstructured.Unstructured) {
 	pod, _ := podOf(server) // patched has checked it
 	for _, c := range pod.Containers {
 		if slices.ContainsFunc(slices.Concat(c.Command, c.Args), func(arg string) bool {
-			return strings.HasPrefix(arg, "--tls-cert-file") || strings.HasPrefix(arg, "--cert-dir=") && arg != "--cert-dir=/tmp"
+			otherDir := strings.HasPrefix(arg, "--cert-dir=") && arg != "--cert-dir=/tmp"
+			return otherDir || strings.HasPrefix(arg, "--tls-cert-file")
 		}) {
 			service := objects[indexOf(objects, config.PatchTarget{Kind: "APIService", Name: "v1beta1.metrics.k8s.io"})]
 			unstructured.RemoveNestedField(service.Object, "metadata", "annotations", "hactl.dev/ca-from")

@@ -105,7 +105,8 @@ func LogStore() Store {
 
 // MetricsStore has no setting for free space, so its limit becomes its present size. It goes on scraping and alerting.
 func MetricsStore() Store {
-	const script = `for a; do shift; case $a in --storage.tsdb.retention.size=*) a=${a%=*}=$(du -sk /prometheus | awk '{print $1 + 1}')KB; esac; set -- "$@" "$a"; done
+	const script = `for a; do shift; case $a in --storage.tsdb.retention.size=*) a=${a%=*}=$(du -sk /prometheus | awk '{print $1 + 1}')KB; esac; ` +
+		`set -- "$@" "$a"; done
 exec /bin/prometheus "$@"`
 	return Store{MonitoringNamespace, "prometheus", "prometheus/prometheus", func(int64) []string {
 		return []string{"/bin/sh", "-c", script, "sh"}

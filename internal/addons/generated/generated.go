@@ -89,7 +89,9 @@ func Keep(in Input) (Report, error) {
 	}
 	losesKeys := k.losesKeys(first, previous)
 	for _, f := range k.fields {
-		if (len(f.gone) > 0 || f.isNewKey && losesKeys) && slices.ContainsFunc(f.parts(), func(p *part) bool { return p.value == "" && len(p.fresh) >= minSize }) {
+		maybeRenamed := f.isNewKey && losesKeys
+		lostValues := len(f.gone) > 0 || maybeRenamed
+		if lostValues && slices.ContainsFunc(f.parts(), func(p *part) bool { return p.value == "" && len(p.fresh) >= minSize }) {
 			k.replaces(f)
 		}
 	}
@@ -195,8 +197,11 @@ func (k *keeper) previous(versions []*unstructured.Unstructured) *unstructured.U
 	}
 	o, name := versions[0], compare(names)
 	for _, old := range k.Previous {
-		if old.GroupVersionKind().GroupKind() == o.GroupVersionKind().GroupKind() && namespace(old) == namespace(o) &&
-			(old.GetName() == names[0] || !alike(names) && len(recall(name, old.GetName())) == 0) {
+		if old.GroupVersionKind().GroupKind() != o.GroupVersionKind().GroupKind() || namespace(old) != namespace(o) {
+			continue
+		}
+		fitsGenerated := old.GetName() != names[0] && !alike(names) && len(recall(name, old.GetName())) == 0
+		if old.GetName() == names[0] || fitsGenerated {
 			return old
 		}
 	}
@@ -289,7 +294,11 @@ func counterpart(lists [][]any, i int, previous []any) any {
 	texts, isText := each[string](column(lists, i))
 	fits := func(other any) bool {
 		text, _ := other.(string)
-		return !has(lists[len(lists)-1], other) && (!isText || text != "" && len(recall(compare(texts), text)) == 0)
+		otherText := isText && text == ""
+		if otherText || has(lists[len(lists)-1], other) {
+			return false
+		}
+		return !isText || len(recall(compare(texts), text)) == 0
 	}
 	for _, earlier := range lists[0][:i] {
 		if fits(earlier) {
@@ -311,7 +320,10 @@ func counterpart(lists [][]any, i int, previous []any) any {
 func (k *keeper) text(f *field, renderings []string, previous string) {
 	inSecret := f.object.GetKind() == "Secret" && strings.HasPrefix(f.path, ".data.")
 	f.isNewKey = inSecret && previous == ""
-	if plain, ok := decode(renderings); ok && (inSecret || pemBlock.MatchString(plain[0])) {
+	plain, isBase64 := decode(renderings)
+	isSecretData := isBase64 && inSecret
+	isEncodedPEM := isBase64 && !inSecret && pemBlock.MatchString(plain[0])
+	if isSecretData || isEncodedPEM {
 		write := f.write
 		f.write = func(text string) { write(base64.StdEncoding.EncodeToString([]byte(text))) }
 		old, _ := base64.StdEncoding.DecodeString(previous)

@@ -84,7 +84,8 @@ func (k *keeper) renewHashes() {
 // sameSettings reports whether the Secrets and ConfigMaps among objects have the data of their previous versions.
 func sameSettings(objects, previous []*unstructured.Unstructured) bool {
 	for i, o := range objects {
-		if kind := o.GetKind(); (kind == "Secret" || kind == "ConfigMap") && previous[i] != nil && !reflect.DeepEqual(o.Object["data"], previous[i].Object["data"]) {
+		hasSettings := o.GetKind() == "Secret" || o.GetKind() == "ConfigMap"
+		if hasSettings && previous[i] != nil && !reflect.DeepEqual(o.Object["data"], previous[i].Object["data"]) {
 			return false
 		}
 	}

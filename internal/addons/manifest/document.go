@@ -118,10 +118,11 @@ func explain(text []byte, err error) (line int, message string) {
 	line = min(max(line, 1), len(lines))
 	for i, l := range lines[:line] {
 		l = strings.TrimLeft(l, " ")
+		atEdge := i == 0 || i == line-1
 		switch {
 		case hasOddIndent(l), strings.Contains(l, ":\u00a0"):
 			return i + 1, oddIndent
-		case strings.HasPrefix(l, "```") && (i == 0 || i == line-1):
+		case strings.HasPrefix(l, "```") && atEdge:
 			return i + 1, "a Markdown fence: delete the lines with ```"
 		case strings.HasPrefix(l, "//") && i == 0:
 			return i + 1, "neither YAML nor JSON has // comments"

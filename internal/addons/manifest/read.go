@@ -78,7 +78,8 @@ func (r *reader) directory(dir string) {
 	}
 	for _, e := range entries {
 		if command, ok := generators[e.Name()]; ok {
-			r.fault(filepath.Join(dir, e.Name()), 0, "this directory must be rendered first: run %s %s > rendered.yaml, and name that file instead", command, plain.Word(dir))
+			r.fault(filepath.Join(dir, e.Name()), 0, "this directory must be rendered first: run %s %s > rendered.yaml, and name that file instead",
+				command, plain.Word(dir))
 			return
 		}
 	}

@@ -6,7 +6,8 @@ import (
 )
 
 // ErrEncrypted is returned for a file that SOPS has encrypted.
-var ErrEncrypted = errors.New("SOPS has encrypted it, and hactl would apply the ciphertext: save the output of sops --decrypt outside version control, and name that file instead")
+var ErrEncrypted = errors.New("SOPS has encrypted it, and hactl would apply the ciphertext: " +
+	"save the output of sops --decrypt outside version control, and name that file instead")
 
 // Encrypted reports whether SOPS has encrypted a document, or some of its values.
 func Encrypted(document map[string]any) bool {

@@ -103,7 +103,9 @@ func step(n *yaml.Node, path string) (at, value *yaml.Node, rest string) {
 			if !ok {
 				after, ok = strings.CutPrefix(path, key.Value)
 			}
-			if ok && key.Value != "" && (after == "" || after[0] == '.' || after[0] == '[') && (at == nil || len(after) <= len(rest)) {
+			wholeKey := after == "" || after[0] == '.' || after[0] == '['
+			longest := at == nil || len(after) <= len(rest)
+			if ok && key.Value != "" && wholeKey && longest {
 				at, value, rest = key, n.Content[i+1], after
 			}
 		}

@@ -27,27 +27,35 @@ var panels = []panel{
 	{"API servers in use", count, "none", 4, []query{{`max(sum by (master) (hactl_lb_backend_usable{` + of + `})) or vector(0)`, ""}}},
 	{"etcd members that see a leader", count, "none", 4, []query{{`sum(etcd_server_has_leader{` + of + `}) or vector(0)`, ""}}},
 	{"Who runs what", roles, "none", 12, []query{
-		{`max by (program, master) (hactl_lease_holding{` + of + `}) or 0 * max by (program, master) (up{` + of + `,program=~"podmaster@.+"})`, "{{program}} {{master}}"},
+		{`max by (program, master) (hactl_lease_holding{` + of + `}) or 0 * max by (program, master) (up{` + of + `,program=~"podmaster@.+"})`,
+			"{{program}} {{master}}"},
 		{`max by (master) (etcd_server_is_leader{` + of + `}) or 0 * max by (master) (up{` + of + `})`, "etcd's leader {{master}}"},
 	}},
 	{"Reachable components", answers, "none", 24, []query{{`up{` + of + `}`, "{{master}} {{program}}"}}},
 	{"API requests, by code", graph, "reqps", 12, []query{{`sum by (code) (rate(apiserver_request_total{` + of + `}[$__rate_interval]))`, "{{code}}"}}},
 	{"API request latency, 99th percentile", graph, "s", 12, []query{
-		{`histogram_quantile(0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{` + of + `,verb!~"WATCH|CONNECT"}[$__rate_interval])))`, "{{verb}}"},
+		{`histogram_quantile(0.99, sum by (verb, le) (rate(apiserver_request_duration_seconds_bucket{` + of + `,verb!~"WATCH|CONNECT"}[$__rate_interval])))`,
+			"{{verb}}"},
 	}},
 	{"Connections, by API server", graph, "none", 12, []query{{`sum by (backend) (hactl_lb_backend_connections{` + of + `})`, "{{backend}}"}}},
 	{"Balancers' probes", graph, "s", 12, []query{{`max by (backend) (hactl_lb_backend_probe_seconds{` + of + `})`, "{{backend}}"}}},
 	{"etcd: disk write latency, 99th percentile", graph, "s", 12, []query{
 		{`histogram_quantile(0.99, sum by (master, le) (rate(etcd_disk_wal_fsync_duration_seconds_bucket{` + of + `}[$__rate_interval])))`, "{{master}}, log"},
-		{`histogram_quantile(0.99, sum by (master, le) (rate(etcd_disk_backend_commit_duration_seconds_bucket{` + of + `}[$__rate_interval])))`, "{{master}}, database"},
+		{`histogram_quantile(0.99, sum by (master, le) (rate(etcd_disk_backend_commit_duration_seconds_bucket{` + of + `}[$__rate_interval])))`,
+			"{{master}}, database"},
 	}},
 	{"etcd: size of the database", graph, "bytes", 12, []query{
 		{`etcd_mvcc_db_total_size_in_bytes{` + of + `}`, "{{master}}"},
 		{`etcd_mvcc_db_total_size_in_use_in_bytes{` + of + `}`, "{{master}}, in use"},
 		{`max(etcd_server_quota_backend_bytes{` + of + `})`, "quota"},
 	}},
-	{"Leader changes seen by etcd's members", graph, "none", 12, []query{{`max by (master) (changes(etcd_server_leader_changes_seen_total{` + of + `}[$__rate_interval]))`, "{{master}}"}}},
-	{"Pods waiting for a node", graph, "none", 12, []query{{`sum by (queue) (scheduler_pending_pods{` + of + `} and on (master) hactl_lease_holding{` + of + `,program="podmaster@kube-scheduler"} == 1)`, "{{queue}}"}}},
+	{"Leader changes seen by etcd's members", graph, "none", 12, []query{
+		{`max by (master) (changes(etcd_server_leader_changes_seen_total{` + of + `}[$__rate_interval]))`, "{{master}}"},
+	}},
+	{"Pods waiting for a node", graph, "none", 12, []query{
+		{`sum by (queue) (scheduler_pending_pods{` + of + `} and on (master) hactl_lease_holding{` + of + `,program="podmaster@kube-scheduler"} == 1)`,
+			"{{queue}}"},
+	}},
 	{"Memory", graph, "bytes", 12, []query{{`process_resident_memory_bytes{` + of + `}`, "{{master}} {{program}}"}}},
 	{"CPU cores in use", graph, "none", 12, []query{{`rate(process_cpu_seconds_total{` + of + `}[$__rate_interval])`, "{{master}} {{program}}"}}},
 }

@@ -74,7 +74,8 @@ func renderAddon(ctx context.Context, store *addons.Store, name string, c *confi
 	case !exists && !st.enabled(name):
 		return nil
 	case exists && old.Err == nil && !old.BuiltIn && addons.SharedName(name) && st.enabled(name):
-		return fmt.Errorf("one of your own has this name: hactl addon rm %s --prune none keeps its objects, which you can then apply under another name with --take-over", name)
+		return fmt.Errorf("one of your own has this name: "+
+			"hactl addon rm %s --prune none keeps its objects, which you can then apply under another name with --take-over", name)
 	case exists && old.Err == nil && !old.BuiltIn:
 		return nil // a user's, from before a release that has one of this name
 	}

@@ -51,7 +51,8 @@ func (s *session) checkBalancers(ctx context.Context, objects []*unstructured.Un
 	if server == nil || strings.HasPrefix(server[1], nodeBalancer+":") || strings.HasPrefix(server[1], "localhost:") {
 		return err
 	}
-	return exitcode.Errorf(exitcode.Refused, "the pods of DaemonSet %s would look for the API at %s, but kubeadm's nodes have no balancer there: their kube-proxy uses %s",
+	return exitcode.Errorf(exitcode.Refused, "the pods of DaemonSet %s would look for the API at %s, but kubeadm's nodes have no balancer there: "+
+		"their kube-proxy uses %s",
 		objects[at].GetName(), nodeBalancer, plain.Text(server[1])).
 		WithHint("set KUBERNETES_SERVICE_HOST and KUBERNETES_SERVICE_PORT to that address in addons.%s.patches, as docs/adopt.md shows", s.Name)
 }

@@ -77,12 +77,13 @@ func run(ctx context.Context, o Options, w wish) (*Result, error) {
 }
 
 func (o Options) check(w wish) error {
+	replacesOrRemoves := len(o.Paths) > 0 || w == removed
 	switch err := addons.CheckName(o.Name); {
 	case err != nil && strings.ContainsAny(o.Name, "./"):
 		return exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("the add-on's name comes first: hactl addon apply NAME %s", plain.Word(o.Name))
 	case err != nil:
 		return exitcode.Errorf(exitcode.Usage, "%w", err)
-	case isBuiltIn(o.Name) && !addons.SharedName(o.Name) && (len(o.Paths) > 0 || w == removed):
+	case isBuiltIn(o.Name) && !addons.SharedName(o.Name) && replacesOrRemoves:
 		return o.notForBuiltIn(w)
 	case o.Namespace != "" && len(validation.IsDNS1123Label(o.Namespace)) > 0:
 		return exitcode.Errorf(exitcode.Usage, "--namespace %q: want at most 63 lower-case letters, digits and hyphens", o.Namespace)
@@ -103,7 +104,8 @@ func (o Options) notForBuiltIn(w wish) error {
 	if w == removed {
 		return exitcode.Errorf(exitcode.Usage, "%s is built in, and cannot be removed", o.Name).WithHint("hactl addon disable %s%s", o.Name, o.Layout.RootFlag())
 	}
-	return exitcode.Errorf(exitcode.Usage, "%s is the name of a built-in add-on", o.Name).WithHint("another name; or change it with addons.%s.patches in cluster.yaml", o.Name)
+	return exitcode.Errorf(exitcode.Usage, "%s is the name of a built-in add-on", o.Name).
+		WithHint("another name; or change it with addons.%s.patches in cluster.yaml", o.Name)
 }
 
 // edit changes a Spec as the options and the wish say.
@@ -123,10 +125,11 @@ func (s *session) change(ctx context.Context, w wish, files *manifest.Set) (*Res
 		}
 		s.builtIn = before.BuiltIn
 	}
+	replacesOrRemoves := files != nil || w == removed
 	switch {
 	case err != nil:
 		return nil, err
-	case s.builtIn && (files != nil || w == removed):
+	case s.builtIn && replacesOrRemoves:
 		return nil, s.notForBuiltIn(w)
 	case errors.Is(before.Err, addons.ErrNewer):
 		return nil, before.Err

@@ -155,7 +155,8 @@ func askIngress(ctx context.Context, address string, route url.URL) error {
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 32)) // one that breaks off is not Traefik's own
-	if route.Path != "" && (resp.StatusCode >= http.StatusBadGateway || string(body) == "404 page not found\n") {
+	unrouted := resp.StatusCode >= http.StatusBadGateway || string(body) == "404 page not found\n"
+	if route.Path != "" && unrouted {
 		return fmt.Errorf("%s answers %s for %s%s", address, resp.Status, route.Host, route.Path)
 	}
 	return nil

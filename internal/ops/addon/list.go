@@ -36,7 +36,8 @@ type Info struct {
 func infoOf(a addons.Addon) Info {
 	s := a.Status
 	return Info{
-		Name: a.Name, BuiltIn: a.BuiltIn, FromFile: a.FromFile, Enabled: a.Wanted(), Policy: a.Policy, Generation: a.Generation, Changed: a.Changed, Objects: a.Objects,
+		Name: a.Name, BuiltIn: a.BuiltIn, FromFile: a.FromFile, Enabled: a.Wanted(), Policy: a.Policy, Generation: a.Generation,
+		Changed: a.Changed, Objects: a.Objects,
 		Ready: s.Ready, State: s.State, Since: s.Since, Message: s.Message, Drifted: s.Drifted, Kept: s.Kept, Repairs: s.Repairs,
 	}
 }

@@ -15,7 +15,8 @@ import (
 // fieldPath finds the fields in the API server's refusals: `spec.replicas: Invalid value` from validation,
 // `.spec.replica: field not declared in schema` from server-side apply, and `unknown field "spec.x"`.
 var fieldPath = regexp.MustCompile(`(\.?[a-zA-Z][\w.\-/]*(?:\[[^\]]*\][\w.\-/]*)*): ` +
-	`(?:Invalid value|Required value|Unsupported value|Duplicate value|Forbidden|Not found|Too long|Too many|field not declared|expected |duplicate entries|element \d)` +
+	`(?:Invalid value|Required value|Unsupported value|Duplicate value|Forbidden|Not found|Too long|Too many|` +
+	`field not declared|expected |duplicate entries|element \d)` +
 	`|unknown field "([^"]+)"`)
 
 // goValue is how server-side apply prints a value of the wrong type.
@@ -45,7 +46,8 @@ func locate(o manifest.Object, reason, createNamespace string) (faults manifest.
 		faults = append(faults, o.Fault("metadata.namespace", reason+": add it to the manifests, or "+createNamespace))
 	case strings.Contains(reason, "illegal base64"):
 		eachString(o.Object, "", func(path, text string) {
-			if _, err := base64.StdEncoding.DecodeString(text); err != nil && (strings.HasPrefix(path, "data.") || strings.HasPrefix(path, "binaryData.")) {
+			encoded := strings.HasPrefix(path, "data.") || strings.HasPrefix(path, "binaryData.")
+			if _, err := base64.StdEncoding.DecodeString(text); err != nil && encoded {
 				faults = append(faults, o.Fault(path, path+" is not base64"))
 			}
 		})

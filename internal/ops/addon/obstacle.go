@@ -43,7 +43,8 @@ func obstacles(all []addons.Addon, hasNodes bool, unready []workload.Unready) (f
 		if state == addons.Failed || state == addons.Degraded {
 			recorded.patience, recorded.urgent = grace, true
 		}
-		if !a.Wanted() || state == addons.Waiting && !hasNodes {
+		awaitsNodes := state == addons.Waiting && !hasNodes
+		if !a.Wanted() || awaitsNodes {
 			continue
 		}
 		if state == addons.Failed || state == addons.Pending {
@@ -86,10 +87,12 @@ func releaseObstacles(releases []string, unready []workload.Unready) (found []ob
 func obstacleOf(a addons.Addon, u workload.Unready, networkComes bool) obstacle {
 	o := obstacle{addon: a.Name, text: fmt.Sprintf("add-on %s is not ready: %s", a.Name, u.Text), hint: u.Hint, urgent: u.Cause >= workload.Failing}
 	switch {
-	case u.Cause == workload.Starting && (a.BuiltIn || a.Status.State != addons.Degraded),
+	case u.Cause == workload.Starting && a.BuiltIn,
+		u.Cause == workload.Starting && a.Status.State != addons.Degraded,
 		u.Cause == workload.NoNetwork && networkComes && a.Status.State != addons.Degraded:
 	case u.Cause == workload.NodeLost:
-		o.patience, o.excused, o.mayMove = settleTime, u.Serves && (a.BuiltIn || !u.Outdated), a.BuiltIn
+		mayStayAsItIs := a.BuiltIn || !u.Outdated
+		o.patience, o.excused, o.mayMove = settleTime, u.Serves && mayStayAsItIs, a.BuiltIn
 	case u.Cause == workload.NoNode, u.Cause == workload.NoNetwork && !networkComes:
 		o.patience, o.excused = settleTime, a.BuiltIn
 	case u.Cause == workload.VolumeLost:

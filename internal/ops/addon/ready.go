@@ -30,7 +30,11 @@ func (s *session) ready(ctx context.Context, q Request, reply *Reply) error {
 	}
 	defer api.Close()
 	var last sighting
-	awaited := func(o obstacle) bool { return o.addon == s.Name || q.All && (!q.Restored || isBuiltIn(o.addon)) }
+	awaited := func(o obstacle) bool {
+		required := !q.Restored || isBuiltIn(o.addon)
+		amongAll := q.All && required
+		return o.addon == s.Name || amongAll
+	}
 	left, err := s.outwait(ctx, awaited, func(ctx context.Context) (_ []obstacle, err error) {
 		last, err = s.sight(ctx, api, q)
 		return last.obstacles, err
@@ -107,7 +111,9 @@ func (s *session) sight(ctx context.Context, api *apiclient.Client, q Request) (
 		x.obstacles = append(x.obstacles, releaseObstacles(q.Releases, unready)...)
 	}
 	for i, o := range x.obstacles { // a restore is done even if it brings back no volumes
-		x.obstacles[i].excused = o.excused || q.Restored && o.patience == settleTime
+		if q.Restored && o.patience == settleTime {
+			x.obstacles[i].excused = true
+		}
 	}
 	if x.addCloud(cloud) {
 		return x, nil

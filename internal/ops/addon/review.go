@@ -194,7 +194,8 @@ func (s *session) question(before addons.Addon, spec addons.Spec, changes []Chan
 		}
 	}
 	deleted, shown := slices.Concat(data, others), max(listed, len(data))
-	if len(deleted) == 0 && (!spec.Removed || before.Removed) {
+	removes := spec.Removed && !before.Removed
+	if len(deleted) == 0 && !removes {
 		return ""
 	}
 	var lines []string

@@ -101,11 +101,11 @@ func (s *session) sync(ctx context.Context, q Request) (*Reply, error) {
 	reply := &Reply{Result: Result{Name: s.Name, DryRun: s.DryRun, Changes: []Change{}}}
 	before, err := s.get(ctx)
 	switch {
-	case q.Step == Wait && (q.All || before.Wanted()):
+	case q.Step == Wait && q.All, q.Step == Wait && before.Wanted():
 		return reply, s.ready(ctx, q, reply)
 	case err != nil:
 		return nil, err
-	case (q.Remove || q.Step == Wait) && !known(before):
+	case q.Remove && !known(before), q.Step == Wait && !known(before):
 		return reply, nil
 	case q.Step == Wait:
 		reply.Addon, err = s.wait(ctx, before.Record)
@@ -173,7 +173,8 @@ func (s *session) withGenerated(ctx context.Context, q Request, stored []*unstru
 		return nil, exitcode.Errorf(exitcode.Refused, "%w", err)
 	}
 	if len(report.Kept) > 0 {
-		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s keeps the cluster's values, even if yours have changed, where its chart renders others each time (%s); "+
+		reply.Notes = append(reply.Notes, fmt.Sprintf("add-on %s keeps the cluster's values, even if yours have changed, "+
+			"where its chart renders others each time (%s); "+
 			"for a real release, write helm: instead of chart:", s.Name, strings.Join(report.Kept, ", ")))
 	}
 	s.regenerated = report.Replaced
@@ -247,7 +248,8 @@ func sameObjects(a, b []*unstructured.Unstructured) bool {
 func (s *session) submit(ctx context.Context, q Request, before addons.Addon, files *manifest.Set, reply *Reply) error {
 	s.Confirm = func(question string) (bool, error) {
 		if question != q.Confirmed {
-			return false, exitcode.Errorf(exitcode.Refused, "add-on %s has changed since it was reviewed, so nothing was done", s.Name).WithHint("the same command again")
+			return false, exitcode.Errorf(exitcode.Refused, "add-on %s has changed since it was reviewed, so nothing was done", s.Name).
+				WithHint("the same command again")
 		}
 		return true, nil
 	}

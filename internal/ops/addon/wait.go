@@ -46,12 +46,13 @@ func (s *session) wait(parent context.Context, want addons.Record) (*Info, error
 		case !known(a) && want.Removed:
 			result = nil
 			return "", nil
-		case a.Generation != want.Generation && (a.Digest != want.Digest || a.Enabled != want.Enabled || a.Removed != want.Removed):
+		case a.Generation == want.Generation:
+		case a.Digest != want.Digest || a.Enabled != want.Enabled || a.Removed != want.Removed:
 			return "", exitcode.Errorf(exitcode.Failed, "the change was stored, but add-on %s has been changed again since", s.Name).WithHint("%s", hint)
 		}
 		last = infoOf(a)
 		switch state := last.State; {
-		case s.NoWait, !want.Removed && (state == addons.Ready || state == addons.Waiting || state == addons.Disabled):
+		case s.NoWait, !want.Removed && state.Settled():
 			return "", nil
 		case state != addons.Failed && state != addons.Degraded:
 			well = time.Now()

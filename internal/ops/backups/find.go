@@ -197,7 +197,8 @@ const noBackupHint = "hactl backup ls; hactl backup save makes one"
 // find returns all copies of the backup that arg names; see Open.
 func (f Finder) find(ctx context.Context, arg string) ([]backupCopy, error) {
 	_, named := backup.ParseName(arg, 0)
-	if _, err := os.Lstat(arg); arg != "" && (!named || err == nil) {
+	_, err := os.Lstat(arg)
+	if isLocation := !named || err == nil; arg != "" && isLocation {
 		return f.findByLocation(arg)
 	}
 	cluster, err := f.cluster()
@@ -247,7 +248,8 @@ func (f Finder) findByLocation(arg string) ([]backupCopy, error) {
 func (f Finder) newest(all []Stored, cluster string) (string, error) {
 	var ours []backup.Entry
 	for _, b := range all {
-		if f.ID == "" && b.Cluster == cluster || f.ID != "" && b.ID == f.ID {
+		byName, byID := f.ID == "" && b.Cluster == cluster, f.ID != "" && b.ID == f.ID
+		if byName || byID {
 			ours = append(ours, b.Entry)
 		}
 	}

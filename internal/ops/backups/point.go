@@ -88,13 +88,14 @@ func (f Finder) findBase(ctx context.Context, arg string, to chain.Moment) ([]ba
 		return nil, nil, err
 	}
 	all, unlisted := f.List(ctx, destination)
-	if all == nil || len(all.Targets) == 0 && unlisted != nil {
+	if noneListed := all != nil && len(all.Targets) == 0 && unlisted != nil; all == nil || noneListed {
 		return nil, nil, unlisted
 	}
 	if name == "" {
 		var ours []backup.Entry
 		for _, b := range all.Backups {
-			if f.ID == "" && (destination != "" || b.Cluster == cluster.Name) || b.ID == f.ID {
+			mayBeOurs := destination != "" || b.Cluster == cluster.Name
+			if guessed := f.ID == "" && mayBeOurs; guessed || b.ID == f.ID {
 				ours = append(ours, b.Entry)
 			}
 		}

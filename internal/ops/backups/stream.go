@@ -30,12 +30,15 @@ func (c *Client) Stream(ctx context.Context) error {
 	plan, l := c.cluster.Etcd.Backup, c.cfg.Layout
 	self, ok := c.cluster.MasterByName(c.cfg.Master)
 	if !plan.Continuous || !ok {
-		return exitcode.Errorf(exitcode.Usage, "etcd.backup.continuous is not set, or %q is no master", c.cfg.Master).WithHint("set it in cluster.yaml, and the agents run this command")
+		return exitcode.Errorf(exitcode.Usage, "etcd.backup.continuous is not set, or %q is no master", c.cfg.Master).
+			WithHint("set it in cluster.yaml, and the agents run this command")
 	}
 	// If this master's member fails, another master writes.
 	own, err := etcdclient.New(etcdclient.Config{Endpoints: []string{self.EtcdClientURL()}, TLS: c.tls, DialOptions: []grpc.DialOption{
 		grpc.WithStaticConnWindowSize(etcdconf.Window), grpc.WithStaticStreamWindowSize(etcdconf.Window),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.Config{BaseDelay: time.Second, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: 5 * time.Second}),
+		grpc.WithConnectParams(grpc.ConnectParams{
+			Backoff: backoff.Config{BaseDelay: time.Second, Multiplier: 1, MaxDelay: time.Second}, MinConnectTimeout: 5 * time.Second,
+		}),
 	}})
 	if err != nil {
 		return err

@@ -98,7 +98,8 @@ func Of(e Evidence) Facts {
 		Emulated: runs.Emulated(), Emulation: kube.Emulation.APIServer, Tuning: node.Tuning.Digest(), Tunes: e.Tunes,
 		OtherRuntime: node.Socket != "" && !strings.Contains(node.Socket, "containerd"),
 	}
-	refusedLeave := last.Command == journal.CommandLeave && (last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck)
+	changedNothing := last.GivenUp != "" || last.InterruptedAt() == journal.StepCheck
+	refusedLeave := last.Command == journal.CommandLeave && changedNothing
 	if last.InterruptedAt() != "" && !refusedLeave {
 		f.Unfinished = last.Command
 	}
@@ -110,7 +111,8 @@ func Of(e Evidence) Facts {
 		f.Role, f.Cluster, f.Name, f.Current = "spare", c.Name, last.Master, current
 	case node.Node != "":
 		f.Role, f.Cluster, f.Name, f.Left = "worker", node.Cluster, node.Node, node.Left
-		f.Current, f.Config = (e.Healthy || e.onlySlow()) && !e.Changed && !node.Pending, nil
+		works := e.Healthy || e.onlySlow()
+		f.Current, f.Config = works && !e.Changed && !node.Pending, nil
 	}
 	return f
 }

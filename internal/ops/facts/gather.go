@@ -33,7 +33,8 @@ func Gather(ctx context.Context, l layout.Layout, units worker.Units) (e Evidenc
 	_, err = os.Stat(l.AdoptionFile())
 	e.Adopting = err == nil
 	for _, dir := range []string{"/var/cache", "/usr"} {
-		if room, watched := eviction.Room(l.Under(dir)); watched && (e.Room == nil || room < *e.Room) {
+		room, watched := eviction.Room(l.Under(dir))
+		if least := e.Room == nil || room < *e.Room; watched && least {
 			e.Room = &room
 		}
 	}

@@ -43,7 +43,7 @@ func Bundle(ctx context.Context, o BundleOptions) (size int64, err error) {
 		return 0, exitcode.Errorf(exitcode.Usage, "unknown architecture %q", o.Arch).WithHint("--arch amd64 or --arch arm64")
 	}
 	switch fi, err := os.Stat(o.File); {
-	case o.File == "-" || err == nil && !fi.Mode().IsRegular():
+	case o.File == "-", err == nil && !fi.Mode().IsRegular():
 		return 0, exitcode.Errorf(exitcode.Usage, "%s is not a regular file", o.File).WithHint("hactl image bundle images.tar")
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return 0, err

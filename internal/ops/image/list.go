@@ -71,7 +71,8 @@ func Collisions(all []Image) (warnings []string) {
 	first := map[string]string{}
 	for _, i := range all {
 		if other, taken := first[i.Mirrored]; taken {
-			warnings = append(warnings, fmt.Sprintf("%s and %s are both %s: unless they are the same image, give each registry its own prefix in images.mirrors", other, i.Name, i.Mirrored))
+			warnings = append(warnings, fmt.Sprintf("%s and %s are both %s: unless they are the same image, give each registry its own prefix in images.mirrors",
+				other, i.Name, i.Mirrored))
 		} else if i.Mirrored != "" {
 			first[i.Mirrored] = i.Name
 		}

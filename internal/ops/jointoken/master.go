@@ -62,7 +62,8 @@ func Rotate(ctx context.Context, o Options) error {
 	if err != nil {
 		return err
 	}
-	fmt.Fprintf(o.Progress, "the token is now %s, valid %s; the other masters' agents write it to their %s\n", fingerprint, untilWords(o.Until), t.cluster.Token.File)
+	fmt.Fprintf(o.Progress, "the token is now %s, valid %s; the other masters' agents write it to their %s\n",
+		fingerprint, untilWords(o.Until), t.cluster.Token.File)
 	fmt.Fprintf(o.Progress, "to let a machine join, copy %s to it\n", t.file())
 	return nil
 }

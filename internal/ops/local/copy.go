@@ -67,8 +67,10 @@ func CheckOriginal(c *config.Cluster, m etcdadmin.MemberStatus, local func(netip
 		return at, exitcode.Errorf(exitcode.Refused, "this machine has a copy of the disk of master %s, which runs at %s", m.Name, HostOf(m.Endpoint)).
 			WithHint("hactl reset on this machine removes the copy, without any effect on %s; then hactl join makes this machine a separate master", m.Name)
 	case Nowhere:
-		return at, exitcode.Errorf(exitcode.Refused, "this machine has the disk of master %s, but not its address: the disk is a copy, or the address has changed", m.Name).
-			WithHint("if the address is new: write it into cluster.yaml on every master, then hactl bootstrap; if the disk is a copy: hactl reset --wipe-voter on this machine")
+		return at, exitcode.Errorf(exitcode.Refused, "this machine has the disk of master %s, but not its address: the disk is a copy, or the address has changed",
+			m.Name).
+			WithHint("if the address is new: write it into cluster.yaml on every master, then hactl bootstrap; " +
+				"if the disk is a copy: hactl reset --wipe-voter on this machine")
 	default:
 		return Here, nil
 	}

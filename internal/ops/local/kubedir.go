@@ -39,7 +39,8 @@ func ReadKubeDirs(l layout.Layout, getenv func(string) string) (KubeDirs, error)
 // master or spare, the binaries go beside those in use instead of replacing them.
 func (k KubeDirs) Complete(o binaries.Request) (_ binaries.Request, err error) {
 	kube, l := k.Cluster.Kubernetes, k.layout
-	if o.Version == "" && (o.From == "" || o.Remote()) {
+	downloads := o.From == "" || o.Remote()
+	if o.Version == "" && downloads {
 		o.Version = kube.Version
 	}
 	switch {
@@ -56,8 +57,12 @@ func (k KubeDirs) Complete(o binaries.Request) (_ binaries.Request, err error) {
 	if err := o.Check(); err != nil {
 		return o, err
 	}
-	o.ByVersion = k.Configured && sameDir(o.To, kube.BinDir) && (etcddata.MayHaveIntent(l.State()) || journal.ReadSpare(l) != nil)
+	o.ByVersion = k.Configured && sameDir(o.To, kube.BinDir) && isMasterOrSpare(l)
 	return o, nil
+}
+
+func isMasterOrSpare(l layout.Layout) bool {
+	return etcddata.MayHaveIntent(l.State()) || journal.ReadSpare(l) != nil
 }
 
 // KubeDir is one directory of `kube ls -o json`: a contract.

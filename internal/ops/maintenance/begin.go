@@ -52,7 +52,8 @@ func (s *session) begin(ctx context.Context) (*Result, error) {
 		steps.Step{Name: stepWithdraw, Do: func(ctx context.Context) (string, error) { return s.withdraw(ctx, f) }},
 	)
 	_, master := s.cluster.MasterByName(s.Machine)
-	s.result.MayGoDown = err == nil && (!master || f.role != status.AsWorker)
+	stillServes := master && f.role == status.AsWorker // only the master's node was drained
+	s.result.MayGoDown = err == nil && !stillServes
 	return &s.result, err
 }
 
@@ -125,10 +126,13 @@ func (s *session) claim(ctx context.Context, f *facts) (string, error) {
 			return "", err
 		}
 		r, begun := f.roster.Of(s.Machine)
-		if err := s.refuse(*f); err != nil || begun && r.State != status.Ending {
+		underWay := begun && r.State != status.Ending
+		if err := s.refuse(*f); err != nil || underWay {
 			return "", err
 		}
-		r.Maintenance = status.Maintenance{Machine: s.Machine, Role: f.role, State: status.Draining, Reason: s.Reason, By: s.By, Since: time.Now().UTC().Truncate(time.Second)}
+		r.Maintenance = status.Maintenance{
+			Machine: s.Machine, Role: f.role, State: status.Draining, Reason: s.Reason, By: s.By, Since: time.Now().UTC().Truncate(time.Second),
+		}
 		r.Lapse = s.Lapse
 		if !begun && f.node != nil {
 			r.DaemonSets = readyDaemonSets(f.pods)
@@ -156,7 +160,8 @@ func (s *session) own(ctx context.Context) (downtime.Roster, downtime.Record, er
 	}
 	r, begun := all.Of(s.Machine)
 	if !begun || r.State == status.Ending {
-		return all, r, exitcode.Errorf(exitcode.Failed, "somebody has ended the maintenance of %s meanwhile", s.Machine).WithHint("hactl events --unit maintenance%s", s.Layout.RootFlag())
+		return all, r, exitcode.Errorf(exitcode.Failed, "somebody has ended the maintenance of %s meanwhile", s.Machine).
+			WithHint("hactl events --unit maintenance%s", s.Layout.RootFlag())
 	}
 	s.result.Maintenance = r.Maintenance
 	return all, r, nil

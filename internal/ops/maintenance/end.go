@@ -141,7 +141,8 @@ func (s *session) uncordon(ctx context.Context) (r downtime.Record, begun bool, 
 	case err != nil || !begun:
 		return r, false, err
 	case r.State != status.Ending:
-		return r, true, exitcode.Errorf(exitcode.Failed, "somebody has begun the maintenance of %s again", s.Machine).WithHint("hactl maintenance ls%s", s.Layout.RootFlag())
+		return r, true, exitcode.Errorf(exitcode.Failed, "somebody has begun the maintenance of %s again", s.Machine).
+			WithHint("hactl maintenance ls%s", s.Layout.RootFlag())
 	case !r.Cordoned:
 		return r, true, nil
 	}

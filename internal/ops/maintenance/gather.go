@@ -27,7 +27,10 @@ func (s *session) gather(ctx context.Context) (f facts, err error) {
 	steps.Wait{Every: s.pause}.For(ctx, func(ctx context.Context) bool {
 		look++
 		f, err = s.look(ctx)
-		settled := err == nil && (s.Force || len(f.conflicts()) > 0 || len(f.controlPlane()) == 0)
+		settled := false
+		if err == nil {
+			settled = s.Force || len(f.conflicts()) > 0 || len(f.controlPlane()) == 0
+		}
 		return settled || exitcode.Of(err) == exitcode.Usage || look == looks
 	})
 	if err := cmp.Or(err, ctx.Err()); err != nil { // after the end of ctx, everything seemed to be down
@@ -48,7 +51,8 @@ func (s *session) look(ctx context.Context) (f facts, err error) {
 	}
 	own, begun := f.roster.Of(s.Machine)
 	master, configured := s.cluster.MasterByName(s.Machine)
-	if configured && (!s.NodeOnly || begun && own.Role != status.AsWorker) {
+	begunAsMaster := begun && own.Role != status.AsWorker
+	if wholeMachine := !s.NodeOnly || begunAsMaster; configured && wholeMachine {
 		if err := s.lookAtMasters(ctx, &f); err != nil {
 			return f, err
 		}
@@ -94,13 +98,16 @@ func (s *session) lookAtMasters(ctx context.Context, f *facts) (err error) {
 		return err
 	}
 	f.role = status.AsMaster
-	if e := f.report.Etcd; e.Membership == status.Yes && !slices.ContainsFunc(e.Members, func(m status.Member) bool { return m.Name == s.Machine || m.Name == "" }) {
+	mayBeOwn := func(m status.Member) bool { return m.Name == s.Machine || m.Name == "" }
+	if e := f.report.Etcd; e.Membership == status.Yes && !slices.ContainsFunc(e.Members, mayBeOwn) {
 		f.role = status.AsSpare
 	}
 	u, err := upgrade.Store{Client: s.etcd}.Read(ctx)
 	if errors.Is(err, upgrade.ErrNone) {
 		return nil
 	}
-	f.upgrading = u.UnderWay() && (u.Doing != nil || u.Paused == nil && u.Failed == nil)
+	halted := u.Paused != nil || u.Failed != nil
+	atRest := halted && u.Doing == nil
+	f.upgrading = u.UnderWay() && !atRest
 	return err
 }

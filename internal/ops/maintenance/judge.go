@@ -133,7 +133,8 @@ func stillServes(r *status.Report, name string) string {
 		}
 	}
 	if len(held) == 0 && slices.ContainsFunc(r.APIServers, func(a status.APIServer) bool {
-		return a.Master == name && (a.Live == status.Yes || a.Ready == status.Yes)
+		answers := a.Live == status.Yes || a.Ready == status.Yes
+		return a.Master == name && answers
 	}) {
 		held = append(held, "its API server")
 	}

@@ -102,7 +102,8 @@ func (s *session) awaitVolumes(ctx context.Context) (attached []corev1.UniqueVol
 
 // stays reports whether a pod that cannot move is left where it is.
 func (s *session) stays(f facts, p drain.Pod) bool {
-	return s.Force && (f.wouldBeLost(p) || f.unschedulable(p))
+	stuck := f.wouldBeLost(p) || f.unschedulable(p)
+	return s.Force && stuck
 }
 
 // cordon cordons the node unless it is, and returns it; nil: it was deleted.

@@ -109,7 +109,8 @@ func (s *session) unreachable(err error) error {
 }
 
 func (s *session) unknownMachine() error {
-	return exitcode.Errorf(exitcode.Usage, "cluster %s has no master or node %q", s.cluster.Name, s.Machine).WithHint("hactl maintenance ls --all%s", s.Layout.RootFlag())
+	return exitcode.Errorf(exitcode.Usage, "cluster %s has no master or node %q", s.cluster.Name, s.Machine).
+		WithHint("hactl maintenance ls --all%s", s.Layout.RootFlag())
 }
 
 func (s *session) run(ctx context.Context, all ...steps.Step) error {

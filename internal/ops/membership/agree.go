@@ -118,7 +118,8 @@ func (c *Candidate) checkExcluded(ctx context.Context, n Next) error {
 		ports, errs := preflight.DialPorts(ctx, c.Cluster, m, time.Second)
 		if i := slices.Index(errs, nil); i >= 0 {
 			return exitcode.Errorf(exitcode.Refused, "--without %s, but %s responds at %s: it may belong to a running cluster", name, ports[i].User, ports[i]).
-				WithHint("run hactl token rotate on it, copy its token here, then hactl bootstrap joins that cluster; if that master no longer belongs to one: hactl reset there")
+				WithHint("run hactl token rotate on it, copy its token here, then hactl bootstrap joins that cluster; " +
+					"if that master no longer belongs to one: hactl reset there")
 		}
 	}
 	return nil

@@ -108,8 +108,12 @@ func oneCluster(s Situation) (Next, bool) {
 func oneBackup(s Situation) (Next, bool) {
 	for _, o := range s.Others {
 		if o.Alive && o.Restores != s.Restores {
-			return Next{Do: Wait, Why: fmt.Sprintf("%s restores %s, and %s restores %s", o.Name, cmp.Or(o.Restores, "no backup"), s.Self, cmp.Or(s.Restores, "no backup")),
-				Hint: "name the same backup on every master: hactl backup ls. If it is only on one of them, copy the file to the others. With --to, give the same time or revision"}, false
+			return Next{
+				Do:  Wait,
+				Why: fmt.Sprintf("%s restores %s, and %s restores %s", o.Name, cmp.Or(o.Restores, "no backup"), s.Self, cmp.Or(s.Restores, "no backup")),
+				Hint: "name the same backup on every master: hactl backup ls. If it is only on one of them, copy the file to the others. " +
+					"With --to, give the same time or revision",
+			}, false
 		}
 	}
 	return Next{}, true

@@ -49,7 +49,9 @@ func hasSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master,
 		return true
 	}
 	mine, others := etcdadmin.Membership(ms, c, self.Name)
-	return mine || (wasMember || !self.Spare) && others < c.Seats()
+	entitled := wasMember || !self.Spare
+	getsFreeSlot := entitled && others < c.Seats()
+	return mine || getsFreeSlot
 }
 
 // takeOver replaces a lost master. It holds the restart lock, so that meanwhile nobody restarts a
@@ -124,7 +126,8 @@ func freeSlot(ms []etcdadmin.MemberStatus, c *config.Cluster, self config.Master
 	i := slices.IndexFunc(ms, func(m etcdadmin.MemberStatus) bool { return m.IDText != "" && !m.Unlisted && m.Name == lost })
 	switch {
 	case i < 0 && others >= c.Seats():
-		return nil, exitcode.Errorf(exitcode.Refused, "%s is not an etcd member, and all %d member slots are taken: no master is missing", lost, c.Seats()).WithHint("hactl status")
+		return nil, exitcode.Errorf(exitcode.Refused, "%s is not an etcd member, and all %d member slots are taken: no master is missing", lost, c.Seats()).
+			WithHint("hactl status")
 	case i >= 0 && ms[i].Reachable:
 		return nil, exitcode.Errorf(exitcode.Refused, "the etcd member of %s responds: it is not lost", lost).
 			WithHint("hactl status; to remove it anyway, on %s: hactl leave", lost)

@@ -112,7 +112,8 @@ func direct(ctx context.Context, v view, to server) *fault {
 	case udp && tcp:
 		return nil
 	case to.node == v.node:
-		return &fault{what: pod + ", this node, does not answer", hint: "let this machine's firewall forward packets on cni0, and look for a NetworkPolicy in kube-system"}
+		return &fault{what: pod + ", this node, does not answer",
+			hint: "let this machine's firewall forward packets on cni0, and look for a NetworkPolicy in kube-system"}
 	case !udp && !tcp:
 		return &fault{
 			what: pod + " does not answer; probably UDP port 8472 (VXLAN) is blocked between the nodes",
@@ -142,7 +143,8 @@ func services(ctx context.Context, pod prober) *fault {
 		}
 	}
 	if to := netip.AddrPortFrom(api[0], 443); pod.connect(ctx, to) != nil {
-		return &fault{what: fmt.Sprintf("pods cannot connect to the Service %s at %s", apiService, to), hint: "open the API servers' port (apiServer.port) on the masters to this node"}
+		return &fault{what: fmt.Sprintf("pods cannot connect to the Service %s at %s", apiService, to),
+			hint: "open the API servers' port (apiServer.port) on the masters to this node"}
 	}
 	return nil
 }

@@ -80,7 +80,9 @@ func await(ctx context.Context, waiting func(string), look func(context.Context)
 		if f.what != last.what && waiting != nil {
 			waiting(plain.Text(f.what))
 		}
-		if !f.traffic && !f.warning || f.traffic != last.traffic || f.warning != last.warning {
+		timed := f.traffic || f.warning
+		otherKind := f.traffic != last.traffic || f.warning != last.warning
+		if !timed || otherKind {
 			failing = time.Now()
 		}
 		last = *f

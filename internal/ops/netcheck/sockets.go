@@ -40,9 +40,12 @@ func (s *sockets) lookup(ctx context.Context, protocol string, server netip.Addr
 	name := service + "." + s.domain
 	found, err := resolver.LookupNetIP(ctx, "ip", name+".")
 	// The resolver's errors name this machine's name servers, which it did not ask.
-	if e, ok := errors.AsType[*net.DNSError](err); ok && (e.IsNotFound || e.Err == "server misbehaving") {
-		return nil, fmt.Errorf("%s: %w", name, errNoName)
-	} else if err != nil {
+	if e, ok := errors.AsType[*net.DNSError](err); ok {
+		if e.IsNotFound || e.Err == "server misbehaving" {
+			return nil, fmt.Errorf("%s: %w", name, errNoName)
+		}
+	}
+	if err != nil {
 		return nil, fmt.Errorf("no answer from %s over %s", server, strings.ToUpper(protocol))
 	}
 	for i, a := range found {

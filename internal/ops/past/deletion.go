@@ -39,7 +39,9 @@ func surroundings(sel stored.Selector, namespace string) func(stored.Key) bool {
 		namespace = sel.Name
 	}
 	return func(k stored.Key) bool {
-		return sel.Matches(k) || !noise(k) && k.Type() != "nodes" && (namespace == "" || k.Namespace == "" || k.Namespace == namespace)
+		inReach := namespace == "" || k.Namespace == "" || k.Namespace == namespace
+		related := inReach && !noise(k) && k.Type() != "nodes"
+		return sel.Matches(k) || related
 	}
 }
 
@@ -177,7 +179,8 @@ type deletionWatch struct {
 }
 
 func (w *deletionWatch) notice(c change) error {
-	if c.from == nil || c.from.Deleting || c.to != nil && !c.to.Deleting {
+	staysAlive := c.to != nil && !c.to.Deleting
+	if c.from == nil || c.from.Deleting || staysAlive {
 		return nil // no deletion begins
 	}
 	w.recent = slices.DeleteFunc(w.recent, func(p Point) bool { return c.Time.Sub(p.Time) > time.Minute })
@@ -189,7 +192,8 @@ func (w *deletionWatch) notice(c change) error {
 		if k == stored.Namespace(c.key.Namespace) && len(c.from.Owners) == 0 {
 			w.recent = append(w.recent, c.Point)
 		}
-		if c.key == k || c.to != nil && w.state.deletedWith(target, c.from, 0) {
+		cascades := c.to != nil && w.state.deletedWith(target, c.from, 0)
+		if c.key == k || cascades {
 			w.held = maps.Clone(w.state)
 			w.found = &Found{Point: c.Point, Target: target, State: w.held, Earlier: len(w.recent)}
 			w.found.Revision--
@@ -225,10 +229,16 @@ func (s State) above(o *Object) []*Object {
 
 // terminating reports whether the deletion of o has begun, also as part of a cascade.
 func (s State) terminating(o *Object, depth int) bool {
-	return o.Deleting || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.terminating(up, depth+1) })
+	if o.Deleting {
+		return true
+	}
+	return depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.terminating(up, depth+1) })
 }
 
 // deletedWith reports whether deleting other deletes o.
 func (s State) deletedWith(o, other *Object, depth int) bool {
-	return o == other || depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.deletedWith(up, other, depth+1) })
+	if o == other {
+		return true
+	}
+	return depth < maxDepth && slices.ContainsFunc(s.above(o), func(up *Object) bool { return s.deletedWith(up, other, depth+1) })
 }

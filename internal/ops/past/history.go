@@ -43,7 +43,8 @@ func (q Query) selects(k stored.Key) bool {
 	if q.Type != "" {
 		return q.Matches(k)
 	}
-	return !noise(k) && (q.Namespace == "" || k.Namespace == q.Namespace || k == stored.Namespace(q.Namespace))
+	inNamespace := q.Namespace == "" || k.Namespace == q.Namespace || k == stored.Namespace(q.Namespace)
+	return inNamespace && !noise(k)
 }
 
 // History calls each for every change, the oldest first, except those of a status alone. It returns the Point since
@@ -74,7 +75,9 @@ func (a *Archive) History(ctx context.Context, q Query, each func(Event) error) 
 // lastBefore returns the index of the newest source that is not after m, or else of the oldest.
 func (a *Archive) lastBefore(m chain.Moment) int {
 	for i, s := range slices.Backward(a.sources) {
-		if (m.Revision == 0 || s.revision <= m.Revision) && (m.Time.IsZero() || !s.made.After(m.Time)) {
+		laterRevision := m.Revision != 0 && s.revision > m.Revision
+		laterTime := !m.Time.IsZero() && s.made.After(m.Time)
+		if !laterRevision && !laterTime {
 			return i
 		}
 	}
@@ -177,7 +180,8 @@ func (a *Archive) Get(ctx context.Context, sel stored.Selector, at chain.Moment,
 	}
 	content, complete, err := found.Target.Content()
 	if err != nil {
-		return nil, Point{}, exitcode.Errorf(exitcode.Failed, "%s cannot be read: %w", found.Target, err).WithHint("hactl dev up --restore FILE starts an API server on a backup")
+		return nil, Point{}, exitcode.Errorf(exitcode.Failed, "%s cannot be read: %w", found.Target, err).
+			WithHint("hactl dev up --restore FILE starts an API server on a backup")
 	}
 	if found.Stale {
 		a.say("warning: no backup has the changes between %s and that moment", found.When())
@@ -228,7 +232,8 @@ func (a *Archive) find(ctx context.Context, sel stored.Selector, r *replay) (*Fo
 		err = exitcode.Errorf(exitcode.Failed, "there was no %s at %s", sel, r.at).WithHint("%s", historyHint(sel))
 	}
 	found := &Found{Point: r.at, State: r.state, Target: target}
-	found.Stale = r.at.Revision < at.Revision || at.Time.Sub(r.at.Time) > 3*leasePeriod || at.Revision == 0 && r.problems != nil
+	mayHaveGap := at.Revision == 0 && r.problems != nil
+	found.Stale = r.at.Revision < at.Revision || at.Time.Sub(r.at.Time) > 3*leasePeriod || mayHaveGap
 	if !found.Stale {
 		r.problems = nil
 	}

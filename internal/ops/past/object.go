@@ -134,7 +134,8 @@ func (a *Archive) compact(states ...State) error {
 // before it deletes anything, and cannot upgrade such a release.
 func Uninstalled(o metav1.Object) bool {
 	labels := o.GetLabels()
-	return labels["owner"] == "helm" && (labels["status"] == "uninstalling" || labels["status"] == "uninstalled")
+	marked := labels["status"] == "uninstalling" || labels["status"] == "uninstalled"
+	return labels["owner"] == "helm" && marked
 }
 
 // lastTouched returns the latest time that an API server has written into the metadata.
@@ -145,7 +146,8 @@ func lastTouched(m *metav1.PartialObjectMetadata) time.Time {
 			last = later(last, entry.Time.Time)
 		}
 	}
-	if grace := m.DeletionGracePeriodSeconds; m.DeletionTimestamp != nil && (grace == nil || *grace == 0) { // or else it is a deadline
+	isDeadline := m.DeletionGracePeriodSeconds != nil && *m.DeletionGracePeriodSeconds != 0
+	if m.DeletionTimestamp != nil && !isDeadline {
 		last = later(last, m.DeletionTimestamp.Time)
 	}
 	return last

@@ -93,7 +93,8 @@ func (r *replay) run(ctx context.Context, first, last int) error {
 
 // unreadable records a problem of a source. It returns an error if there is no point in going on.
 func (r *replay) unreadable(ctx context.Context, what string, err error) error {
-	if ctx.Err() != nil || len(r.sources) == 1 && r.state == nil {
+	nothingLeft := len(r.sources) == 1 && r.state == nil
+	if ctx.Err() != nil || nothingLeft {
 		return errors.Join(err, context.Cause(ctx))
 	}
 	r.problems = append(r.problems, err)
@@ -197,7 +198,9 @@ func (r *replay) compactIfDue() error {
 
 // advance moves on to p, unless that is too late.
 func (r *replay) advance(p Point) error {
-	if r.until.Revision > 0 && p.Revision > r.until.Revision || !r.until.Time.IsZero() && p.Time.After(r.until.Time) {
+	laterRevision := r.until.Revision > 0 && p.Revision > r.until.Revision
+	laterTime := !r.until.Time.IsZero() && p.Time.After(r.until.Time)
+	if laterRevision || laterTime {
 		return errReached
 	}
 	r.at = p
@@ -209,7 +212,7 @@ func (r *replay) apply(c change) error {
 	if r.undoing && c.Precision != Before && c.from != nil && c.to != nil && c.to.uninstalled {
 		return nil
 	}
-	if r.see != nil && (c.from != nil || c.to != nil) {
+	if hasObject := c.from != nil || c.to != nil; hasObject && r.see != nil {
 		if err := r.see(c); err != nil {
 			return err
 		}

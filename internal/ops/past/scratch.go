@@ -40,7 +40,8 @@ func (s *scratch) Write(p []byte) (int, error) {
 			return 0, err
 		}
 		if room < int64(len(p))+roomStep {
-			return 0, exitcode.Errorf(exitcode.Refused, "%s has too little free space for a copy of etcd's data", s.dir).WithHint("set TMPDIR to a directory on another disk")
+			return 0, exitcode.Errorf(exitcode.Refused, "%s has too little free space for a copy of etcd's data", s.dir).
+				WithHint("set TMPDIR to a directory on another disk")
 		}
 		s.allowed = end + roomStep
 	}

@@ -92,7 +92,8 @@ func Open(ctx context.Context, cfg Config) (*Archive, error) {
 	case err != nil:
 		return nil, err
 	}
-	if _, named := backup.ParseName(filepath.Base(cfg.From), 0); cfg.From != "" && (named || !strings.Contains(cfg.From, "://")) {
+	_, named := backup.ParseName(filepath.Base(cfg.From), 0)
+	if oneBackup := named || !strings.Contains(cfg.From, "://"); cfg.From != "" && oneBackup {
 		a.sources = []source{{name: cfg.From, open: a.opener([]string{cfg.From}, nil)}}
 	} else if err := a.list(ctx, cluster); err != nil {
 		return nil, err
@@ -112,7 +113,8 @@ func (a *Archive) say(format string, args ...any) { steps.Say(a.cfg.Progress, fo
 // list adds the cluster's complete backups to the sources.
 func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	listing, err := backups.Finder{Layout: a.cfg.Layout}.List(ctx, a.cfg.From)
-	if listing == nil || err != nil && a.cfg.From != "" {
+	givenFails := err != nil && a.cfg.From != ""
+	if listing == nil || givenFails {
 		return err
 	}
 	a.unlisted = err
@@ -122,7 +124,8 @@ func (a *Archive) list(ctx context.Context, cluster *config.Cluster) error {
 	var all []backup.Entry
 	copies := map[string][]string{}
 	for _, b := range listing.Backups {
-		if !b.Whole || a.cfg.From == "" && b.Cluster != cluster.Name {
+		foreign := a.cfg.From == "" && b.Cluster != cluster.Name
+		if !b.Whole || foreign {
 			continue
 		}
 		if copies[b.Name] == nil {

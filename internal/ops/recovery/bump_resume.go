@@ -45,7 +45,8 @@ func (r *run) resumeBump(ctx context.Context) (finished bool, _ error) {
 	}
 	ms, err := Survey(ctx, r.Cluster, r.Layout, r.Locals)
 	others := j.leftBehind(ms, r.Self)
-	if err != nil || at == notInterrupted && len(others) == 0 {
+	nothingToResume := at == notInterrupted && len(others) == 0
+	if err != nil || nothingToResume {
 		return false, err
 	}
 	if i := slices.IndexFunc(others, func(m Master) bool { return m.Leader != "" || m.Newer(*j.Bumps) }); i >= 0 {

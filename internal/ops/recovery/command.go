@@ -55,7 +55,8 @@ func Recover(ctx context.Context, o Options) (*Report, error) {
 	report := &Report{DryRun: o.DryRun}
 	if !Begun(o.Layout) {
 		if err := o.assess(ctx, report); err != nil || o.DryRun {
-			if report.Masters == nil || !o.DryRun && report.Refused == "" {
+			wantsReport := o.DryRun || report.Refused != ""
+			if report.Masters == nil || !wantsReport {
 				report = nil
 			}
 			return report, err
@@ -174,7 +175,8 @@ func Merge(ctx context.Context, o Options, name string) (*MergeReport, error) {
 	o.Say("Keep the data of %s. Discard what was written only on %s; it stays there, in etcd.replaced-*", strings.Join(choice.Keep, ", "), discard)
 	o.Say(repeats)
 	for _, ahead := range Ahead(ms, name) {
-		o.Say("Warning: %[1]s has diverged too, and has later writes than %[2]s, which this discards. To keep them, on %[1]s: hactl recover --keep %[1]s", ahead, name)
+		o.Say("Warning: %[1]s has diverged too, and has later writes than %[2]s, which this discards. "+
+			"To keep them, on %[1]s: hactl recover --keep %[1]s", ahead, name)
 	}
 	if len(choice.Silent) > 0 {
 		o.Say("No answer from %s: run hactl status when it is back", strings.Join(choice.Silent, ", "))

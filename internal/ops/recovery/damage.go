@@ -64,7 +64,8 @@ func (r *run) explainReplay(err error) error {
 	if etcddata.Fault(r.etcd.StateDir) == "" {
 		return err
 	}
-	return exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("stop hactl.target here, and recover on another master with --lost %s; or hactl restore, from a backup", r.Self)
+	return exitcode.Errorf(exitcode.Failed, "%w", err).
+		WithHint("stop hactl.target here, and recover on another master with --lost %s; or hactl restore, from a backup", r.Self)
 }
 
 const chooseAgain = "run the same command again, which now looks for a master with intact data"

@@ -120,7 +120,8 @@ func rejoin(ctx context.Context, cfg Config, ms []Master, keep []string) ([]Mast
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, exitcode.Errorf(exitcode.Unreachable, "%w", err).
-			WithHint("start that agent, and run the same command again; or on that master: systemctl stop hactl-etcd; hactl etcd member replace MASTER; systemctl start hactl-etcd")
+			WithHint("start that agent, and run the same command again; " +
+				"or on that master: systemctl stop hactl-etcd; hactl etcd member replace MASTER; systemctl start hactl-etcd")
 	}
 	return awaitJoined(ctx, cfg, was)
 }

@@ -184,10 +184,11 @@ const (
 
 func (j journal) interruption(l layout.Layout) interruption {
 	h := etcddata.ReadDataStatus(l.State(), l.EtcdData())
+	ofThisRecovery := h.ClusterID == j.From || h.ClusterID == j.To
 	switch {
 	case h.State == etcddata.DataIntact && h.ClusterID == j.To && len(h.Voters) == 1:
 		return beforeStart
-	case etcdrestore.HalfExchanged(l.State(), l.EtcdData()) && (h.ClusterID == j.From || h.ClusterID == j.To):
+	case etcdrestore.HalfExchanged(l.State(), l.EtcdData()) && ofThisRecovery:
 		return whileMoving
 	}
 	return notInterrupted

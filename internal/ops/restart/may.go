@@ -21,6 +21,9 @@ const (
 	Host // the whole machine
 )
 
+// includes reports whether other goes down when p does.
+func (p Part) includes(other Part) bool { return p == other || p == Host }
+
 // PartOf returns the part that a unit is. The name has no ".service".
 func PartOf(unit string) Part {
 	return map[string]Part{master.Etcd: Etcd, master.APIServer: APIServer, master.Balancer: Balancer}[unit]
@@ -64,10 +67,10 @@ func may(v View, part Part, urgency Urgency) error {
 	if urgency == Upgrade {
 		why = v.unhealthy()
 	} else {
-		if part == Etcd || part == Host {
+		if part.includes(Etcd) {
 			why = append(why, v.memberNeeded(urgency)...)
 		}
-		if (part == APIServer || part == Host) && urgency != Hung && needed(v.APIServers, urgency) {
+		if part.includes(APIServer) && urgency != Hung && needed(v.APIServers, urgency) {
 			why = append(why, "no other API server is ready")
 		}
 		// Only a planned restart can change the balancer's socket. In any other, systemd keeps it open.
@@ -105,7 +108,7 @@ func (v View) memberNeeded(urgency Urgency) []string {
 	switch {
 	case others >= majority.Of(voters):
 		return nil
-	case !v.Quorum && (urgency == Hung || urgency == Planned && !ownUp):
+	case !v.Quorum && urgency == Hung, !v.Quorum && urgency == Planned && !ownUp:
 		return nil // there is no quorum to lose
 	case len(down) > 0:
 		return []string{"etcd would lose its quorum; unreachable or without a leader: " + strings.Join(down, ", ")}
@@ -131,7 +134,8 @@ func needed(servers []Instance, urgency Urgency) bool {
 			awaited = true
 		}
 	}
-	return urgency != Planned || ownUp && awaited
+	worthWaiting := ownUp && awaited
+	return urgency != Planned || worthWaiting
 }
 
 // unhealthy lists everything that does not work.

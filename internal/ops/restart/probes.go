@@ -47,11 +47,11 @@ func (p *Probes) may(ctx context.Context, part Part, urgency Urgency) error {
 		v.Maintenance = p.Maintenance()
 	}
 	var unready error
-	if (part == APIServer || part == Host) && urgency != Hung {
+	if part.includes(APIServer) && urgency != Hung {
 		unready = p.OtherAPIServer(ctx)
 		v.APIServers = []Instance{{Own: true, Up: true}, {Up: unready == nil, NoMember: p.Lone()}}
 	}
-	if part == Etcd || part == Host {
+	if part.includes(Etcd) {
 		read := make(chan error, 1)
 		if urgency == Hung {
 			go func() { read <- p.Quorum(ctx) }() // concurrently, since either may take all the time

@@ -40,7 +40,9 @@ func (v View) discounting(all []Instance) []Instance {
 	}
 	all = slices.Clone(all)
 	for i := range all {
-		all[i].Up = all[i].Up && (all[i].Own || all[i].Name != v.Maintenance)
+		if !all[i].Own && all[i].Name == v.Maintenance {
+			all[i].Up = false
+		}
 	}
 	return all
 }

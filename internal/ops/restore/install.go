@@ -30,7 +30,8 @@ func (r *run) keysMove() (bool, error) {
 	case errors.Is(err, master.ErrEarlierSecrets), foreign && r.Foreign:
 		return true, nil
 	case foreign:
-		return false, exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("use another backup or, to replace this machine's cluster with the backup's, --force-foreign")
+		return false, exitcode.Errorf(exitcode.Refused, "%w", err).
+			WithHint("use another backup or, to replace this machine's cluster with the backup's, --force-foreign")
 	}
 	return false, err
 }

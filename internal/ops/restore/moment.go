@@ -37,7 +37,8 @@ func (s *Source) readPoint(ctx context.Context, finder backups.Finder, ids []age
 	// Only the first master's data is used, so they need not agree on the revision, unless one has far too little.
 	s.fixed, s.ID = strconv.FormatInt(p.Revision, 10), fmt.Sprintf("%s-%s-to-r%d", p.Manifest.Cluster, p.Manifest.ID, p.Revision)
 	if at := to.Time.UTC(); !at.IsZero() && !p.Short {
-		s.fixed, s.ID = at.Format("2006-01-02 15:04:05.999999999 UTC"), fmt.Sprintf("%s-%s-to-%s", p.Manifest.Cluster, p.Manifest.ID, at.Format("20060102T150405.999999999Z"))
+		s.fixed = at.Format("2006-01-02 15:04:05.999999999 UTC")
+		s.ID = fmt.Sprintf("%s-%s-to-%s", p.Manifest.Cluster, p.Manifest.ID, at.Format("20060102T150405.999999999Z"))
 	}
 	return nil
 }

@@ -129,8 +129,8 @@ func (o *online) restoredMaster(ctx context.Context) string {
 // isRestored reports whether another master's generation is the restored cluster that this machine
 // should join. A machine that is restored late may use a backup which that cluster has made since.
 func (o *online) isRestored(g etcddata.Generation) bool {
-	return o.progress.created(g) ||
-		g.Cause == etcddata.Restoring && g.ClusterID == o.src.Manifest.EtcdID && g.ClusterID != o.progress.Replaces
+	madeTheBackup := g.Cause == etcddata.Restoring && g.ClusterID == o.src.Manifest.EtcdID && g.ClusterID != o.progress.Replaces
+	return o.progress.created(g) || madeTheBackup
 }
 
 // otherGenerations asks the other masters which cluster they are in.

@@ -76,7 +76,8 @@ func carryOver(restored, present objects) (values map[string][]byte, names []str
 	}
 	belongs := func(o object) bool {
 		c := stored.CustomController(o)
-		return kept[o.UID] || c != nil && kept[c.UID] && had[o.UID] == nil
+		ofKept := c != nil && kept[c.UID] && had[o.UID] == nil
+		return kept[o.UID] || ofKept
 	}
 	values = map[string][]byte{}
 	for key, old := range restored {

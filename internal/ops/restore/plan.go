@@ -121,12 +121,15 @@ const repeatWindow = 24 * time.Hour
 func (r *run) refuseAmbiguousNewest() error {
 	arg := r.src.from.Backup
 	_, named := backup.ParseName(path.Base(arg), 0)
-	if named || arg != "" && !strings.Contains(arg, "://") || r.src.point != nil && !r.src.latest {
+	isFile := arg != "" && !strings.Contains(arg, "://")
+	fixedMoment := r.src.point != nil && !r.src.latest
+	if named || isFile || fixedMoment {
 		return nil
 	}
 	own, err := etcddata.ReadGeneration(r.layout.State())
 	state, _ := etcddata.InspectData(r.layout.State(), r.layout.EtcdData())
-	if err != nil || own.Cause != etcddata.Restoring || time.Since(own.Began) > repeatWindow || own.ClusterID != r.src.Manifest.EtcdID || state != etcddata.DataIntact {
+	justRestored := own.Cause == etcddata.Restoring && time.Since(own.Began) <= repeatWindow
+	if err != nil || !justRestored || own.ClusterID != r.src.Manifest.EtcdID || state != etcddata.DataIntact {
 		return nil //nolint:nilerr // a machine without a generation is not a member
 	}
 	destination := ""
@@ -140,7 +143,8 @@ func (r *run) refuseAmbiguousNewest() error {
 	if r.src.point != nil {
 		hint = "to restore it once more, name the revision: --to " + r.src.fixed
 	}
-	return exitcode.Errorf(exitcode.Refused, "this cluster was already restored, from %s, and has made the newest backup itself since then", own.From).WithHint("%s", hint)
+	return exitcode.Errorf(exitcode.Refused, "this cluster was already restored, from %s, and has made the newest backup itself since then", own.From).
+		WithHint("%s", hint)
 }
 
 // announce prints the plan.

@@ -38,7 +38,8 @@ func readInterrupted(l layout.Layout) (progress, error) {
 		p.RestoreRecord = *last.Restore
 	}
 	change, _ := checkpoint.Pending(l) // up to 0.4.0, only this shows that an earlier run came further
-	p.Changed = p.Changed || !p.checking() || change.Stage == checkpoint.Restoring && change.Backup == p.Backup
+	cameFurther := change.Stage == checkpoint.Restoring && change.Backup == p.Backup
+	p.Changed = p.Changed || !p.checking() || cameFurther
 	return p, nil
 }
 
@@ -60,7 +61,8 @@ func readProgress(l layout.Layout, backup string, again bool) (progress, error) 
 		}
 	}
 	p.restored = p.created(own) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData())
-	p.repeated = p.restored && (p.step == "" || p.repeated)
+	completed := p.step == "" || p.repeated
+	p.repeated = p.restored && completed
 	return p, nil
 }
 

@@ -40,7 +40,8 @@ func (r *run) replaceData(p *etcdrestore.Prepared) (err error) {
 func (r *run) wasMaster() bool {
 	own, _ := etcddata.ReadGeneration(r.layout.State()) // an empty machine has none
 	_, listed := r.src.Manifest.Addresses()[r.self.Address]
-	return listed || own.ClusterID != "" && own.ClusterID == r.src.Manifest.EtcdID
+	sameCluster := own.ClusterID != "" && own.ClusterID == r.src.Manifest.EtcdID
+	return listed || sameCluster
 }
 
 // keepOperatorState carries what belongs to the present volumes over from this machine's data into p, and names the

@@ -88,7 +88,8 @@ func Open(ctx context.Context, machine converge.Config, from From) (*Source, err
 		s.warn("the backup has CAs that have expired. They get new certificates for the same keys: " + strings.Join(renewed, ", "))
 	}
 	if err != nil {
-		s.warn(fmt.Sprintf("in the backup, %v. Before a restore, put a new certificate for the same subject and key into %s on every master", err, machine.Layout.PKI()))
+		s.warn(fmt.Sprintf("in the backup, %v. Before a restore, put a new certificate for the same subject and key into %s on every master",
+			err, machine.Layout.PKI()))
 	}
 	return s, nil
 }
@@ -156,7 +157,7 @@ func (s *Source) openSnapshot(ctx context.Context, machine converge.Config) (*sn
 	from := io.NopCloser(s.from.Stdin)
 	switch fi, err := os.Stat(arg); {
 	case arg == "-":
-	case err != nil || fi.IsDir() || fi.Mode().IsRegular() && !IsSnapshot(arg):
+	case err != nil || fi.IsDir(), fi.Mode().IsRegular() && !IsSnapshot(arg):
 		return nil, nil, nil //nolint:nilerr // the reader of backups will say what is wrong
 	case fi.Mode().IsRegular():
 		file, err := snapshot.Open(ctx, arg, dir, room)
@@ -199,9 +200,11 @@ func (s *Source) readBackup(ctx context.Context, machine converge.Config, conten
 	arg := s.from.Backup
 	if s.from.PKI != "" || s.from.EncryptionConfig != "" {
 		if _, err := os.Stat(arg); err != nil && arg != "" && arg != "-" && !strings.HasSuffix(arg, ".age") {
-			return exitcode.Errorf(exitcode.Usage, "open the etcd snapshot: %w", err).WithHint("pass a file or a member's data directory; download it first, or pipe it into hactl restore -")
+			return exitcode.Errorf(exitcode.Usage, "open the etcd snapshot: %w", err).
+				WithHint("pass a file or a member's data directory; download it first, or pipe it into hactl restore -")
 		}
-		return exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, or its beginning is damaged; and a backup contains its own keys").WithHint("--pki goes with an etcd snapshot: hactl restore --pki DIR snapshot.db")
+		return exitcode.Errorf(exitcode.Usage, "this is not an etcd snapshot, or its beginning is damaged; and a backup contains its own keys").
+			WithHint("--pki goes with an etcd snapshot: hactl restore --pki DIR snapshot.db")
 	}
 	text, ids, err := backup.ReadKeyFile(cmp.Or(s.from.Identity, job.RecoveryKeyFile(machine.Layout)))
 	if err != nil {

@@ -196,6 +196,5 @@ func (o *online) pauseUpgrade(ctx context.Context) error {
 		return err
 	}
 	o.say("the %s of %s to %s is unfinished, and paused: see hactl upgrade status", r.Kind().Noun(), r.Of(), plain.Text(r.To))
-	_, err = store.Change(ctx, func(*upgrade.Record) error { return nil })
-	return err
+	return store.SavePause(ctx)
 }

@@ -64,7 +64,8 @@ func (s session) undo(ctx context.Context, aside string) error {
 		return nil
 	case errors.Is(err, fs.ErrNotExist):
 		s.listAside()
-		return exitcode.Errorf(exitcode.Usage, "put back: %w", err).WithHint("hactl restore --undo, or one of: ls -d %[1]s.before-restore-* %[1]s.replaced-* %[1]s/etcd.*", s.layout.EtcdData())
+		return exitcode.Errorf(exitcode.Usage, "put back: %w", err).
+			WithHint("hactl restore --undo, or one of: ls -d %[1]s.before-restore-* %[1]s.replaced-* %[1]s/etcd.*", s.layout.EtcdData())
 	case err != nil:
 		return err
 	}
@@ -125,7 +126,9 @@ func (s session) applyUndo(ctx context.Context, u *undoPlan, stop bool) (needsBo
 	if err := s.putBackAll(u, member); err != nil {
 		return false, err
 	}
-	needsBootstrap = !s.Machine.Offline && (stop || pending || u.files != nil && u.files.Config)
+	configReturns := u.files != nil && u.files.Config
+	unitsAffected := stop || pending || configReturns
+	needsBootstrap = unitsAffected && !s.Machine.Offline
 	if needsBootstrap {
 		err = checkpoint.AwaitStart(l)
 	} else {
@@ -158,7 +161,8 @@ func (s session) putBackAll(u *undoPlan, member etcdconf.Config) (err error) {
 		if err := keepLaterKeys(s.layout, later); err != nil {
 			return err
 		}
-		if (u.files.Keys || u.files.Config) && u.current != u.back && u.current != "" {
+		replaced := u.files.Keys || u.files.Config
+		if replaced && u.current != u.back && u.current != "" {
 			s.say("the restored keys and configuration are kept in %s", checkpoint.Dir(s.layout, u.current))
 		}
 	}
@@ -186,7 +190,9 @@ func (s session) announceUndo(u *undoPlan) {
 	}
 	if u.files == nil {
 		if more := filesAside(s.layout); len(more) > 0 {
-			s.say("Nothing records which keys belong to this data. If the restore replaced them, also run hactl restore%s --put-back, before you start, with each of %s", s.layout.RootFlag(), strings.Join(more, ", "))
+			s.say("Nothing records which keys belong to this data. "+
+				"If the restore replaced them, also run hactl restore%s --put-back, before you start, with each of %s",
+				s.layout.RootFlag(), strings.Join(more, ", "))
 		}
 		return
 	}
@@ -199,7 +205,8 @@ func (s session) announceUndo(u *undoPlan) {
 }
 
 func (s session) startAfterUndo(needsBootstrap bool) string {
-	if needsBootstrap || !s.Machine.Offline && etcddata.Rewound(s.layout.State()) { // it also bumps the revision
+	needsBump := !s.Machine.Offline && etcddata.Rewound(s.layout.State()) // bootstrap also bumps the revision
+	if needsBootstrap || needsBump {
 		return "hactl bootstrap, on all masters at the same time"
 	}
 	return s.StartHint

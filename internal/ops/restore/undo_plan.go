@@ -54,7 +54,8 @@ func planUndo(l layout.Layout, dir string) (*undoPlan, error) {
 	if err != nil {
 		return nil, err
 	}
-	if u.back == u.current && (!pending || change.Stage == checkpoint.Undone) {
+	midRestore := pending && change.Stage != checkpoint.Undone
+	if u.back == u.current && !midRestore {
 		return u, nil // earlier data of the same cluster, to which today's keys belong
 	}
 	if u.files, err = checkpoint.Open(l, u.back); errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +87,8 @@ func (u *undoPlan) findFinished(own etcddata.Generation) error {
 			return exitcode.Errorf(exitcode.Refused, "the data that was moved aside last (%s) is not from before this cluster's restore", old).
 				WithHint("if you want it: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
 		case time.Since(own.Began) > undoWithin || last.checking():
-			return exitcode.Errorf(exitcode.Refused, "the last restore that changed this machine is that of %s, which may not be the one that you mean", own.Began.Format(time.RFC3339)).
+			return exitcode.Errorf(exitcode.Refused, "the last restore that changed this machine is that of %s, which may not be the one that you mean",
+				own.Began.Format(time.RFC3339)).
 				WithHint("to undo that one: systemctl stop hactl.target; hactl restore --put-back %s", old.Dir)
 		}
 		u.data, u.back = &old, old.ClusterID()
@@ -106,7 +108,7 @@ func (u *undoPlan) findUnfinished(back string) error {
 		return nil
 	}
 	for _, old := range etcdrestore.ListAside(u.layout.EtcdData()) {
-		if old.ClusterID() == back && (!same || !old.Replaced()) {
+		if usable := !same || !old.Replaced(); old.ClusterID() == back && usable {
 			u.data = &old
 			return nil
 		}

@@ -127,7 +127,8 @@ func (r *leaving) identify() error {
 		return err
 	}
 	if !own.HasIntent {
-		return exitcode.Errorf(exitcode.Usage, "this machine is not a master: it was never a member of a cluster").WithHint("hactl reset removes other files of hactl")
+		return exitcode.Errorf(exitcode.Usage, "this machine is not a master: it was never a member of a cluster").
+			WithHint("hactl reset removes other files of hactl")
 	}
 	r.memberID = own.Intent.MemberID
 	r.Self, _ = r.Cluster.MasterByName(own.Intent.Member)
@@ -212,7 +213,10 @@ func (r *leaving) mayLeave(ctx context.Context) (string, error) {
 func leaveGuard(ms []etcdadmin.MemberStatus, s etcdadmin.Step) error {
 	err := etcdadmin.Guard(ms, s)
 	if refused, ok := errors.AsType[*etcdadmin.RefusedError](err); ok && refused.LastVoter {
-		return &etcdadmin.RefusedError{Step: refused.Step, Why: "this is the last master, and the cluster would be gone", Safe: "add another master first; to end the cluster: hactl reset --wipe-voter"}
+		return &etcdadmin.RefusedError{
+			Step: refused.Step, Why: "this is the last master, and the cluster would be gone",
+			Safe: "add another master first; to end the cluster: hactl reset --wipe-voter",
+		}
 	}
 	return err
 }

@@ -120,7 +120,8 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	if err != nil {
 		return unknown(err)
 	}
-	if own.Phase != rendezvous.Member || own.HasIntent && own.Intent.State == etcddata.Pending && !own.HasData {
+	onlyIntended := own.HasIntent && own.Intent.State == etcddata.Pending && !own.HasData
+	if own.Phase != rendezvous.Member || onlyIntended {
 		return nil // it was never started as a member
 	}
 	admin, err := r.Admin()
@@ -151,7 +152,8 @@ func (r *resetting) mayReset(ctx context.Context, force bool) error {
 	if leaveGuard(ms, etcdadmin.Step{Kind: etcdadmin.Remove, ID: own.Intent.MemberID}) != nil {
 		hint = "bring the other masters up, then hactl leave; to end the cluster: hactl reset --wipe-voter"
 	}
-	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it", r.Cluster.Name, own.Intent.MemberID).
+	return exitcode.Errorf(exitcode.Refused, "this machine is a voter of cluster %s (member %s), and the others still count on it",
+		r.Cluster.Name, own.Intent.MemberID).
 		WithHint("%s", hint)
 }
 
@@ -180,7 +182,8 @@ func (r *resetting) leftovers() (paths, units []string, err error) {
 // keyPaths are the certificates and keys, the files that hactl wrote beside them, and an adoption's copies.
 func keyPaths(l layout.Layout) []string {
 	paths := append(keyDirs(l), pki.Kubeconfigs(l.Kubernetes())...)
-	paths = append(paths, kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone(), l.AppliedFiles(), l.TunnelNodesFile())
+	paths = append(paths, kube.EncryptionFile(l), l.AdoptionDropIn(), filepath.Dir(l.AdoptionFile()), l.Adopted(), l.AdoptionUndone(),
+		l.AppliedFiles(), l.TunnelNodesFile())
 	return append(paths, kube.OwnFiles(l)...)
 }
 
@@ -251,7 +254,8 @@ func keyNames(l layout.Layout, sub string) []string {
 // removeKeysIn removes hactl's files in the subdirectory sub of a directory of keys, and then that if it is empty.
 func (r *resetting) removeKeysIn(keys, sub string) (err error) {
 	dir := filepath.Join(keys, sub)
-	if info, missing := os.Lstat(dir); missing != nil || !info.IsDir() || dir != r.Layout.PKI() && etcddata.IsMount(dir) {
+	otherDisk := dir != r.Layout.PKI() && etcddata.IsMount(dir)
+	if info, missing := os.Lstat(dir); missing != nil || !info.IsDir() || otherDisk {
 		return r.removeAll([]string{dir}) // which enters neither a link nor a mount point
 	}
 	if sub == "" {
@@ -273,7 +277,8 @@ func tokenWarning(file string, now time.Time) string {
 	if t, err := pki.TokenUntil(token); err == nil && !t.IsZero() {
 		until = " until " + t.UTC().Format(time.RFC3339)
 	}
-	return fmt.Sprintf("; the token in %s stays: whoever has it may still get the cluster's keys%s (hactl token revoke, on a running master, ends that)", file, until)
+	return fmt.Sprintf("; the token in %s stays: whoever has it may still get the cluster's keys%s (hactl token revoke, on a running master, ends that)",
+		file, until)
 }
 
 // removeAll removes paths, except backups and what is mounted in them; it reports those. Only

@@ -73,7 +73,8 @@ func Reset(ctx context.Context, o Options) (Result, error) {
 		return Result{}, err
 	}
 	if here != nil {
-		if yes, err := o.ask(here, fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster)); err != nil || !yes {
+		question := fmt.Sprintf("Take node %s out of cluster %s, and wipe what its pods have on this machine?", here.Node, here.Cluster)
+		if yes, err := o.ask(here, question); err != nil || !yes {
 			return Result{}, err
 		}
 		if err := o.checkMaster(ctx, here, reset); err != nil {

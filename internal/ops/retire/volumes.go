@@ -33,7 +33,8 @@ func volumeWarning(l layout.Layout, node *worker.Record) string {
 			}
 		}
 		if len(claims) > 0 {
-			sentences = append(sentences, fmt.Sprintf("The volumes of %s cannot move to another node. Their data stays in %s.", strings.Join(claims, ", "), l.Under(dir)))
+			sentences = append(sentences, fmt.Sprintf("The volumes of %s cannot move to another node. Their data stays in %s.",
+				strings.Join(claims, ", "), l.Under(dir)))
 		}
 	}
 	return plain.Text(strings.Join(sentences, " "))

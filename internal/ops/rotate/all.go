@@ -50,7 +50,9 @@ const podTokenLife = time.Hour
 
 // allOrder is the order of the rotations. Once the gossip key is new, the old one reveals none of the later keys. The
 // Secrets' key comes last, when no old credential can read a Secret.
-var allOrder = []string{rotation.Gossip, master.EtcdCARotation, master.FrontProxyRotation, master.KubernetesRotation, master.TokenRotation, master.EncryptionRotation}
+var allOrder = []string{
+	rotation.Gossip, master.EtcdCARotation, master.FrontProxyRotation, master.KubernetesRotation, master.TokenRotation, master.EncryptionRotation,
+}
 
 // Step is how far All has got with one rotation.
 type Step struct {
@@ -100,7 +102,8 @@ func All(ctx context.Context, o Options) (Report, error) {
 	}
 	fmt.Fprintf(o.Progress, allPlan, strings.Join(r.report.Masters, ", "), o.waitFor(master.KubernetesRotation), o.waitFor(master.TokenRotation))
 	if s.batch.ID == s.stored.Value.ID {
-		fmt.Fprintf(o.Progress, "The command continues the run of %s. If keys have leaked since then, run it once more afterwards.\n", s.batch.Began.Format(time.RFC3339))
+		fmt.Fprintf(o.Progress, "The command continues the run of %s. If keys have leaked since then, run it once more afterwards.\n",
+			s.batch.Began.Format(time.RFC3339))
 	}
 	r.conclude(s)
 	yes, again := false, o.Command+o.Layout.RootFlag()+" --yes"

@@ -41,7 +41,8 @@ func FirstKey(ctx context.Context, o Options, waiting func(why string)) error {
 		return withResumeHint(fmt.Errorf("wait for the turn to encrypt the Secrets: %w", err), o.Command)
 	}
 	defer mutex.Unlock()
-	if last, err := r.store.Get(ctx); err != nil || last != nil && last.Stage == rotation.Done {
+	last, err := r.store.Get(ctx)
+	if done := last != nil && last.Stage == rotation.Done; err != nil || done {
 		return err
 	}
 	_, err = Secrets(ctx, o)

@@ -74,10 +74,12 @@ func beginEncryption(r *session) (rotation.Spec, error) {
 	if kms := r.KMS; kms != "" {
 		path, unix := strings.CutPrefix(kms, "unix://")
 		if fi, err := os.Stat(path); !unix || err != nil || fi.Mode()&os.ModeSocket == 0 {
-			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
+			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: no plugin listens there", kms).
+				WithHint("--kms unix:///run/kms.sock, with a plugin that listens there on every master")
 		}
 		if systemd.SELinux("") && systemd.HiddenBySELinux(path) {
-			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: under SELinux, the API server does not see this part of /run", kms).WithHint("let the plugin listen elsewhere, and use --kms unix:///var/lib/kms/kms.sock")
+			return rotation.Spec{}, exitcode.Errorf(exitcode.Usage, "--kms %s: under SELinux, the API server does not see this part of /run", kms).
+				WithHint("let the plugin listen elsewhere, and use --kms unix:///var/lib/kms/kms.sock")
 		}
 	}
 	if r.cluster.Kubernetes.Served().Minor() < kube.ReportsEncryption {
@@ -95,7 +97,8 @@ func beginEncryption(r *session) (rotation.Spec, error) {
 	}
 	known, used, alone, err := kube.ChangeEncryption(now, r.KMS)
 	if err != nil {
-		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).WithHint("edit it by hand, because hactl only changes a file that it made itself")
+		return rotation.Spec{}, exitcode.Errorf(exitcode.Refused, "%s: %w", file, err).
+			WithHint("edit it by hand, because hactl only changes a file that it made itself")
 	}
 	return rotation.Begin(master.EncryptionFiles(now), master.EncryptionFiles(known), master.EncryptionFiles(used), master.EncryptionFiles(alone)), nil
 }

@@ -80,5 +80,7 @@ func oldTokens(ctx context.Context, r *session, until, now time.Time) error {
 	if why == "" {
 		return nil
 	}
-	return &rotation.PostponedError{Why: fmt.Sprintf("new tokens are signed with the new key, and both keys are accepted for now: %s. Then run the same command again", why)}
+	return &rotation.PostponedError{
+		Why: fmt.Sprintf("new tokens are signed with the new key, and both keys are accepted for now: %s. Then run the same command again", why),
+	}
 }

@@ -42,7 +42,8 @@ type session struct {
 // open connects to etcd. The caller closes the session.
 func open(o Options, what string) (*session, error) {
 	if ondisk.Exists(o.Layout.AdoptionFile()) && !o.committed {
-		return nil, exitcode.Errorf(exitcode.Refused, "with a new key, hactl adopt undo could not give this cluster back to kubeadm").WithHint("hactl adopt commit, on every master")
+		return nil, exitcode.Errorf(exitcode.Refused, "with a new key, hactl adopt undo could not give this cluster back to kubeadm").
+			WithHint("hactl adopt commit, on every master")
 	}
 	r := &session{Options: o, began: time.Now(), report: Report{Rotation: what}}
 	return r, r.reopen(what)

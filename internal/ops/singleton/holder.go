@@ -26,7 +26,8 @@ type holderWatch struct {
 
 // see records what was read at the time now.
 func (v *holderWatch) see(i etcdlock.Info, now time.Duration) holderState {
-	moved := v.seen && (i.Token != v.token || i.Beat != v.beat)
+	differs := i.Token != v.token || i.Beat != v.beat
+	moved := v.seen && differs
 	if !v.seen || moved {
 		v.token, v.beat, v.at, v.seen = i.Token, i.Beat, now, true
 	}

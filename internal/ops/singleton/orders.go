@@ -40,7 +40,8 @@ func (a Admin) Move(ctx context.Context, name, to string) error {
 		}
 		now, ok := a.await(ctx, info.Name, func(i etcdlock.Info) bool { return i.Holder == to && i.Token > info.Token })
 		if !ok {
-			return exitcode.Errorf(exitcode.TimedOut, "%s did not move to %s within %v: the holder is %s, token %d. The move stays pending until it completes or you cancel it",
+			return exitcode.Errorf(exitcode.TimedOut, "%s did not move to %s within %v: the holder is %s, token %d. "+
+				"The move stays pending until it completes or you cancel it",
 				info.Name, to, a.Timeout, cmp.Or(plain.Text(now.Holder), "nobody"), now.Token).WithHint("%s", a.Command("resume", info.Name))
 		}
 		fmt.Fprintf(a.Out, "%s is held by %s, token %d, after %v\n", info.Name, plain.Text(to), now.Token, time.Since(start).Round(time.Millisecond))
@@ -66,10 +67,12 @@ func (a Admin) moveTarget(info etcdlock.Info, to string) (string, error) {
 	case to == info.Holder && to != "":
 		return to, nil
 	case len(names) == 0:
-		return "", exitcode.Errorf(exitcode.Refused, "%s has no other candidate, so a move would only stop it; first start a podmaster with --key %s elsewhere", info.Name, info.Name).
+		return "", exitcode.Errorf(exitcode.Refused, "%s has no other candidate, so a move would only stop it; first start a podmaster with --key %s elsewhere",
+			info.Name, info.Name).
 			WithHint("%s", a.Command("ls", info.Name))
 	case to != "":
-		return "", exitcode.Errorf(exitcode.Refused, "%q is not a candidate for %s, only %s: the move would only stop it", to, info.Name, plain.Text(strings.Join(names, ", "))).
+		return "", exitcode.Errorf(exitcode.Refused, "%q is not a candidate for %s, only %s: the move would only stop it",
+			to, info.Name, plain.Text(strings.Join(names, ", "))).
 			WithHint("%s", a.Command("move", info.Name, "--to", names[0]))
 	default:
 		return names[0], nil
@@ -91,14 +94,18 @@ func (a Admin) Pause(ctx context.Context, name string) error {
 		}
 		var watch holderWatch
 		now, ok := a.await(ctx, info.Name, func(i etcdlock.Info) bool {
-			return i.Paused && (i.Holder == "" || watch.see(i, lease.Boottime{}.Now()) == dead)
+			if !i.Paused {
+				return false
+			}
+			return i.Holder == "" || watch.see(i, lease.Boottime{}.Now()) == dead
 		})
 		switch {
 		case !ok:
 			return exitcode.Errorf(exitcode.TimedOut, "the pause of %s is set, but %s still held it after %v, token %d",
 				info.Name, dash(now.Holder), a.Timeout, now.Token).WithHint("%s", a.Command("ls", info.Name))
 		case now.Holder != "":
-			fmt.Fprintf(a.Out, "%s is paused; its last holder %s has shown no sign of life for %v\n", info.Name, plain.Text(now.Holder), watch.silence.Round(time.Second))
+			fmt.Fprintf(a.Out, "%s is paused; its last holder %s has shown no sign of life for %v\n",
+				info.Name, plain.Text(now.Holder), watch.silence.Round(time.Second))
 		default:
 			fmt.Fprintf(a.Out, "%s is paused\n", info.Name)
 		}
@@ -129,7 +136,8 @@ func (a Admin) Resume(ctx context.Context, name string) error {
 		state := unknown
 		now, ok := a.await(ctx, info.Name, func(i etcdlock.Info) bool {
 			state = watch.see(i, lease.Boottime{}.Now())
-			return state == alive || state == dead && len(i.Waiting) == 0
+			deserted := state == dead && len(i.Waiting) == 0
+			return state == alive || deserted
 		})
 		switch {
 		case !ok:

@@ -45,7 +45,8 @@ func note(i etcdlock.Info, now time.Time) string {
 	}
 	if i.Holder == "" && i.Last != "" {
 		last := "last held by " + i.Last
-		if i.Ended != "" && (i.Ended != "paused" || !i.Paused) {
+		saidAlready := i.Ended == "paused" && i.Paused
+		if i.Ended != "" && !saidAlready {
 			last += ", " + i.Ended
 		}
 		notes = append(notes, last)

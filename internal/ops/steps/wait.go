@@ -48,7 +48,7 @@ func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string
 			}
 		}
 		patient := w.Patience == 0 || time.Since(began) < w.Patience
-		if patient && (w.Adaptive && poller.Pause(ctx) || !w.Adaptive && sleep.For(ctx, w.Every)) {
+		if patient && w.pause(ctx, &poller) {
 			continue
 		}
 		if w.Ended == nil {
@@ -56,6 +56,14 @@ func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string
 		}
 		return w.Ended(ctx, reason)
 	}
+}
+
+// pause waits until the next attempt is due. It returns false if ctx ends first.
+func (w Wait) pause(ctx context.Context, poller *sleep.Poller) bool {
+	if w.Adaptive {
+		return poller.Pause(ctx)
+	}
+	return sleep.For(ctx, w.Every)
 }
 
 // Retry is Until for a function that gives its reason for waiting as an error. Without Passing, every error is one.

@@ -22,14 +22,17 @@ func condition(o *unstructured.Unstructured, name string) map[string]any {
 
 // finished reports whether o is a Job or a pod that has done its work, or a Job that has given up.
 func finished(k stored.Key, o *unstructured.Unstructured) bool {
-	return k.Type() == "jobs" && (condition(o, "Complete") != nil || condition(o, "Failed") != nil) ||
-		k.Type() == "pods" && text(o, "status", "phase") == "Succeeded"
+	if k.Type() == "jobs" {
+		return condition(o, "Complete") != nil || condition(o, "Failed") != nil
+	}
+	return k.Type() == "pods" && text(o, "status", "phase") == "Succeeded"
 }
 
 // operatorsJob reports whether o is the Job of a custom resource, whose operator may run it again if it is missing.
 // A resource that starts anew has none.
 func (s *session) operatorsJob(o *past.Object) bool {
-	return o.Type() == "jobs" && o != s.found.Target && slices.ContainsFunc(s.owners(o), func(owner *past.Object) bool { return custom(owner.Key) && !s.withoutStatus(owner.Key) })
+	keepsStatus := func(owner *past.Object) bool { return custom(owner.Key) && !s.withoutStatus(owner.Key) }
+	return o.Type() == "jobs" && o != s.found.Target && slices.ContainsFunc(s.owners(o), keepsStatus)
 }
 
 // finalStatus returns the status of a finished Job as an API server accepts it. Before 1.31, Kubernetes wrote no

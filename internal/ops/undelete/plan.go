@@ -60,7 +60,12 @@ type Step struct {
 func (s *Step) Writes() bool { return s.Action == Create || s.Action == Update }
 
 // exists reports whether there is a step, and its object exists afterwards.
-func (s *Step) exists() bool { return s != nil && (s.Writes() || s.Action == Keep) }
+func (s *Step) exists() bool {
+	if s == nil {
+		return false
+	}
+	return s.Writes() || s.Action == Keep
+}
 
 func (s *Step) note(format string, args ...any) {
 	if text := fmt.Sprintf(format, args...); text != "" {
@@ -236,7 +241,8 @@ func (s *session) leaveOut(ctx context.Context, step *Step, content *unstructure
 			return err
 		}
 		step.depth = max(step.depth, up.depth+1)
-		if up.Action == Remade && len(o.Owners) == 1 && (o.Type() != claims || ephemeral(o, owner)) {
+		holdsData := o.Type() == claims && !ephemeral(o, owner)
+		if up.Action == Remade && len(o.Owners) == 1 && !holdsData {
 			step.Action = Remade
 		}
 	}
@@ -248,7 +254,11 @@ func (s *session) compare(step *Step, old, live *unstructured.Unstructured) erro
 	// The garbage collector has yet to delete it.
 	orphan := len(live.GetOwnerReferences()) > 0 && !slices.ContainsFunc(live.GetOwnerReferences(), func(ref metav1.OwnerReference) bool {
 		owner := s.byUID[ref.UID]
-		return owner == nil || !condemned(step.old, owner) && (s.steps[owner.Key] == nil || s.steps[owner.Key].Action != Create)
+		if owner == nil {
+			return true
+		}
+		recreated := s.steps[owner.Key] != nil && s.steps[owner.Key].Action == Create
+		return !condemned(step.old, owner) && !recreated
 	})
 	switch volume := text(old, "spec", "volumeName"); {
 	case live.GetDeletionTimestamp() != nil, orphan:

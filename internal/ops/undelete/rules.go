@@ -126,7 +126,8 @@ func renew(k stored.Key, o *unstructured.Unstructured, named bool) (note string)
 			note = "its load balancer may give it another address"
 		}
 	case claims: // with these, Kubernetes takes a claim for bound, and then for lost
-		dropAnnotations(o, "pv.kubernetes.io/", "volume.kubernetes.io/selected-node", "volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
+		dropAnnotations(o, "pv.kubernetes.io/", "volume.kubernetes.io/selected-node",
+			"volume.kubernetes.io/storage-provisioner", "volume.beta.kubernetes.io/storage-provisioner")
 	case volumes:
 		unstructured.RemoveNestedField(o.Object, "spec", "claimRef", "uid")
 		unstructured.RemoveNestedField(o.Object, "spec", "claimRef", "resourceVersion")
@@ -135,7 +136,10 @@ func renew(k stored.Key, o *unstructured.Unstructured, named bool) (note string)
 	if !custom(k) {
 		delete(o.Object, "status")
 	}
-	for _, field := range []string{"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds", "selfLink", "managedFields", "ownerReferences"} {
+	for _, field := range []string{
+		"uid", "resourceVersion", "generation", "creationTimestamp", "deletionTimestamp", "deletionGracePeriodSeconds",
+		"selfLink", "managedFields", "ownerReferences",
+	} {
 		unstructured.RemoveNestedField(o.Object, "metadata", field)
 	}
 	return note

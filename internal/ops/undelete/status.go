@@ -56,7 +56,8 @@ func hasStatusSubresource(definition *unstructured.Unstructured, version string)
 func (s *session) statusComesLate(step *Step, content *unstructured.Unstructured) bool {
 	key, _ := step.old.Definition()
 	definition := s.definitions[key]
-	return definition != nil && hasStatus(content) && !s.withoutStatus(step.old.Key) && convertsByWebhook(definition) && hasStatusSubresource(definition, step.version.Version)
+	return definition != nil && hasStatus(content) && !s.withoutStatus(step.old.Key) &&
+		convertsByWebhook(definition) && hasStatusSubresource(definition, step.version.Version)
 }
 
 // planStatus decides how a custom resource that is gone gets its status.
@@ -94,7 +95,10 @@ func (s *session) checkOperators(step *Step) error {
 	}
 	for _, owner := range s.owners(step.old) {
 		up := s.steps[owner.Key]
-		if up != nil && up.Action == Create && custom(owner.Key) && !s.withoutStatus(owner.Key) && (step.old.Type() == "jobs" || !up.status) {
+		if up == nil || up.Action != Create || !custom(owner.Key) || s.withoutStatus(owner.Key) {
+			continue
+		}
+		if step.old.Type() == "jobs" || !up.status {
 			return refuse(up, "its finished "+step.Object, "")
 		}
 	}
@@ -172,13 +176,17 @@ func (s *session) removeVersion(ctx context.Context, step *Step) error {
 		return err
 	}
 	versions := slices.DeleteFunc(stored.Items(live.Object, "spec", "versions"), func(v map[string]any) bool { return v["name"] == temporaryVersion })
-	err = s.api.Patch(ctx, step.in, step.old.Name, map[string]any{"metadata": map[string]any{"resourceVersion": live.GetResourceVersion()}, "spec": map[string]any{"versions": versions}})
+	err = s.api.Patch(ctx, step.in, step.old.Name, map[string]any{
+		"metadata": map[string]any{"resourceVersion": live.GetResourceVersion()}, "spec": map[string]any{"versions": versions},
+	})
 	if err != nil {
 		return err
 	}
 	// A request that changes the versions would take them from these managers again.
 	managers := json.RawMessage(live.GetAnnotations()[formerManagers])
-	return s.api.Patch(ctx, step.in, step.old.Name, map[string]any{"metadata": map[string]any{"managedFields": managers, "annotations": map[string]any{formerManagers: nil}}})
+	return s.api.Patch(ctx, step.in, step.old.Name, map[string]any{
+		"metadata": map[string]any{"managedFields": managers, "annotations": map[string]any{formerManagers: nil}},
+	})
 }
 
 // managersOf returns o's managedFields for a patch, in which one empty entry means none.

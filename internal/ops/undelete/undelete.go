@@ -222,7 +222,8 @@ func (s *session) warnings(steps []*Step) (all []string) {
 		all = append(all, "no backup has the changes that followed, so the objects come back as they were at "+s.found.When())
 	}
 	if s.found.Earlier > 0 {
-		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too", s.found.Earlier, s.found.EarlierRevision))
+		all = append(all, fmt.Sprintf("%d of its objects were deleted in the minute before it; --at %d brings them back too",
+			s.found.Earlier, s.found.EarlierRevision))
 	}
 	for _, sel := range slices.Concat(s.Without, s.WithoutStatus, s.OperatorStopped) {
 		if !slices.ContainsFunc(steps, func(step *Step) bool { return sel.Matches(step.old.Key) }) {

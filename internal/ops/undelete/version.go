@@ -63,7 +63,8 @@ func (s *session) servedVersion(ctx context.Context, k stored.Key, have schema.G
 		served, err = s.discover(ctx, schema.GroupResource{Group: have.Group, Resource: k.Resource})
 	default:
 		for _, v := range stored.Items(s.definitions[key].Object, "spec", "versions") {
-			if name, _ := v["name"].(string); v["served"] == true && (name == have.Version || !convertsByWebhook(s.definitions[key])) {
+			name, _ := v["name"].(string)
+			if usable := name == have.Version || !convertsByWebhook(s.definitions[key]); usable && v["served"] == true {
 				served = append(served, name)
 			}
 		}

@@ -31,10 +31,12 @@ func reusable(old *corev1.PersistentVolume, live []corev1.PersistentVolume) (*co
 		return nil, nil
 	}
 	v, was := &live[i], old.Spec.ClaimRef
-	switch ref := v.Spec.ClaimRef; {
+	ref := v.Spec.ClaimRef
+	sameClaim := ref != nil && was != nil && ref.Namespace == was.Namespace && ref.Name == was.Name
+	switch {
 	case !sameStorage(old, v):
 		return nil, fmt.Errorf("volume %s is now other storage", v.Name)
-	case ref != nil && (was == nil || ref.Namespace != was.Namespace || ref.Name != was.Name):
+	case ref != nil && !sameClaim:
 		return nil, fmt.Errorf("volume %s now belongs to the claim %s/%s", v.Name, ref.Namespace, ref.Name)
 	case v.DeletionTimestamp != nil:
 		return nil, fmt.Errorf("volume %s is being deleted", v.Name)
@@ -52,9 +54,12 @@ func outlasts(v *corev1.PersistentVolume) bool {
 // guards reports whether the step's object is a namespace that stays marked as unfinished to the end. Meanwhile, add-ons
 // create nothing in it.
 func (s *session) guards(step *Step) bool {
-	return step.old.Type() == "namespaces" && (step.Action == Update || slices.ContainsFunc(s.volumes, func(v corev1.PersistentVolume) bool {
+	if step.old.Type() != "namespaces" {
+		return false
+	}
+	return step.Action == Update || slices.ContainsFunc(s.volumes, func(v corev1.PersistentVolume) bool {
 		return (*local.Volume)(&v).Held() && v.Spec.ClaimRef != nil && v.Spec.ClaimRef.Namespace == step.old.Name
-	}))
+	})
 }
 
 func sameStorage(a, b *corev1.PersistentVolume) bool {
@@ -176,5 +181,6 @@ func (s *session) rescue(ctx context.Context) string {
 	if names == nil {
 		return ""
 	}
-	return "data is about to be deleted; to keep it, run this now: kubectl patch pv " + strings.Join(names, " ") + ` -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`
+	return "data is about to be deleted; to keep it, run this now: kubectl patch pv " + strings.Join(names, " ") +
+		` -p '{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}'`
 }

@@ -301,8 +301,10 @@ func (s *session) finish(ctx context.Context, step *Step) error {
 // is left for its operator to adopt if the owner has no status: by that an operator can tell that there is data.
 func (s *session) presentOwners(ctx context.Context, step *Step) (refs []metav1.OwnerReference, err error) {
 	for _, ref := range step.old.Owners {
-		if owner := s.byUID[ref.UID]; owner != nil && step.old.Type() == claims && (condemned(step.old, owner) || s.withoutStatus(owner.Key)) {
-			continue
+		if owner := s.byUID[ref.UID]; owner != nil && step.old.Type() == claims {
+			if condemned(step.old, owner) || s.withoutStatus(owner.Key) {
+				continue
+			}
 		}
 		live, err := s.present(ctx, ref)
 		if err != nil {

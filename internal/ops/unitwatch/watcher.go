@@ -123,7 +123,9 @@ func (w *Watcher) judge(ctx context.Context, name string, s units.State) error {
 	h, hint := cmp.Or(w.seen[name], &history{state: s}), w.place+"journalctl -u "+name+" -n 50"
 	w.seen[name] = h
 	failed := h.add(s, time.Now())
-	if (!failed || h.failures < 2) && (h.warned || !strings.HasSuffix(s.Status, status.KeepsFailing)) { // a podmaster restarts its program itself
+	failsAgain := failed && h.failures >= 2
+	programFails := !h.warned && strings.HasSuffix(s.Status, status.KeepsFailing) // a podmaster restarts its program itself
+	if !failsAgain && !programFails {
 		return nil
 	}
 	text, line := name+" keeps failing", ""
@@ -137,7 +139,9 @@ func (w *Watcher) judge(ctx context.Context, name string, s units.State) error {
 		text += ": " + line
 	}
 	cannotRun := notExecuted.MatchString(h.exit) || strings.HasPrefix(line, "Failed at step ")
-	if cannotRun && h.failures >= 3 || h.last.Sub(h.first) >= giveUpAfter && !lacksServer.MatchString(line) {
+	neverRuns := cannotRun && h.failures >= 3
+	failsTooLong := h.last.Sub(h.first) >= giveUpAfter && !lacksServer.MatchString(line)
+	if neverRuns || failsTooLong {
 		return exitcode.Errorf(exitcode.Unhealthy, "%w", hopelessError(text)).WithHint("%s; once that is fixed, the same command continues", hint)
 	}
 	if !h.warned {

@@ -85,7 +85,8 @@ func (r Record) first() Next {
 func (r Record) done(m Master, part Part) bool {
 	switch part {
 	case Programs:
-		return m.Ready == r.To || m.Hactl == r.To || m.APIServer == r.To && m.Controllers == r.To
+		kubernetesDone := m.APIServer == r.To && m.Controllers == r.To
+		return m.Ready == r.To || m.Hactl == r.To || kubernetesDone
 	case Hactl:
 		return m.Hactl == r.To
 	case APIServer:

@@ -12,7 +12,8 @@ import (
 // step.
 func CheckStep(from, to string) error {
 	for _, v := range []string{from, to} {
-		if !semver.IsValid(v) || semver.Canonical(v) != v && semver.Build(v) == "" {
+		complete := semver.Canonical(v) == v || semver.Build(v) != ""
+		if !semver.IsValid(v) || !complete {
 			return fmt.Errorf("%q is no version of Kubernetes", v)
 		}
 	}

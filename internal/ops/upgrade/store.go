@@ -100,6 +100,13 @@ func (s Store) pauseIfRestored(ctx context.Context, r *Record, revision int64, o
 	return nil
 }
 
+// SavePause writes down the pause that Read shows for an upgrade from before a restore. Older releases only see a
+// pause that is written.
+func (s Store) SavePause(ctx context.Context) error {
+	_, err := s.key().Update(ctx, func(r *Record, revision int64) error { return s.pauseIfRestored(ctx, r, revision) })
+	return err
+}
+
 // Change calls change to modify the record, writes the result to etcd, and returns it. If somebody
 // else has written the record meanwhile, it starts again with the new one. If there is no record,
 // change gets a zero one. If change returns an error, nothing is written.

@@ -81,7 +81,8 @@ func (set ownedSet) rewind(o Options, setStatus func(*volumes.OwnerStatus) error
 			s.State, s.Why = failed, fmt.Sprintf("%s cannot get the status of its copies' instant: %s", set.owner, failure)
 			s.Note = fmt.Sprintf("to restore the volumes of %s without that status: %s %s", set.owner, o.command(namespaceOf(s.Claim)), Latest)
 		case failure != "" || !fits:
-			s.addNote(fmt.Sprintf("%s does not get the status of its copies' instant; if a database has failed over in between, check that its replicas agree", set.owner))
+			s.addNote(fmt.Sprintf("%s does not get the status of its copies' instant; if a database has failed over in between, check that its replicas agree",
+				set.owner))
 		default:
 			s.Owner = set.owner.String()
 		}

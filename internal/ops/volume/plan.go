@@ -62,7 +62,8 @@ func (s *Step) String() string {
 	case s.State != planned:
 		return fmt.Sprintf("volume %s of %s is NOT restored: %s", s.Claim, s.From, s.Why)
 	case !s.request.At.IsZero():
-		return fmt.Sprintf("volume %s on %s will go back to its last copy of %s or earlier, and its pods will be deleted; its present files stay on the node, in %s.replaced-*",
+		return fmt.Sprintf("volume %s on %s will go back to its last copy of %s or earlier, and its pods will be deleted; "+
+			"its present files stay on the node, in %s.replaced-*",
 			s.Claim, s.To, s.request.At.Format(time.RFC3339), s.request.Path)
 	case s.Copied.IsZero():
 		return fmt.Sprintf("volume %s of %s has no known copy; if there is one, it goes to %s, and all later writes are lost", s.Claim, s.From, s.To)
@@ -96,7 +97,8 @@ func (c cluster) plan(o Options) []*Step {
 			continue
 		}
 		if !v.InUse() {
-			if v.Kept() || v.Spec.ClaimRef != nil && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain {
+			retained := v.Spec.ClaimRef != nil && v.Spec.PersistentVolumeReclaimPolicy == corev1.PersistentVolumeReclaimRetain
+			if v.Kept() || retained {
 				steps = append(steps, unclaimed(v, lost))
 			}
 			continue

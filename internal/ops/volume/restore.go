@@ -55,7 +55,9 @@ func read(ctx context.Context, api *apiclient.Client) (c cluster, err error) {
 // Restore has nodes restore volumes from their last copies. It overwrites no data. Once the nodes are asked, the cluster
 // finishes the work without it. The steps are also valid with an error.
 func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Step, err error) {
-	if (o.Claim == "") != o.At.IsZero() || o.Claim != "" && (o.All || len(o.Lost) > 0) {
+	several := o.All || len(o.Lost) > 0
+	unpaired, conflicting := (o.Claim == "") != o.At.IsZero(), o.Claim != "" && several
+	if unpaired || conflicting {
 		return nil, exitcode.Errorf(exitcode.Usage, "--claim and --at need each other, and go with neither --all nor --lost").
 			WithHint("hactl volume restore --claim NAMESPACE/NAME --at '2h ago'")
 	}
@@ -66,19 +68,21 @@ func Restore(ctx context.Context, api *apiclient.Client, o Options) (plan []*Ste
 	steps.Wait{Every: askEvery, Patience: noticeTime}.For(ctx, func(context.Context) bool { // the nodes' states may come from a backup, too
 		c, err = read(ctx, api)
 		plan = c.plan(o)
-		return !o.All || err == nil && count(plan, failed) == 0
+		sound := err == nil && count(plan, failed) == 0
+		return !o.All || sound
 	})
 	switch {
 	case err != nil:
 		return nil, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
-	case o.To != "" && (len(o.Lost) == 0 || !c.nodes[o.To].Alive()):
+	case o.To != "" && len(o.Lost) == 0, o.To != "" && !c.nodes[o.To].Alive():
 		return nil, exitcode.Errorf(exitcode.Usage, "--to %s needs --lost, and must name a node that is alive", plain.Word(o.To)).WithHint("kubectl get nodes")
 	case len(plan) == 0 && o.Claim != "":
 		return nil, exitcode.Errorf(exitcode.Refused, "the claim %s has no volume of the add-on storage", plain.Word(o.Claim)).WithHint("hactl volume ls")
 	case o.Claim != "" && count(plan, skipped) == len(plan):
 		return plan, exitcode.Errorf(exitcode.Refused, "the volume of claim %s is not restored: %s", plain.Word(o.Claim), plan[0].Why).WithHint("hactl volume ls")
 	case len(plan) == 0 && !o.All:
-		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").WithHint("hactl volume ls; for one that was just emptied: hactl volume restore --all")
+		return nil, exitcode.Errorf(exitcode.Refused, "no volume is missing, or on a node that --lost names").
+			WithHint("hactl volume ls; for one that was just emptied: hactl volume restore --all")
 	}
 	if count(plan, planned) > 0 {
 		if yes, err := o.Confirm(plan); err != nil || !yes {

@@ -41,7 +41,8 @@ func (s HactlStore) Path(version string) string { return filepath.Join(s.Dir, ve
 // Has reports whether all binaries of a version are there and, unless sums is nil, match it.
 func (s HactlStore) Has(version string, sums map[string]string) bool {
 	have, err := s.Sums(version)
-	return err == nil && (sums == nil || maps.Equal(have, sums))
+	matches := sums == nil || maps.Equal(have, sums)
+	return err == nil && matches
 }
 
 // Sums returns the SHA-256 of a version's binaries, by name.

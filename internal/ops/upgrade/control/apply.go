@@ -44,7 +44,8 @@ func Apply(ctx context.Context, o Options) error {
 		s.kubernetesNext = o.From != ""
 		err = s.run(ctx, s.beginHactl)
 	}
-	if err == nil && (!o.Hactl || o.From != "") {
+	onlyHactl := o.Hactl && o.From == ""
+	if err == nil && !onlyHactl {
 		err = s.run(ctx, s.beginKubernetes)
 	}
 	if errors.Is(err, errDeclined) {
@@ -55,7 +56,8 @@ func Apply(ctx context.Context, o Options) error {
 
 // asksForMoreThan reports whether r only comes before the upgrade of Kubernetes that o asks for.
 func (o Options) asksForMoreThan(r upgrade.Record) bool {
-	return o.From != "" && (r.Kind() == upgrade.KindFinalization || r.Kind() == upgrade.KindHactl)
+	comesFirst := r.Kind() == upgrade.KindFinalization || r.Kind() == upgrade.KindHactl
+	return o.From != "" && comesFirst
 }
 
 // errDeclined ends Apply when the user has answered no.
@@ -177,7 +179,9 @@ func (s *session) write(ctx context.Context, r upgrade.Record) error {
 // resume continues the upgrade that is in progress, unless the options ask for another one.
 func (s *session) resume(ctx context.Context, now upgrade.Record) error {
 	ofHactl := now.Kind().OfHactl()
-	if s.Hactl && !ofHactl || s.From != "" && ofHactl && !s.Hactl {
+	wantsHactlInstead := s.Hactl && !ofHactl
+	wantsKubernetesInstead := s.From != "" && !s.Hactl && ofHactl
+	if wantsHactlInstead || wantsKubernetesInstead {
 		return exitcode.Errorf(exitcode.Refused, "an upgrade of %s to %s is in progress", now.Of(), now.To).
 			WithHint("hactl upgrade apply without arguments continues it; hactl upgrade rollback undoes it")
 	}

@@ -26,7 +26,8 @@ func (s *session) follow(ctx context.Context) error {
 	forward := false
 	return steps.Wait{Every: time.Second, Ended: s.leave}.Until(ctx, func(ctx context.Context) (string, error) {
 		r, err := s.store.Read(ctx)
-		forward = forward || err == nil && !r.Kind().IsRollback()
+		goesForward := err == nil && !r.Kind().IsRollback()
+		forward = forward || goesForward
 		if forward && r.Kind().IsRollback() {
 			return "", exitcode.Errorf(exitcode.Refused, "the upgrade is being rolled back to %s", plain.Text(r.To)).WithHint("hactl upgrade status")
 		}

@@ -46,6 +46,7 @@ func Rollback(ctx context.Context, o Options) error {
 // reversible refuses if r is not an upgrade that can be rolled back.
 func reversible(r upgrade.Record) error {
 	runsOld := func(m upgrade.Master) bool { return m.Hactl != "" && m.Hactl != r.To } // it keeps etcd from converting its data
+	oldStillRuns := r.UnderWay() && slices.ContainsFunc(r.Masters, runsOld)
 	switch {
 	case r.Kind() == upgrade.KindNone:
 		return exitcode.Errorf(exitcode.Refused, "there is no upgrade to undo").WithHint("hactl upgrade plan --from DIR")
@@ -53,7 +54,7 @@ func reversible(r upgrade.Record) error {
 		return exitcode.Errorf(exitcode.Refused, "the rollback to %s is in progress", r.To).WithHint("hactl upgrade apply continues it")
 	case r.Kind().IsRollback():
 		return exitcode.Errorf(exitcode.Refused, "the last upgrade has already been undone").WithHint("hactl upgrade plan --from DIR")
-	case r.OneWay && (!r.UnderWay() || !slices.ContainsFunc(r.Masters, runsOld)):
+	case r.OneWay && !oldStillRuns:
 		return exitcode.Errorf(exitcode.Refused, "hactl %s cannot be rolled back: once all masters ran it, its etcd converted the data", r.To).
 			WithHint("hactl restore FROM, with the binaries of %s and a backup from before the upgrade", r.From)
 	}

@@ -43,7 +43,8 @@ func reportOf(c *config.Cluster, r upgrade.Record) Report {
 	if r.UnderWay() && r.Emulates != "" {
 		report.EmulatedVersion = r.Emulates
 	}
-	report.AwaitsFinalize = report.EmulatedVersion != "" && (r.Kind() == upgrade.KindFinalization || !r.UnderWay())
+	firstStepDone := r.Kind() == upgrade.KindFinalization || !r.UnderWay()
+	report.AwaitsFinalize = report.EmulatedVersion != "" && firstStepDone
 	if r.Kind() != upgrade.KindNone {
 		next := upgrade.Decide(r, time.Now())
 		report.Upgrade, report.Next = &r, &next

@@ -15,7 +15,8 @@ import (
 // from returns the oldest version that an API server runs; empty: unknown.
 func (f *Facts) from() (oldest string) {
 	for _, s := range f.Servers {
-		if s.Version != "" && (oldest == "" || semver.Compare(s.Version, oldest) < 0) {
+		older := oldest == "" || semver.Compare(s.Version, oldest) < 0
+		if s.Version != "" && older {
 			oldest = s.Version
 		}
 	}
@@ -98,7 +99,8 @@ func newFinal(f *Facts, ignore []string) *Plan {
 	} else {
 		p.runChecks(f, checks, ignore)
 	}
-	if record, err := upgrade.NewFinal(p.From, p.To, Order(f.Report)); err == nil && (p.Ready || p.From != p.To) {
+	hasSteps := p.Ready || p.From != p.To
+	if record, err := upgrade.NewFinal(p.From, p.To, Order(f.Report)); err == nil && hasSteps {
 		p.setRecord(record)
 	}
 	return p

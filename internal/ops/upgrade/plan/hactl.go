@@ -38,7 +38,8 @@ var hactlChecks = []check{
 
 func judgePackage(f *Facts, v *verdict) {
 	if kind := f.Hactl.Package; kind != "" {
-		v.Add(Warning, "--package FILE, with the "+kind+" of this hactl", "the other masters only get the binaries; their package managers still list the old version")
+		v.Add(Warning, "--package FILE, with the "+kind+" of this hactl",
+			"the other masters only get the binaries; their package managers still list the old version")
 	}
 }
 
@@ -68,7 +69,8 @@ func NewHactl(f Facts, ignore []string) *Plan {
 	p.runChecks(&f, hactlChecks, ignore)
 	order := Order(f.Report)
 	for _, name := range order { // if several old versions run, show the first one
-		if v := f.Hactl.Runs[name]; v != "" && (p.From == "" || p.From == p.To) {
+		foundOld := p.From != "" && p.From != p.To
+		if v := f.Hactl.Runs[name]; v != "" && !foundOld {
 			p.From = v
 		}
 	}

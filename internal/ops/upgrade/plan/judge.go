@@ -101,7 +101,8 @@ func judgeVersion(f *Facts, v *verdict) {
 		skip, skips := errors.AsType[*upgrade.SkipError](err)
 		switch {
 		case skips:
-			v.Add(Error, "first take the cluster to "+skip.Via, "%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
+			v.Add(Error, "first take the cluster to "+skip.Via,
+				"%s runs Kubernetes %s, and the new one is %s: it goes one minor release at a time", s.Master, s.Version, to)
 		case err != nil:
 			v.Add(Error, "binaries of an official release", "%s: %v", s.Master, err)
 		case upgrade.Minor(to) < upgrade.Minor(cmp.Or(f.emulated(), s.Version)):

@@ -43,7 +43,7 @@ func judgeRollbackData(r upgrade.Record, now config.Emulation, ignore []string) 
 	case upgrade.Minor(r.From) >= upgrade.Minor(r.To):
 	case r.Emulates == "":
 		v.Add(Warning, fix, problem, "the upgrade took one step", r.From, r.To)
-	case r.Kind() == upgrade.KindFinalization || !r.UnderWay() && now.Version() == "":
+	case r.Kind() == upgrade.KindFinalization, !r.UnderWay() && now.Version() == "":
 		v.Add(Error, fix, problem, "the upgrade was finalized", r.From, r.To)
 	}
 	return finding.NewList(v.Findings, ignore)

@@ -247,8 +247,11 @@ func (m *host) verify(ctx context.Context, r upgrade.Record, part upgrade.Part) 
 		return verifyWrite(ctx, client, m.self.Name)
 	}
 	report, err := api.ClusterReport(ctx, m.cluster, m.Layout)
-	if err != nil || r.Kind().IsRollback() && NoAPIServerReady(report) { // the API servers are rolled back next
+	if err != nil {
 		return err
+	}
+	if r.Kind().IsRollback() && NoAPIServerReady(report) { // the API servers are rolled back next
+		return nil
 	}
 	return verifyScheduling(ctx, client, m.self.Name)
 }

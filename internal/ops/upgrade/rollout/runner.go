@@ -50,16 +50,16 @@ type recordStore interface {
 
 // Run does one part after another while this master is next. A part that fails ends the
 // upgrade, and the record says why; Run does not return that as an error.
-func (h runner) Run(ctx context.Context) error {
+func (r runner) Run(ctx context.Context) error {
 	for {
 		var part upgrade.Part
 		resumed := false
-		r, err := h.Store.Change(ctx, func(r *upgrade.Record) (err error) {
-			if r.Program != h.Program {
+		rec, err := r.Store.Change(ctx, func(rec *upgrade.Record) (err error) {
+			if rec.Program != r.Program {
 				return upgrade.ErrNotNext
 			}
-			resumed = r.Doing != nil
-			part, err = r.Begin(h.Name, time.Now().UTC())
+			resumed = rec.Doing != nil
+			part, err = rec.Begin(r.Name, time.Now().UTC())
 			return err
 		})
 		if errors.Is(err, upgrade.ErrNotNext) {
@@ -68,46 +68,46 @@ func (h runner) Run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		h.Journaled(string(part), steps.Begun)
-		h.Say("%s: begins: %s, from %s to %s", h.Name, part, r.From, r.To)
+		r.Journaled(string(part), steps.Begun)
+		r.Say("%s: begins: %s, from %s to %s", r.Name, part, rec.From, rec.To)
 		began := time.Now()
-		changed, failed := h.do(ctx, r, part, resumed)
+		changed, failed := r.do(ctx, rec, part, resumed)
 		if ctx.Err() != nil {
 			return context.Cause(ctx) // the next run continues
 		}
 		e := event.Event{
-			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "next in the rollout order", Detail: r.From + " to " + r.To,
+			Source: "upgrade", Unit: string(part), Action: "upgrade", Reason: "next in the rollout order", Detail: rec.From + " to " + rec.To,
 			Result: "ok", Took: time.Since(began).Seconds(),
 		}
-		if r.Kind() == upgrade.KindFinalization {
-			e.Detail = "finalized " + r.To
+		if rec.Kind() == upgrade.KindFinalization {
+			e.Detail = "finalized " + rec.To
 		}
-		end := func(r *upgrade.Record) { r.Finish(time.Now().UTC()) }
+		end := func(rec *upgrade.Record) { rec.Finish(time.Now().UTC()) }
 		if failed != nil {
-			h.Say("%s: failed: %v", h.Name, failed)
+			r.Say("%s: failed: %v", r.Name, failed)
 			rollbackError := ""
 			if changed {
-				rollbackError = h.rollBack(ctx, r, part)
+				rollbackError = r.rollBack(ctx, rec, part)
 			}
 			e.Result = failed.Error()
-			end = func(r *upgrade.Record) { r.Fail(failed.Error(), rollbackError, time.Now().UTC()) }
+			end = func(rec *upgrade.Record) { rec.Fail(failed.Error(), rollbackError, time.Now().UTC()) }
 		}
-		if err := h.end(ctx, part, end); err != nil {
+		if err := r.end(ctx, part, end); err != nil {
 			return err
 		}
-		h.Journaled(string(part), steps.Done)
-		h.Record(e)
-		h.Say("%s: ends: %s", h.Name, part)
+		r.Journaled(string(part), steps.Done)
+		r.Record(e)
+		r.Say("%s: ends: %s", r.Name, part)
 	}
 }
 
 // end records how a part ended, if this master is still working on it.
-func (h runner) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
-	_, err := h.Store.Change(ctx, func(r *upgrade.Record) error {
-		if r.Doing == nil || r.Doing.Master != h.Name || r.Doing.Part != part {
+func (r runner) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Record)) error {
+	_, err := r.Store.Change(ctx, func(rec *upgrade.Record) error {
+		if rec.Doing == nil || rec.Doing.Master != r.Name || rec.Doing.Part != part {
 			return upgrade.ErrNotNext
 		}
-		how(r)
+		how(rec)
 		return nil
 	})
 	return err
@@ -115,30 +115,30 @@ func (h runner) end(ctx context.Context, part upgrade.Part, how func(*upgrade.Re
 
 // do returns whether the running binaries may have changed, and why the part failed. resumed: an earlier
 // run was interrupted in the middle of the part.
-func (h runner) do(ctx context.Context, r upgrade.Record, part upgrade.Part, resumed bool) (changed bool, failed error) {
+func (r runner) do(ctx context.Context, rec upgrade.Record, part upgrade.Part, resumed bool) (changed bool, failed error) {
 	if part == upgrade.Programs {
 		ctx, cancel := context.WithTimeout(ctx, artifacts.FetchTimeout)
 		defer cancel()
-		return false, h.Work.Gather(ctx, r)
+		return false, r.Work.Gather(ctx, rec)
 	}
 	ctx, cancel := pressure.WithTimeout(ctx, changeTimeout)
 	defer cancel()
 	// An interrupted part may itself be the problem, and has to be completed.
-	if !h.Work.Begun(r, part) {
-		if err := h.Healthy(ctx, r, part); err != nil {
+	if !r.Work.Begun(rec, part) {
+		if err := r.Healthy(ctx, rec, part); err != nil {
 			return resumed, fmt.Errorf("the cluster is not healthy: %w", err)
 		}
 	}
-	return true, h.Work.Change(ctx, r, part, r.To)
+	return true, r.Work.Change(ctx, rec, part, rec.To)
 }
 
 // rollBack undoes the part on this master, or returns why that failed.
-func (h runner) rollBack(ctx context.Context, r upgrade.Record, part upgrade.Part) string {
-	h.Say("%s: rolling back to %s", h.Name, r.From)
+func (r runner) rollBack(ctx context.Context, rec upgrade.Record, part upgrade.Part) string {
+	r.Say("%s: rolling back to %s", r.Name, rec.From)
 	ctx, cancel := pressure.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	if err := h.Work.Change(ctx, r, part, r.From); err != nil {
-		h.Say("%s: could not roll back: %v", h.Name, err)
+	if err := r.Work.Change(ctx, rec, part, rec.From); err != nil {
+		r.Say("%s: could not roll back: %v", r.Name, err)
 		return err.Error()
 	}
 	return ""

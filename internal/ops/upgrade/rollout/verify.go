@@ -29,7 +29,8 @@ func verifyWrite(ctx context.Context, c *apiclient.Client, master string) error 
 	if err == nil {
 		err = c.ForceDelete(ctx, configMaps, name)
 	}
-	if obstacle := apiclient.ObstacleOf(err); err == nil || obstacle != nil && !obstacle.Broken {
+	obstacle := apiclient.ObstacleOf(err)
+	if refusedByPolicy := obstacle != nil && !obstacle.Broken; err == nil || refusedByPolicy {
 		return nil
 	}
 	return fmt.Errorf("it does not accept a write: %w", err)
@@ -82,6 +83,7 @@ func verifyScheduling(ctx context.Context, c *apiclient.Client, master string) e
 // settled reports whether the scheduler has found a node, or that none fits, or is not asked.
 func settled(p corev1.Pod) bool {
 	s := p.Spec
-	return s.NodeName != "" || len(s.SchedulingGates) > 0 || s.SchedulerName != "" && s.SchedulerName != corev1.DefaultSchedulerName ||
+	otherScheduler := s.SchedulerName != "" && s.SchedulerName != corev1.DefaultSchedulerName
+	return s.NodeName != "" || len(s.SchedulingGates) > 0 || otherScheduler ||
 		slices.ContainsFunc(p.Status.Conditions, func(c corev1.PodCondition) bool { return c.Reason == corev1.PodReasonUnschedulable })
 }
