@@ -59,5 +59,6 @@ func changed(text []byte, effective string, l layout.Layout, self config.Master)
 		return false
 	}
 	latest, err := config.Marshal(now)
-	return err == nil && (!bytes.Equal(latest, text) || now.Kubernetes.Effective() != effective)
+	differs := !bytes.Equal(latest, text) || now.Kubernetes.Effective() != effective
+	return err == nil && differs
 }

@@ -98,8 +98,10 @@ func Histories(ctx context.Context, c *config.Cluster, l layout.Layout, self str
 		go func() {
 			h := &etcddata.History{Master: m.Name}
 			err := askAsMember(ctx, c, l, m, fmt.Sprintf("%s?index=%d", PathHistory, own.Acknowledged.Index), h)
-			if older := (*Error)(nil); err != nil && (!errors.As(err, &older) || older.Code >= http.StatusInternalServerError) {
-				h = nil // but waiting for an older agent would not help
+			refusal, refused := errors.AsType[*Error](err)
+			olderAgent := refused && refusal.Code < http.StatusInternalServerError // waiting for it would not help
+			if err != nil && !olderAgent {
+				h = nil
 			}
 			answers <- h
 		}()

@@ -47,10 +47,12 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 
 func (l *limitedListener) admit(conn net.Conn) (*countedConn, bool) {
 	from, err := netip.ParseAddrPort(conn.RemoteAddr().String())
-	c := &countedConn{Conn: conn, listener: l, stranger: err != nil || !from.Addr().IsLoopback() && !l.masters[from.Addr().Unmap()]}
+	known := from.Addr().IsLoopback() || l.masters[from.Addr().Unmap()]
+	c := &countedConn{Conn: conn, listener: l, stranger: err != nil || !known}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.all >= maxConns || c.stranger && l.strangers >= maxUnknownConns {
+	tooManyStrangers := c.stranger && l.strangers >= maxUnknownConns
+	if l.all >= maxConns || tooManyStrangers {
 		return nil, false
 	}
 	l.count(c, 1)

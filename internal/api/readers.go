@@ -82,7 +82,9 @@ func (s *Server) admitted(w http.ResponseWriter, r *http.Request) {
 		may, want = s.shown, pki.OrgReaders
 		s.met.readerEnds.WithLabelValues(subject.CommonName).Set(float64(r.TLS.PeerCertificates[0].NotAfter.Unix()))
 	}
-	if !slices.Contains(subject.Organization, want) && (counted.reader || r.URL.Path != PathGeneration && r.URL.Path != PathHistory) {
+	forMembers := r.URL.Path == PathGeneration || r.URL.Path == PathHistory
+	exempt := forMembers && !counted.reader
+	if !slices.Contains(subject.Organization, want) && !exempt {
 		s.cfg.Logger.Warn("API: client refused", "subject", subject.String(), "remote", r.RemoteAddr)
 		writeError(w, http.StatusForbidden, fmt.Sprintf("the client certificate of %q does not name the organization %s", subject.CommonName, want))
 		return

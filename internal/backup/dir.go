@@ -71,7 +71,8 @@ func (d *dir) explain(err error) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
-		return exitcode.Errorf(exitcode.Failed, "%s: %w: %w", d, ErrFull, err).WithHint("free some space there, or keep fewer backups: reduce etcd.backup.keep, then hactl backup prune")
+		return exitcode.Errorf(exitcode.Failed, "%s: %w: %w", d, ErrFull, err).
+			WithHint("free some space there, or keep fewer backups: reduce etcd.backup.keep, then hactl backup prune")
 	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EROFS):
 		return exitcode.Errorf(exitcode.Failed, "%s: %w", d, err).WithHint("check that root can write to it here: ls -ld %s", d.path)
 	}
@@ -107,7 +108,8 @@ func (d *dir) List(context.Context) ([]Entry, error) {
 	files, err := os.ReadDir(d.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if d.typed {
-			return nil, exitcode.Errorf(exitcode.Failed, "%s: %w: there is no such directory", d, ErrNotFound).WithHint("hactl backup ls without an argument lists the configured destinations")
+			return nil, exitcode.Errorf(exitcode.Failed, "%s: %w: there is no such directory", d, ErrNotFound).
+				WithHint("hactl backup ls without an argument lists the configured destinations")
 		}
 		return nil, nil
 	}

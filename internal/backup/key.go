@@ -75,11 +75,13 @@ func ReadIdentities(file string) ([]age.Identity, error) {
 func ReadKeyFile(file string) ([]byte, []age.Identity, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {
-		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %w", err).WithHint("use --identity FILE; hactl backup key > FILE on a master creates it")
+		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %w", err).
+			WithHint("use --identity FILE; hactl backup key > FILE on a master creates it")
 	}
 	ids, err := ParseIdentities(text)
 	if err != nil {
-		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %s: %w", file, err).WithHint("use --identity FILE, with a file that contains a line AGE-SECRET-KEY-1…")
+		return nil, nil, exitcode.Errorf(exitcode.Failed, "read the key for backups: %s: %w", file, err).
+			WithHint("use --identity FILE, with a file that contains a line AGE-SECRET-KEY-1…")
 	}
 	return text, ids, nil
 }

@@ -119,7 +119,8 @@ type sums struct {
 
 // checkFileName accepts paths below a master's root, such as "etc/kubernetes/pki/ca.crt".
 func checkFileName(name string) error {
-	if name == "" || name == "." || path.IsAbs(name) || path.Clean(name) != name || name == ".." || strings.HasPrefix(name, "../") || strings.ContainsRune(name, 0) {
+	leadsOut := path.IsAbs(name) || name == ".." || strings.HasPrefix(name, "../")
+	if name == "" || name == "." || leadsOut || path.Clean(name) != name || strings.ContainsRune(name, 0) {
 		return errors.New("not a clean relative path")
 	}
 	return nil

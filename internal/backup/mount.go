@@ -57,7 +57,8 @@ func (d *dir) Shared(newest string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.explain(err)
 	}
-	if err == nil && fi.Size() == 0 || !d.OwnDisk() {
+	meantLocal := err == nil && fi.Size() == 0 // the user has made an empty marker, as the hint says
+	if meantLocal || !d.OwnDisk() {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Refused, "%s: %w: it is on a share on another master, but on a local disk here", d, ErrNotMounted).

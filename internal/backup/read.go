@@ -85,7 +85,8 @@ func (r *Reader) open(identities []age.Identity) error {
 		}
 		return err
 	}
-	r.unpacked, err = zstd.NewReader(plain, zstd.WithDecoderConcurrency(2), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(8*window), zstd.IgnoreChecksum(true))
+	r.unpacked, err = zstd.NewReader(plain,
+		zstd.WithDecoderConcurrency(2), zstd.WithDecoderLowmem(true), zstd.WithDecoderMaxWindow(8*window), zstd.IgnoreChecksum(true))
 	if err != nil {
 		return err
 	}

@@ -70,7 +70,8 @@ func (d *dir) checkRoom(size int64) error {
 	if size <= free-reserve {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Failed, "%s: %w: the backup has %d MiB, and of the disk's free %d MiB, %d are kept %s", d, ErrFull, size/mebibyte, free/mebibyte, reserve/mebibyte, why).
+	return exitcode.Errorf(exitcode.Failed, "%s: %w: the backup has %d MiB, and of the disk's free %d MiB, %d are kept %s",
+		d, ErrFull, size/mebibyte, free/mebibyte, reserve/mebibyte, why).
 		WithHint("free some space there, keep fewer backups (reduce etcd.backup.keep), or use a share or s3:// in etcd.backup.to")
 }
 

@@ -80,7 +80,8 @@ func newBucket(text, name, prefix string, c S3) (Target, error) {
 	}
 	access, err := readAccess(c.CredentialsFile)
 	if err != nil {
-		return nil, wrong("%w", err).WithHint("correct the file that etcd.backup.s3.credentialsFile names; on a new machine: export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…")
+		return nil, wrong("%w", err).
+			WithHint("correct the file that etcd.backup.s3.credentialsFile names; on a new machine: export AWS_ACCESS_KEY_ID=… AWS_SECRET_ACCESS_KEY=…")
 	}
 	transport, err := s3Transport(c, u.Scheme == "https", access.proxy)
 	if err != nil {
@@ -224,7 +225,8 @@ func (b *bucket) explain(err error) error {
 	}
 	switch {
 	case answer.StatusCode == http.StatusInsufficientStorage, answer.Code == "QuotaExceeded", answer.Code == "XMinioStorageFull":
-		return exitcode.Errorf(exitcode.Failed, "%s: %w: %w", b, ErrFull, err).WithHint("free some space there, or keep fewer backups: reduce etcd.backup.keep, then hactl backup prune")
+		return exitcode.Errorf(exitcode.Failed, "%s: %w: %w", b, ErrFull, err).
+			WithHint("free some space there, or keep fewer backups: reduce etcd.backup.keep, then hactl backup prune")
 	case answer.Code == "NoSuchBucket":
 		return failed.WithHint("create the bucket %s, or correct etcd.backup.to%s", b.name, server)
 	case answer.Code == "RequestTimeTooSkewed":
@@ -235,9 +237,11 @@ func (b *bucket) explain(err error) error {
 	case errors.As(err, &certificate):
 		return failed.WithHint("etcd.backup.s3.caFile must name an existing file with the server's CA; on a new machine: export AWS_CA_BUNDLE=FILE")
 	case errors.As(err, &network) && b.proxy != "":
-		return failed.WithHint("check that it answers here: curl -I --proxy %s %s; a proxy's login is proxy_user and proxy_password in the credentials file", b.proxy, b.client.EndpointURL())
+		return failed.WithHint("check that it answers here: curl -I --proxy %s %s; a proxy's login is proxy_user and proxy_password in the credentials file",
+			b.proxy, b.client.EndpointURL())
 	case errors.As(err, &network), errors.Is(err, errStalled):
-		return failed.WithHint("check that it answers here: curl -I %s; its address is etcd.backup.s3.endpoint, a proxy is etcd.backup.s3.proxy", b.client.EndpointURL())
+		return failed.WithHint("check that it answers here: curl -I %s; its address is etcd.backup.s3.endpoint, a proxy is etcd.backup.s3.proxy",
+			b.client.EndpointURL())
 	}
 	return failed.WithHint("check the server's address and keys in etcd.backup.s3 of the configuration")
 }

@@ -27,7 +27,8 @@ func (c S3) Environ() ([]string, error) {
 		return nil, err
 	}
 	env := []string{
-		"AWS_ACCESS_KEY_ID=" + keys.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + keys.SecretAccessKey, "AWS_SESSION_TOKEN=" + keys.SessionToken, "AWS_DEFAULT_REGION=" + c.Region,
+		"AWS_ACCESS_KEY_ID=" + keys.AccessKeyID, "AWS_SECRET_ACCESS_KEY=" + keys.SecretAccessKey, "AWS_SESSION_TOKEN=" + keys.SessionToken,
+		"AWS_DEFAULT_REGION=" + c.Region,
 	}
 	if own, err := url.Parse(c.Proxy); err == nil && own.Host != "" {
 		own.User = access.proxy
@@ -43,8 +44,10 @@ func (c S3) Opens(ctx context.Context, to string) (bool, error) {
 	if err == nil {
 		_, err = t.List(ctx)
 	}
-	if answer, ok := errors.AsType[minio.ErrorResponse](err); ok && (answer.StatusCode == http.StatusForbidden || answer.StatusCode == http.StatusNotFound) {
-		return false, nil
+	if answer, ok := errors.AsType[minio.ErrorResponse](err); ok {
+		if answer.StatusCode == http.StatusForbidden || answer.StatusCode == http.StatusNotFound {
+			return false, nil
+		}
 	}
 	return err == nil, err
 }

@@ -72,7 +72,8 @@ func OpenAny(ctx context.Context, from string, stdin io.Reader, o Options) (io.R
 	if !strings.Contains(from, "://") {
 		f, err := os.Open(from)
 		if err != nil {
-			return nil, exitcode.Errorf(exitcode.Failed, "open the backup: %w", err).WithHint("hactl backup ls lists backups; you can also use a file, a pipe (-), dir:///directory or s3://bucket/prefix")
+			return nil, exitcode.Errorf(exitcode.Failed, "open the backup: %w", err).
+				WithHint("hactl backup ls lists backups; you can also use a file, a pipe (-), dir:///directory or s3://bucket/prefix")
 		}
 		if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
 			return Watch(ctx, f), nil // it may be on a share
@@ -128,7 +129,8 @@ func Choose(all []Entry) (Entry, error) {
 		}
 	}
 	for _, e := range whole {
-		if e.ID != best.ID && (e.Cluster != best.Cluster || e.Made.After(began)) {
+		competes := e.Cluster != best.Cluster || e.Made.After(began)
+		if e.ID != best.ID && competes {
 			return Entry{}, exitcode.Errorf(exitcode.Refused, "there are backups of two clusters, such as %s and %s", best.Name, e.Name).
 				WithHint("hactl backup ls, then run the same command with the right one, as DESTINATION/NAME")
 		}

@@ -116,7 +116,8 @@ func checkFiles(files map[string][]byte) error {
 		}
 	}
 	if size > maxFileSize {
-		return exitcode.Errorf(exitcode.Failed, "%d MiB of files are to go into the backup, at most %d can; the largest is /%s", size/int(mebibyte), maxFileSize/mebibyte, largest).WithHint(fewerFilesHint)
+		return exitcode.Errorf(exitcode.Failed, "%d MiB of files are to go into the backup, at most %d can; the largest is /%s",
+			size/int(mebibyte), maxFileSize/mebibyte, largest).WithHint(fewerFilesHint)
 	}
 	return nil
 }

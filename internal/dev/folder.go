@@ -85,7 +85,8 @@ func Open(dir string) (*Directory, error) {
 		return nil, exitcode.Errorf(exitcode.Failed, "%s/dev.json is damaged: %w", dir, err).WithHint("%s", Command(dir, "down --purge"))
 	}
 	if f.Info.Format != format {
-		return nil, exitcode.Errorf(exitcode.Refused, "%s was created by another version of hactl (format %d, but this hactl supports %d)", dir, f.Info.Format, format).
+		return nil, exitcode.Errorf(exitcode.Refused, "%s was created by another version of hactl (format %d, but this hactl supports %d)",
+			dir, f.Info.Format, format).
 			WithHint("%s", Command(dir, "down --purge"))
 	}
 	return f, nil

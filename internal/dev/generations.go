@@ -142,7 +142,8 @@ func (f *Directory) joining(stopped []string) (joining, error) {
 	for _, name := range j.joins {
 		if j.to.LeftBy(f.Layout(name).State()) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s was rolled back, but %s was not", name, strings.Join(j.in, " and ")).
-				WithHint("hactl restore --root %s --put-back DIR, on each; or, to keep the restored cluster: %s", plain.Word(filepath.Join(f.Dir, j.in[0])), f.rejoinHint(name))
+				WithHint("hactl restore --root %s --put-back DIR, on each; or, to keep the restored cluster: %s",
+					plain.Word(filepath.Join(f.Dir, j.in[0])), f.rejoinHint(name))
 		}
 		if !slices.Contains(stopped, name) {
 			return j, exitcode.Errorf(exitcode.Refused, "%s must join the restored cluster, but it runs with its old data", name).
@@ -207,7 +208,8 @@ func (f *Directory) warnOfLostData(who joining, progress io.Writer) {
 	for _, name := range all {
 		l := f.Layout(name)
 		state, _ := etcddata.InspectData(l.State(), l.EtcdData())
-		if !slices.Contains(who.joins, name) && (state == etcddata.DataLost || state == etcddata.DataDamaged) {
+		unusable := state == etcddata.DataLost || state == etcddata.DataDamaged
+		if unusable && !slices.Contains(who.joins, name) {
 			lost = append(lost, name)
 		}
 	}

@@ -242,7 +242,7 @@ func Down(ctx context.Context, dir string, purge bool, progress io.Writer) error
 // DryDown reports what Down would do, and changes nothing.
 func DryDown(ctx context.Context, dir string, purge bool, progress io.Writer) error {
 	f, err := Open(dir)
-	if err != nil && (!purge || !ondisk.Exists(infoFile(dir))) {
+	if purgesAnyway := purge && ondisk.Exists(infoFile(dir)); err != nil && !purgesAnyway {
 		return err
 	}
 	if f != nil {

@@ -83,8 +83,9 @@ func listener(addr string) string {
 // listenInode finds the listening socket that prevents binding want: on the same address, or on
 // all addresses.
 func listenInode(fs procfs.FS, want netip.AddrPort) uint64 {
-	const listen = 10                                                // TCP_LISTEN in the kernel's tcp_states.h
-	tables := []func() (procfs.NetTCP, error){fs.NetTCP, fs.NetTCP6} //nolint:staticcheck // netlink is quicker and a dependency more; this is for one error message
+	const listen = 10 // TCP_LISTEN in the kernel's tcp_states.h
+	//nolint:staticcheck // netlink is quicker and a dependency more; this is for one error message
+	tables := []func() (procfs.NetTCP, error){fs.NetTCP, fs.NetTCP6}
 	for _, table := range tables {
 		lines, err := table()
 		if err != nil {

@@ -117,7 +117,8 @@ func (f *Directory) writeCommon(cfg Config) error {
 			return err
 		}
 		// A host that has its files keeps its drop-in as the user left it, even if that is deleted.
-		if dropIn != nil && (cfg.DropIn != "" || !ondisk.Exists(l.ConfigFile())) {
+		keepsOwn := cfg.DropIn == "" && ondisk.Exists(l.ConfigFile())
+		if dropIn != nil && !keepsOwn {
 			if err := keep(filepath.Join(l.ConfigDropIns(), dropInFile), dropIn, 0o644); err != nil {
 				return err
 			}

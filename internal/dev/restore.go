@@ -74,7 +74,8 @@ func (r *Restore) info() *Restored {
 // sameRestore refuses to restore over an existing cluster, except to continue an interrupted
 // restore.
 func (f *Directory) sameRestore(r *Restore) error {
-	if r == nil || f.Info.Restored != nil && f.Info.Restored.Backup == r.backup {
+	continues := r != nil && f.Info.Restored != nil && f.Info.Restored.Backup == r.backup
+	if r == nil || continues {
 		return nil
 	}
 	if f.Info.Restored != nil && f.neverRan() {
@@ -121,7 +122,8 @@ func (f *Directory) mustRestore(cfg Config) (bool, error) {
 	case f.hasIntent(first) && !etcdrestore.HalfExchanged(l.State(), l.EtcdData()),
 		len(members) > 0 && members[first].ClusterID == "": // the restored cluster runs without this master, which joins it
 		if cfg.Restore != nil {
-			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n", f.Dir, cfg.Restore.backup, f.restoreHint())
+			fmt.Fprintf(cfg.Progress, "%s was created from %s, which is not restored again. To take the cluster back to it: %s\n",
+				f.Dir, cfg.Restore.backup, f.restoreHint())
 		}
 		return false, nil
 	case cfg.Restore == nil:

@@ -51,7 +51,8 @@ func (f *Directory) start(ctx context.Context, stopped []string, setUp map[strin
 		}
 	}
 	err := g.Wait()
-	if err != nil && (ctx.Err() != nil || errors.Is(limited.Err(), context.DeadlineExceeded)) {
+	outOfTime := ctx.Err() != nil || errors.Is(limited.Err(), context.DeadlineExceeded)
+	if err != nil && outOfTime {
 		return f.notReady(limited, cfg, nil, nil, err)
 	}
 	return err

@@ -186,7 +186,8 @@ func (c *Clients) Run(ctx context.Context) []ClientResult {
 	streams := []load.Config{
 		{Name: "new connection", Request: c.request(http.MethodGet, "", nil)},
 		{Name: "kept connection", Request: c.request(http.MethodGet, "", nil), KeepConnections: true},
-		{Name: "writer", Request: c.request(http.MethodPatch, "/configmaps/beat", func(i int) any { return object{"data": object{"beat": fmt.Sprint(i)}} }), KeepConnections: true},
+		{Name: "writer", Request: c.request(http.MethodPatch, "/configmaps/beat", func(i int) any { return object{"data": object{"beat": fmt.Sprint(i)}} }),
+			KeepConnections: true},
 		{Name: "pods", Every: podBeat, Request: c.request(http.MethodPost, "/pods", pod), KeepConnections: true},
 	}
 	var stores []configmaps.Store

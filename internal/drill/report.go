@@ -58,7 +58,9 @@ func (r *Report) Judge() {
 	}
 	r.Passed = r.Sound()
 	for _, c := range r.Clients {
-		r.Passed = r.Passed && (r.MaxGap == 0 || c.Gap <= r.MaxGap)
+		if r.MaxGap != 0 && c.Gap > r.MaxGap {
+			r.Passed = false
+		}
 	}
 }
 
@@ -101,7 +103,8 @@ func (r *Report) Verdict() string {
 	case r.MaxGap > 0:
 		return "passed: no client waited longer than " + seconds(r.MaxGap)
 	default:
-		return fmt.Sprintf("healthy again %s after the failure, %s after its repair", seconds(r.Well.Sub(r.Harmed).Seconds()), seconds(r.Well.Sub(r.Healed).Seconds()))
+		return fmt.Sprintf("healthy again %s after the failure, %s after its repair",
+			seconds(r.Well.Sub(r.Harmed).Seconds()), seconds(r.Well.Sub(r.Healed).Seconds()))
 	}
 }
 

@@ -117,7 +117,8 @@ func (t *Target) Do(ctx context.Context, o Request) error {
 		return err
 	}
 	latest.Wake(t.ordered)
-	if o.Unit == t.Own && o.Action != Drain || o.Action == CutPower {
+	hitsAgent := o.Unit == t.Own && o.Action != Drain
+	if hitsAgent || o.Action == CutPower {
 		t.recordEvent(o, string(o.Action), nil) // afterwards it could not be recorded
 		time.AfterFunc(answered, func() {
 			if err := t.Harm(context.WithoutCancel(ctx), o); err != nil {

@@ -110,5 +110,6 @@ func (g *Guard) Withdrawn() { g.Promises, g.Fenced, g.Resets = nil, false, false
 // Feeds reports whether the watchdog may be fed. stopped says that no exclusive pod has a process.
 func (g *Guard) Feeds(stopped bool, now time.Duration) bool {
 	g.Advance(now)
-	return !g.Fenced || stopped && !g.Resets
+	fencingDone := stopped && !g.Resets
+	return !g.Fenced || fencingDone
 }

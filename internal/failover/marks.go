@@ -56,7 +56,8 @@ func Mark(taints []corev1.Taint, stage config.FailoverLevel, outOfService bool, 
 		since = &metav1.Time{Time: now}
 	}
 	out := slices.DeleteFunc(slices.Clone(taints), func(t corev1.Taint) bool {
-		return t.Key == Taint || t.Key == corev1.TaintNodeOutOfService && t.Value == owner
+		ownOutOfService := t.Key == corev1.TaintNodeOutOfService && t.Value == owner
+		return t.Key == Taint || ownOutOfService
 	})
 	if stage != config.FailoverOff {
 		out = append(out, corev1.Taint{Key: Taint, Value: stage.String(), Effect: corev1.TaintEffectNoSchedule, TimeAdded: since})

@@ -66,7 +66,8 @@ func (p Pod) NeedsReset() bool {
 // BlocksOutOfService reports whether the out-of-service taint would make Kubernetes move the pod away from its data.
 func (p Pod) BlocksOutOfService() bool {
 	_, stateful := p.Labels[appsv1.StatefulSetPodNameLabel] // other projects' StatefulSets set it, too
-	return p.Storage == HostPath && (stateful || controllerOf(p.Pod) == statefulSet)
+	stateful = stateful || controllerOf(p.Pod) == statefulSet
+	return p.Storage == HostPath && stateful
 }
 
 const forever = time.Duration(math.MaxInt64)

@@ -31,7 +31,8 @@ func Released(p *corev1.Pod) bool { return p.Labels[ReleasedLabel] != "" }
 // ReplicaSetOf returns the reference in a Deployment's pod, released or not, to its ReplicaSet; nil for any other pod.
 func ReplicaSetOf(p *corev1.Pod) *metav1.OwnerReference {
 	i := slices.IndexFunc(p.OwnerReferences, func(o metav1.OwnerReference) bool { return o.APIVersion+" "+o.Kind == replicaSet })
-	if i < 0 || !Released(p) && p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] == "" {
+	ofDeployment := Released(p) || p.Labels[appsv1.DefaultDeploymentUniqueLabelKey] != ""
+	if i < 0 || !ofDeployment {
 		return nil
 	}
 	return &p.OwnerReferences[i]

@@ -19,7 +19,8 @@ const (
 )
 
 // systemPath matches what every node has, such as its time zone and its CAs.
-var systemPath = regexp.MustCompile(`^/(dev|proc|sys|(usr/)?lib/modules|etc/(localtime|timezone|machine-id|os-release|ssl/certs|ca-certificates|pki/(ca-trust|tls/certs))|usr/share/(zoneinfo|ca-certificates))(/|$)`)
+var systemPath = regexp.MustCompile(`^/(dev|proc|sys|(usr/)?lib/modules|` +
+	`etc/(localtime|timezone|machine-id|os-release|ssl/certs|ca-certificates|pki/(ca-trust|tls/certs))|usr/share/(zoneinfo|ca-certificates))(/|$)`)
 
 // storageOf also reports whether any of that storage is more than a hostPath in the pod itself.
 func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all Storage, persistent bool) {
@@ -27,8 +28,8 @@ func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all 
 		s, written := NetworkVolume, mountsWritable(p, v.Name)
 		switch {
 		case v.EmptyDir != nil || v.Ephemeral != nil || v.ConfigMap != nil || v.Secret != nil || v.Projected != nil || v.DownwardAPI != nil || v.Image != nil,
-			v.NFS != nil && (!written || v.NFS.ReadOnly),
-			v.CSI != nil && (!written || v.CSI.ReadOnly != nil && *v.CSI.ReadOnly),
+			v.NFS != nil && !written, v.NFS != nil && v.NFS.ReadOnly,
+			v.CSI != nil && !written, v.CSI != nil && v.CSI.ReadOnly != nil && *v.CSI.ReadOnly,
 			v.HostPath != nil && !written && systemPath.MatchString(v.HostPath.Path):
 			s = NoVolume
 		case v.HostPath != nil:
@@ -36,7 +37,8 @@ func storageOf(p *corev1.Pod, volumes map[string]*corev1.PersistentVolume) (all 
 		case v.PersistentVolumeClaim != nil:
 			s = storageOn(volumes[v.PersistentVolumeClaim.ClaimName], p.Spec.NodeName, written && !v.PersistentVolumeClaim.ReadOnly)
 		}
-		all, persistent = max(all, s), persistent || s != NoVolume && v.HostPath == nil
+		beyondHostPath := s != NoVolume && v.HostPath == nil
+		all, persistent = max(all, s), persistent || beyondHostPath
 	}
 	return all, persistent
 }
@@ -72,6 +74,7 @@ func onlyOn(a *corev1.VolumeNodeAffinity, node string) bool {
 	}
 	term := a.Required.NodeSelectorTerms[0]
 	return slices.ContainsFunc(slices.Concat(term.MatchExpressions, term.MatchFields), func(r corev1.NodeSelectorRequirement) bool {
-		return r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 && (r.Key == corev1.LabelHostname || r.Values[0] == node)
+		namesNode := r.Key == corev1.LabelHostname || slices.Contains(r.Values, node)
+		return r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 && namesNode
 	})
 }

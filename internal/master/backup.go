@@ -91,7 +91,8 @@ func omissions(named []Reference) map[string]string {
 	var total int64
 	for i, r := range slices.Concat(needed, optional) {
 		total += sizes[r.Path]
-		if !r.Needed && (total > roomInBytes || i >= roomInFiles) {
+		full := total > roomInBytes || i >= roomInFiles
+		if full && !r.Needed {
 			omitted[r.Path] = "the other files leave no room for it"
 		}
 	}
@@ -127,7 +128,8 @@ func NotBackedUp(c *config.Cluster) (lines []string) {
 	named := References(c, Disk{})
 	omitted := omissions(named)
 	for _, r := range named {
-		if why := omitted[r.Path]; why != "" && (r.Needed || why != notAFile) {
+		why := omitted[r.Path]
+		if harmless := why == notAFile && !r.Needed; why != "" && !harmless {
 			lines = append(lines, fmt.Sprintf("%s (named by %s) is not in the backup: %s", r.Path, r.By, why))
 		}
 	}

@@ -180,7 +180,8 @@ func (h *Host) singleton(i int, s config.Singleton) (units.Unit, error) {
 // leaseClient returns the files with which a unit holds its lease. A unit that runs the user's programs
 // keeps hactl's own certificate unless security.singletons is strict, because these may use it.
 func (h *Host) leaseClient(runsUsers bool) (cert, key string) {
-	if runsUsers && SecurityOf(h.layout, h.config).Singletons != config.Strict || pki.LacksLeases(h.layout.PKI()) {
+	sharesOwn := runsUsers && SecurityOf(h.layout, h.config).Singletons != config.Strict
+	if sharesOwn || pki.LacksLeases(h.layout.PKI()) {
 		own := filepath.Join(h.layout.PKI(), "etcd/healthcheck-client")
 		return own + ".crt", own + ".key"
 	}

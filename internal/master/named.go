@@ -96,7 +96,9 @@ func References(c *config.Cluster, from FileSource) []Reference {
 	var add func(Reference)
 	add = func(r Reference) {
 		r.Path = filepath.Join("/", r.Path) // the units' working directory
-		if old, seen := found[r.Path]; seen && (old.Needed || !r.Needed) || issued(r.Path) {
+		old, seen := found[r.Path]
+		becomesNeeded := r.Needed && !old.Needed
+		if known := seen && !becomesNeeded; known || issued(r.Path) {
 			return
 		}
 		found[r.Path] = r

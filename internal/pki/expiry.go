@@ -101,7 +101,8 @@ func (s *Store) MarkOutdated(certs []Cert, l Leaves) error {
 	for i := range certs {
 		c := &certs[i]
 		at := slices.IndexFunc(specs, func(l leaf) bool { return s.file(l.name+".crt") == c.File })
-		if at < 0 || c.Status != StatusOK && c.Status != StatusExpiring {
+		valid := c.Status == StatusOK || c.Status == StatusExpiring
+		if at < 0 || !valid {
 			continue
 		}
 		have, err := readCerts(c.File)

@@ -82,7 +82,8 @@ func (s *Store) signExternally(want leaf, key crypto.Signer, roots []*x509.Certi
 			}
 		}
 		if err != nil {
-			return nil, exitcode.Errorf(exitcode.Refused, "%s.crt is not what was asked for: %w", stem, err).WithHint("sign %s.csr as it is: openssl x509 -req -copy_extensions copyall …", stem)
+			return nil, exitcode.Errorf(exitcode.Refused, "%s.crt is not what was asked for: %w", stem, err).
+				WithHint("sign %s.csr as it is: openssl x509 -req -copy_extensions copyall …", stem)
 		}
 		return text, nil
 	}
@@ -93,7 +94,8 @@ func (s *Store) signExternally(want leaf, key crypto.Signer, roots []*x509.Certi
 		return nil, fmt.Errorf("ask for a certificate: %w", err)
 	}
 	return nil, exitcode.Errorf(exitcode.Refused, "%w", &unsigned{stem + ".csr", usable}).
-		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)", s.file(RequestsDir))
+		WithHint("sign each *.csr in %s, save the certificate in the same directory as *.crt, and run the same command again (docs/certificates.md)",
+			s.file(RequestsDir))
 }
 
 // removeRequest removes the files of a request that has been answered.

@@ -100,7 +100,8 @@ func MarshalKubeconfigs(all ...Kubeconfig) ([]byte, error) {
 // ParseKubeconfig parses the current context of a kubeconfig with embedded certificates.
 func ParseKubeconfig(data []byte) (Kubeconfig, error) {
 	k, err := parseKubeconfig(data)
-	if err == nil && (k.CAFile != "" || k.CertFile != "" || k.KeyFile != "") {
+	refersToFiles := k.CAFile != "" || k.CertFile != "" || k.KeyFile != ""
+	if err == nil && refersToFiles {
 		return k, errors.New("kubeconfig: its current context has no CA, client certificate or key of its own")
 	}
 	return k, err

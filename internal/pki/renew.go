@@ -72,7 +72,8 @@ func (s *Store) Renew(r Renewal) ([]Change, error) {
 func (r Renewal) picks(name string) bool {
 	return len(r.Names) == 0 || slices.ContainsFunc(r.Names, func(n string) bool {
 		u, ok := userOf(n)
-		return n == name || ok && u.program && u.file == name
+		refersToIt := ok && u.program && u.file == name
+		return n == name || refersToIt
 	})
 }
 
@@ -104,8 +105,9 @@ func (s *Store) renewLeaf(name string, r Renewal) ([]Change, error) {
 		}
 		want = specs[slices.IndexFunc(specs, func(l leaf) bool { return l.name == name })]
 	} else {
-		if err := errors.Join(certFault, keyFault); certFault != nil || keyFault != nil && !r.NewKeys {
-			return nil, fmt.Errorf("renew %s: %w", name, err)
+		lacksKey := keyFault != nil && !r.NewKeys
+		if certFault != nil || lacksKey {
+			return nil, fmt.Errorf("renew %s: %w", name, errors.Join(certFault, keyFault))
 		}
 		var err error
 		if want, err = s.specOf(name, certs[0]); err != nil {

@@ -41,7 +41,8 @@ func userOf(path string) (user, bool) {
 
 // leaf describes u's client certificate.
 func (u user) leaf(name string) leaf {
-	return leaf{name: name, ca: caKubernetes, subject: pkix.Name{CommonName: u.name, Organization: u.org}, usages: clientOnly, rbac: slices.Contains(u.org, OrgAdmins)}
+	subject := pkix.Name{CommonName: u.name, Organization: u.org}
+	return leaf{name: name, ca: caKubernetes, subject: subject, usages: clientOnly, rbac: slices.Contains(u.org, OrgAdmins)}
 }
 
 // KubeconfigNames returns the names of the kubeconfigs that every master has, without extension.

@@ -32,7 +32,8 @@ func List(ctx context.Context, api *apiclient.Client) ([]*Volume, error) {
 		return nil, fmt.Errorf("list the volumes: %w", err)
 	}
 	return slices.DeleteFunc(all, func(v *Volume) bool {
-		return v.Node() == "" || !v.Held() && v.Annotations[ProvisionedBy] != Provisioner
+		provisioned := v.Held() || v.Annotations[ProvisionedBy] == Provisioner
+		return v.Node() == "" || !provisioned
 	}), nil
 }
 

@@ -47,7 +47,8 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 		if u.Action.Reason != Healthy {
 			well = false
 		}
-		if at := u.failedAt(now); isUnrepairable(u.Action) && (why == "" || at.After(m.FailedAt)) {
+		at := u.failedAt(now)
+		if latest := why == "" || at.After(m.FailedAt); latest && isUnrepairable(u.Action) {
 			why, m.FailedAt = fmt.Sprintf("%s: %s", u.Unit, u.Action), at
 		}
 	}
@@ -63,7 +64,8 @@ func (m Mark) Next(p MarkPolicy, vital map[string]bool, units []TargetStatus, no
 
 // isUnrepairable reports whether the watchdog can do nothing more.
 func isUnrepairable(a Action) bool {
-	return a.Kind == Hold && (a.Reason == BudgetUsed || a.Reason == Blind || a.Reason == Crashing)
+	beyondHelp := a.Reason == BudgetUsed || a.Reason == Blind || a.Reason == Crashing
+	return a.Kind == Hold && beyondHelp
 }
 
 // failedAt returns the latest sign of illness of a unit that is beyond help.

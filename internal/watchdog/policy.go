@@ -83,7 +83,8 @@ func (p Policy) validate() error {
 		}
 	}
 	if p.Backoff.Base > p.Window {
-		errs = append(errs, fmt.Errorf("watchdog.window: %v is shorter than the first pause between restarts, %v: the budget would never count", p.Window, p.Backoff.Base))
+		errs = append(errs, fmt.Errorf("watchdog.window: %v is shorter than the first pause between restarts, %v: the budget would never count",
+			p.Window, p.Backoff.Base))
 	}
 	return errors.Join(errs...)
 }

@@ -171,7 +171,9 @@ func New(cfg Config) (*Watchdog, error) {
 			errs = append(errs, fmt.Errorf("watchdog: notice %q: empty or given twice", n.Name))
 		}
 		seen[n.Name] = true
-		w.notices = append(w.notices, &target{Target: Target{Unit: n.Name, Probe: n.Check}, prober: &prober{}, notice: n.Reason, action: Action{Kind: None, Reason: Healthy}})
+		w.notices = append(w.notices, &target{
+			Target: Target{Unit: n.Name, Probe: n.Check}, prober: &prober{}, notice: n.Reason, action: Action{Kind: None, Reason: Healthy},
+		})
 	}
 	var err error
 	if w.metrics, err = newMetrics(cfg.Registerer); err != nil {
@@ -333,7 +335,10 @@ func (t *target) inDoubt() bool {
 // limit. Without the supervisor's answer, nothing counts.
 func (f findings) trouble(i int, t *target) bool {
 	p := f.processes[t.Unit]
-	return f.blind == nil && (f.probes[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again || t.history.Over != "")
+	if f.blind != nil {
+		return false
+	}
+	return f.probes[i] != nil || p.PID != t.history.PID || p.Again != t.history.Again || t.history.Over != ""
 }
 
 // dependencies checks the named ones, and returns the error of each; empty: it is healthy.

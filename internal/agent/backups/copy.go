@@ -22,12 +22,13 @@ type copyAttempt struct {
 	failed bool
 }
 
-// copyDue reports whether to fetch backups from the other masters: once for each new one.
+// copyDue reports whether to fetch backups from the other masters: once for each new backup.
 func copyDue(s ledger.State, last *copyAttempt, now time.Time) bool {
 	if len(s.OnlyOnOwnDisks()) == 0 {
 		return false
 	}
-	return last == nil || last.newest != s.Newest().Newest || last.failed && now.Sub(last.at) >= inject.Timer(copyRetryAfter)
+	retryDue := last != nil && last.failed && now.Sub(last.at) >= inject.Timer(copyRetryAfter)
+	return last == nil || last.newest != s.Newest().Newest || retryDue
 }
 
 // copyRetryAfter is the pause after a failed copy. The usual cause is a master that restarts.
@@ -45,7 +46,10 @@ func (b *Scheduler) copyIfDue(ctx context.Context, s ledger.State) {
 		b.copies.last.Store(&copyAttempt{newest: s.Newest().Newest, at: began, failed: err != nil})
 		var result struct{ Copied []string }
 		_ = json.Unmarshal(out, &result) // it only decides whether there is an event
-		if newTrouble := err != nil && (last == nil || !last.failed); ctx.Err() == nil && (newTrouble || err == nil && len(result.Copied) > 0) {
+		failedBefore := last != nil && last.failed
+		newTrouble := err != nil && !failedBefore
+		copied := err == nil && len(result.Copied) > 0
+		if news := newTrouble || copied; news && ctx.Err() == nil {
 			b.recordResult("copy", began, err)
 		}
 	})

@@ -127,7 +127,8 @@ func (b *Scheduler) check(ctx context.Context) error {
 		return nil
 	}
 	has := slices.ContainsFunc(s.Destinations, func(p ledger.Destination) bool { return p.Master == b.Self.Name && p.Made.Equal(s.Last()) })
-	due := testDue(s, b.Plan, now) && (has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))))
+	mayBegin := has || testDue(s, b.Plan, now.Add(-inject.Timer(headStart))) // a master that has the backup gets a head start
+	due := mayBegin && testDue(s, b.Plan, now)
 	if !b.Deferral.Waits(short, due && !b.testing.Load(), now) && due {
 		b.test(ctx)
 		return nil

@@ -67,7 +67,8 @@ func (s *Streamer) readState(ctx context.Context) error {
 	return nil
 }
 
-var unsavedMetric = prometheus.NewDesc("hactl_backup_unsaved_seconds", "For how long acknowledged writes are missing in a destination of the continuous backup.", []string{"place"}, nil)
+var unsavedMetric = prometheus.NewDesc("hactl_backup_unsaved_seconds",
+	"For how long acknowledged writes are missing in a destination of the continuous backup.", []string{"place"}, nil)
 
 // Describe implements prometheus.Collector.
 func (s *Streamer) Describe(to chan<- *prometheus.Desc) { to <- unsavedMetric }

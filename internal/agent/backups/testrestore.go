@@ -113,7 +113,8 @@ func (b *Scheduler) verifyNewest(ctx context.Context, ids []string, withChanges 
 func checkTruncation(all ledger.Streams, self, location string, reached int64) error {
 	base, _ := backup.ParseName(path.Base(location), 0)
 	for _, s := range all.All {
-		available := s.ID == base.ID && (!s.OwnDisk || s.Master == self) && location == s.URL+"/"+base.Name
+		reachable := !s.OwnDisk || s.Master == self
+		available := s.ID == base.ID && reachable && location == s.URL+"/"+base.Name
 		if available && s.Revision > reached {
 			return exitcode.Errorf(exitcode.Failed, "the changes in %s end at revision %d, but %s had stored them up to %d", s.URL, reached, s.Master, s.Revision).
 				WithHint("hactl backup save; then find out what removes files there")

@@ -135,7 +135,8 @@ func (k *keeper) follow(ctx context.Context, h health) (settled bool, err error)
 	if err != nil {
 		return false, fmt.Errorf("change the master leases: %w", err)
 	}
-	if len(servers) == 0 || !k.writing && slices.Equal(servers, k.published) {
+	upToDate := !k.writing && slices.Equal(servers, k.published)
+	if len(servers) == 0 || upToDate {
 		k.writing = false
 		return false, nil
 	}

@@ -78,7 +78,7 @@ func (c *Certificates) issueWith(issue func() ([]pki.Change, error)) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err != nil && (c.err == nil || c.err.Error() != err.Error()) {
+	if logged := err != nil && c.err != nil && c.err.Error() == err.Error(); err != nil && !logged {
 		c.log.Error("certificates could not be renewed", "err", err)
 	}
 	c.err = err

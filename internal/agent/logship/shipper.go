@@ -44,7 +44,8 @@ func (s *Shipper) Run(ctx context.Context) {
 	for {
 		behind, err := s.round(ctx, at)
 		stop := ctx.Err() != nil
-		if !maps.Equal(at, saved) && (stop || time.Since(savedAt) >= saveEvery) {
+		saveDue := stop || time.Since(savedAt) >= saveEvery
+		if saveDue && !maps.Equal(at, saved) {
 			failed := jsonfile.Compact.Write(s.Positions, at)
 			if failed == nil {
 				saved, savedAt = maps.Clone(at), time.Now()

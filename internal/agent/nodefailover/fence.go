@@ -51,7 +51,8 @@ func (in *incident) fence(ctx context.Context, n *corev1.Node, v failover.Verdic
 			}
 			proof = "the hook has turned its power off"
 		}
-		outOfService := (!kept || p.Reset) && !slices.ContainsFunc(pods, failover.Pod.BlocksOutOfService)
+		isDown := !kept || p.Reset // by the hook, or by the node's watchdog
+		outOfService := isDown && !slices.ContainsFunc(pods, failover.Pod.BlocksOutOfService)
 		if _, err := in.mark(ctx, n, config.FailoverFence, outOfService, proof); err != nil {
 			return false, err
 		}
@@ -74,7 +75,9 @@ func (in *incident) powerOff(ctx context.Context, n *corev1.Node, pods []failove
 		in.nextHook = in.now().Add(hookEvery)
 		if !in.warned && ctx.Err() == nil {
 			in.warned = true
-			in.Record(event.Event{Source: "agent", Unit: "node/" + in.name, Action: "warn", Reason: "it cannot be fenced, so its exclusive pods stay", Detail: plain.Text(err.Error())})
+			in.Record(event.Event{
+				Source: "agent", Unit: "node/" + in.name, Action: "warn", Reason: "it cannot be fenced, so its exclusive pods stay", Detail: plain.Text(err.Error()),
+			})
 		}
 		return nil, nil
 	}

@@ -134,7 +134,9 @@ func (in *incident) report(left leftPods) {
 	for _, why := range slices.Sorted(maps.Keys(left)) {
 		if !slices.Contains(in.reported, why) {
 			in.reported = append(in.reported, why)
-			in.Record(event.Event{Source: "agent", Unit: "node/" + in.name, Action: "keep", Reason: string(why), Detail: "left to Kubernetes: " + strings.Join(left[why], ", ")})
+			in.Record(event.Event{
+				Source: "agent", Unit: "node/" + in.name, Action: "keep", Reason: string(why), Detail: "left to Kubernetes: " + strings.Join(left[why], ", "),
+			})
 		}
 	}
 }

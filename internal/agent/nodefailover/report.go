@@ -69,7 +69,8 @@ func (c *Controller) missed() (count float64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, n := range c.nodes {
-		if n.marked && (!n.cordoned || c.now().Sub(n.mark.Since) > maintenanceLasts) {
+		inMaintenance := n.cordoned && c.now().Sub(n.mark.Since) <= maintenanceLasts
+		if n.marked && !inMaintenance {
 			count++
 		}
 	}
@@ -79,8 +80,11 @@ func (c *Controller) missed() (count float64) {
 // gauges has the counts of the report that alerts need.
 func (c *Controller) gauges() []prometheus.Collector {
 	return []prometheus.Collector{
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_marked", Help: "Nodes that have the taint " + failover.Taint + "; a cordoned one only after an hour."}, c.missed),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_unfenced", Help: "Nodes that neither they nor a hook can fence, although nodeFailover is fence."},
-			func() float64 { return float64(len(c.report().Unfenced)) }),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hactl_nodes_marked", Help: "Nodes that have the taint " + failover.Taint + "; a cordoned one only after an hour.",
+		}, c.missed),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+			Name: "hactl_nodes_unfenced", Help: "Nodes that neither they nor a hook can fence, although nodeFailover is fence.",
+		}, func() float64 { return float64(len(c.report().Unfenced)) }),
 	}
 }

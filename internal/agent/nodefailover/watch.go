@@ -76,7 +76,9 @@ func New(env part.Env) (*Controller, error) {
 
 func (c *Controller) register(registry prometheus.Registerer) {
 	c.held = prometheus.NewGauge(prometheus.GaugeOpts{Name: "hactl_nodes_held", Help: "Silent nodes that are left alone, because more than a third are."})
-	c.moves = prometheus.NewCounterVec(prometheus.CounterOpts{Name: "hactl_node_failovers_total", Help: "Nodes that this master has brought to a stage, or back."}, []string{"stage"})
+	c.moves = prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "hactl_node_failovers_total", Help: "Nodes that this master has brought to a stage, or back.",
+	}, []string{"stage"})
 	registry.MustRegister(c.gauges()...)
 	registry.MustRegister(c.held, c.moves,
 		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "hactl_nodes_silent", Help: "Nodes that this master no longer hears."}, func() float64 {

@@ -55,7 +55,7 @@ func stillEjected(events []event.Event) map[string]bool {
 	return ejected
 }
 
-// ejections compares the backends with what was known before. At the first check, one that is out is
+// ejections compares the backends with what was known before. At the first check, a backend that is out is
 // no news: it is probably starting, too. It is pure.
 func ejections(known map[string]bool, backends []lb.BackendStatus, first bool) (map[string]bool, []event.Event) {
 	now := make(map[string]bool, len(backends))
@@ -65,10 +65,11 @@ func ejections(known map[string]bool, backends []lb.BackendStatus, first bool) (
 			continue // somebody wanted that
 		}
 		out := b.State == pool.Ejected || b.State == pool.Draining || b.Distrusted
-		now[b.Name] = out || known[b.Name] && b.State != pool.Ready // one that starts is not back yet
+		notBackYet := known[b.Name] && b.State != pool.Ready // it is starting
+		now[b.Name] = out || notBackYet
 		e := event.Event{Time: b.Since, Source: sourceBalancer, Unit: backendUnit + b.Name, Reason: b.Why, Result: "ok"}
 		switch {
-		case first && out || known[b.Name] == now[b.Name]:
+		case first && out, known[b.Name] == now[b.Name]:
 			continue
 		case out:
 			e.Action = "eject"

@@ -137,7 +137,8 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 			})
 		}
 		active := s.Active == units.Active
-		if active && (before.Active != units.Active || before.MainPID != s.MainPID) {
+		wasActive := before.Active == units.Active && before.MainPID == s.MainPID
+		if active && !wasActive {
 			events = append(events, event.Event{
 				Source: sourceSupervisor, Unit: s.Name, Action: "active", Reason: "serves",
 				Detail: fmt.Sprintf("pid %d, restarts %d", s.MainPID, s.Restarts), Result: "ok",
@@ -159,10 +160,11 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 // "leads" in "term 5", a podmaster "holds" its singleton with "token 4001".
 func roleOf(s units.State) (role, which string) {
 	parts := strings.Split(s.Status, ", ")
+	holdsLeases := strings.HasPrefix(s.Name, "podmaster@") || s.Name == master.VIP
 	switch {
 	case s.Name == master.Etcd && len(parts) == 3 && parts[0] == "leader": // leader, 3 members, term 5
 		return "leads", parts[2]
-	case (strings.HasPrefix(s.Name, "podmaster@") || s.Name == master.VIP) && len(parts) >= 2 && parts[0] == "holding": // holding, token 4001, pid 77
+	case holdsLeases && len(parts) >= 2 && parts[0] == "holding": // holding, token 4001, pid 77
 		return "holds", parts[1]
 	}
 	return "", ""

@@ -114,9 +114,7 @@ func (g *Gossip) Report(context.Context) ([]status.Peer, error) {
 // Alive reports whether gossip has not declared the named master dead or left.
 func (g *Gossip) Alive(name string) bool {
 	peers, _ := g.Peers()
-	return slices.ContainsFunc(peers, func(p gossip.Peer) bool {
-		return p.Name == name && (p.State == gossip.Alive || p.State == gossip.Suspect)
-	})
+	return slices.ContainsFunc(peers, func(p gossip.Peer) bool { return p.Name == name && p.State.Present() })
 }
 
 // Lossy reports whether the named master has said that it loses packets.

@@ -119,7 +119,7 @@ func (m *Rendezvous) setClosed(err error) {
 	}
 	before := m.state.Swap(&status.Rendezvous{Open: why == "", Why: why})
 	switch {
-	case why == "" || before != nil && before.Why == why:
+	case why == "", before != nil && before.Why == why:
 	case errors.Is(err, fs.ErrNotExist), errors.Is(err, pki.ErrTokenExpired), errors.Is(err, token.ErrInvalid):
 		m.Logger.Info("the rendezvous is closed: no machine can join until there is a new token", "reason", err)
 	default:
@@ -217,7 +217,8 @@ func (m *Rendezvous) open(ctx context.Context, text string) error {
 func (m *Rendezvous) reportForeign(seen []rendezvous.Seen, ours rendezvous.Card) {
 	var names []string
 	for _, s := range seen {
-		same := s.CA == ours.CA || s.Cluster != "" && s.Cluster == ours.Cluster // while a CA is being replaced, the masters of one cluster differ
+		sameID := s.Cluster != "" && s.Cluster == ours.Cluster
+		same := s.CA == ours.CA || sameID // while a CA is being replaced, the masters of one cluster differ
 		if s.Alive && s.CA != "" && ours.CA != "" && !same {
 			names = append(names, s.Name+" at "+s.Address)
 		}

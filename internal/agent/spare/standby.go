@@ -103,7 +103,8 @@ func (s *Standby) Register(r prometheus.Registerer) {
 // neither is nor is about to be a member.
 func IsSpare(c *config.Cluster, l layout.Layout) bool {
 	_, err := etcddata.ReadIntent(l.State())
-	return c.HasSpares() && (errors.Is(err, fs.ErrNotExist) || replacing(l) != "")
+	noMember := errors.Is(err, fs.ErrNotExist) || replacing(l) != ""
+	return c.HasSpares() && noMember
 }
 
 // replacingFile contains the name of the master that is being replaced. It survives the agent and

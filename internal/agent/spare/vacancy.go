@@ -107,7 +107,8 @@ func (v vacancy) free() (o opening) {
 		switch gone, err := v.missing.LostFor(name, v.members); {
 		case err != nil:
 			return opening{lost: name, obstacle: err.Error()}
-		case gone > 0 && (o.lost == "" || gone < o.gone):
+		case gone <= 0:
+		case o.lost == "" || gone < o.gone:
 			o = opening{lost: name, gone: gone}
 		}
 	}
@@ -170,7 +171,8 @@ func (v vacancy) backupObstacle(lost string) string {
 	case !there:
 		return "the last backup that passed a test restore is not available without " + lost
 	case !backups.Fresh(made, v.every, v.now):
-		return fmt.Sprintf("the last backup that passed a test restore is from %s, which is not within the last %s", made.Format(time.RFC3339), plain.About(2*v.every))
+		return fmt.Sprintf("the last backup that passed a test restore is from %s, which is not within the last %s",
+			made.Format(time.RFC3339), plain.About(2*v.every))
 	}
 	return ""
 }

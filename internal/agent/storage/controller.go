@@ -112,7 +112,8 @@ func (c *Controller) pass(ctx context.Context) (traces bool, err error) {
 	}
 	summary := w.summary()
 	traces = w.traces()
-	if (traces || w.Tended()) && c.Etcd.IsLeader(ctx) { // only one master writes, because their configurations differ during a change
+	hasWork := traces || w.Tended()
+	if hasWork && c.Etcd.IsLeader(ctx) { // only one master writes, because their configurations differ during a change
 		err = errors.Join(c.hold(ctx, api, w), c.publish(ctx, api, w), settle(ctx, api, w))
 	}
 	if err != nil {

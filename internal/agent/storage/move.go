@@ -80,7 +80,8 @@ func moved(v *volumes.Volume, host string) *volumes.Volume {
 func move(ctx context.Context, api *apiclient.Client, next []*volumes.Volume) error {
 	text, err := json.Marshal(next)
 	if err == nil {
-		err = api.Create(ctx, apiclient.Secrets.System(), corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: journalName}, Data: map[string][]byte{journalKey: text}}, nil)
+		secret := corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: journalName}, Data: map[string][]byte{journalKey: text}}
+		err = api.Create(ctx, apiclient.Secrets.System(), secret, nil)
 	}
 	if err != nil {
 		return err

@@ -19,7 +19,8 @@ import (
 const probeTime = 15 * time.Second
 
 // errSharedKeys is returned for keys that a node must not have.
-var errSharedKeys = errors.New("the keys in addons.storage.backup.s3.credentialsFile also open the control plane's backups, so no node gets them: make keys for the volumes alone")
+var errSharedKeys = errors.New("the keys in addons.storage.backup.s3.credentialsFile also open the control plane's backups, " +
+	"so no node gets them: make keys for the volumes alone")
 
 // access returns what nodes need to make copies, and the recovery keys. Both are nil if they are to make none.
 func (c *Controller) access(ctx context.Context) (*volumes.Backup, []string, error) {

@@ -66,10 +66,12 @@ func (c *Controller) Register(r prometheus.Registerer) {
 		return
 	}
 	gauge := func(name, help string, value func(*status.Volumes) int64) {
-		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(value(cmp.Or(c.Report(), &status.Volumes{}))) }))
+		read := func() float64 { return float64(value(cmp.Or(c.Report(), &status.Volumes{}))) }
+		r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 	}
 	gauge("hactl_volumes_kept_bytes", "Size of the deleted volumes that are kept.", func(s *status.Volumes) int64 { return s.KeptBytes })
-	gauge("hactl_volumes_oldest_copy_timestamp_seconds", "Time of the oldest among the volumes' last copies.", func(s *status.Volumes) int64 { return max(0, s.Oldest.Unix()) })
+	gauge("hactl_volumes_oldest_copy_timestamp_seconds", "Time of the oldest among the volumes' last copies.",
+		func(s *status.Volumes) int64 { return max(0, s.Oldest.Unix()) })
 	gauge("hactl_volumes_at_risk", "Volumes that are missing, or whose copies fail, are late or are broken.", func(s *status.Volumes) int64 {
 		return int64(len(slices.DeleteFunc(slices.Clone(s.Problems), func(p status.VolumeProblem) bool {
 			return p.Code == status.CodeVolumeGivenUp || p.Code == status.CodeVolumeCopiesApart

@@ -52,8 +52,10 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 	if patch := capPatch(&d, s, short, reserve); patch != nil {
 		var n corev1.Node
 		err = api.Get(ctx, apiclient.Nodes, node, &n)
-		harmless := !n.Spec.Unschedulable && (capped || returnsTo(node, pods[0].Spec))
-		if err == nil && (harmless || short && free < reserve+lastMargin) {
+		keepsData := capped || returnsTo(node, pods[0].Spec)
+		harmless := keepsData && !n.Spec.Unschedulable
+		urgent := short && free < reserve+lastMargin
+		if mayRestart := harmless || urgent; mayRestart && err == nil {
 			err = apiclient.Ignore(api.Do(ctx, http.MethodPatch, path, patch, nil), http.StatusConflict) // another master was first
 		}
 	}
@@ -65,7 +67,9 @@ func checkRoom(ctx context.Context, api *apiclient.Client, s builtin.Store, onNo
 
 // isShort has a hysteresis, because each change restarts the store.
 func isShort(free, reserve int64, was bool) bool {
-	return reserve > 0 && (free < reserve+margin || was && free < reserve+2*margin)
+	notRecovered := was && free < reserve+2*margin
+	short := free < reserve+margin || notRecovered
+	return reserve > 0 && short
 }
 
 // returnsTo reports whether a store's next pod would find its data on the node.
@@ -85,7 +89,8 @@ func returnsTo(node string, pod corev1.PodSpec) bool {
 func capPatch(d *appsv1.Deployment, s builtin.Store, short bool, reserve int64) map[string]any {
 	containers := slices.Clone(d.Spec.Template.Spec.Containers)
 	i := slices.IndexFunc(containers, func(c corev1.Container) bool { return c.Name == s.Name })
-	if i < 0 || containers[i].Command != nil && d.Annotations[cappedAnnotation] == "" {
+	usersOwn := i >= 0 && containers[i].Command != nil && d.Annotations[cappedAnnotation] == ""
+	if i < 0 || usersOwn {
 		return nil
 	}
 	var command []string

@@ -34,7 +34,8 @@ func (r *rule) next(needed bool, now time.Time) desiredState {
 	switch lasts := now.Sub(r.since); {
 	case needed && lasts >= serveAfter:
 		r.desired = serve
-	case !needed && (r.desired != serve || lasts >= withdrawAfter):
+	case needed:
+	case r.desired != serve || lasts >= withdrawAfter:
 		r.desired = stop
 	}
 	return r.desired

@@ -111,7 +111,8 @@ func (k *Keeper) step(ctx context.Context, now time.Time) {
 	}
 	if !own.Withdrawn() {
 		k.rule, k.evaluated = rule{}, time.Time{}
-		if k.mustStart || own.Role == status.AsMaster && own.State == status.Ending {
+		ending := own.Role == status.AsMaster && own.State == status.Ending
+		if k.mustStart || ending {
 			k.setMustStart(!k.reconcile(ctx, serve, "the maintenance ends"))
 		}
 		return

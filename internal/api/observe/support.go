@@ -59,7 +59,9 @@ func (c Cluster) Support(ctx context.Context, timeout time.Duration, hactl func(
 
 // supportPart is what m's agent returns or, if it does not respond and m is this machine, what m's
 // files say.
-func supportPart(ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, timeout time.Duration) (files []support.File, missing []error) {
+func supportPart(
+	ctx context.Context, cluster *config.Cluster, l layout.Layout, m config.Master, clean support.Scrubber, timeout time.Duration,
+) (files []support.File, missing []error) {
 	open := api.Opener(l, cluster, m)
 	sources := cluster.MetricsSources(m)
 	metrics, errs := make([][]byte, len(sources)), make([]error, len(sources))

@@ -81,7 +81,8 @@ func (c *Chain) Gap() error {
 		return nil
 	}
 	return exitcode.Errorf(exitcode.Failed, "%w: revisions %d to %d, before %s", ErrGap, c.End()+1, c.beyond[0].First-1, When(c.beyond[0].Time)).
-		WithHint("revision %d is the last one before the gap: use --to %[1]d, a moment after the next full backup (hactl backup ls), or another master's directory", c.End())
+		WithHint("revision %d is the last one before the gap: use --to %[1]d, a moment after the next full backup (hactl backup ls), or another master's directory",
+			c.End())
 }
 
 // Find returns the last revision that is not after the moment. If a clock has jumped, that is the one before

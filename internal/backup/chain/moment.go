@@ -95,5 +95,7 @@ func Base(all []backup.Entry, to Moment) (e backup.Entry, err error) {
 
 // before reports whether m is before a revision that has this number and time.
 func (m Moment) before(revision int64, at time.Time) bool {
-	return m.Revision != 0 && m.Revision < revision || !m.Time.IsZero() && m.Time.Before(at)
+	byRevision := m.Revision != 0 && m.Revision < revision
+	byTime := !m.Time.IsZero() && m.Time.Before(at)
+	return byRevision || byTime
 }

@@ -77,7 +77,9 @@ func (r Retention) Span() time.Duration {
 func (r Retention) oldest(own []backup.Entry, wanted []string) (revision int64) {
 	for i, e := range own {
 		age := own[0].Made.Sub(e.Made)
-		if i == 0 || i < r.Keep && age <= r.Span() || slices.Contains(wanted, e.Name) && age <= week {
+		retained := i < r.Keep && age <= r.Span()
+		stillWanted := slices.Contains(wanted, e.Name) && age <= week
+		if i == 0 || retained || stillWanted {
 			revision = e.Revision
 		}
 	}
@@ -106,7 +108,8 @@ func removeBefore(ctx context.Context, f backup.Folder, revision int64, dryRun b
 				return err
 			})
 		}
-		return removing.Err() == nil && (!ours || old)
+		reachedKept := ours && !old
+		return removing.Err() == nil && !reachedKept
 	})
 	if failed := g.Wait(); failed != nil {
 		return p, failed

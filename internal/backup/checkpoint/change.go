@@ -58,7 +58,8 @@ func begin(l layout.Layout, current string, set func(*Change)) error {
 	if !pending || c.Stage == Undone {
 		c, pending = Change{Began: time.Now().UTC().Truncate(time.Second), Back: current}, false
 	}
-	if current != "" && (!pending || current != c.Back && current != c.Saved) {
+	hasCopy := current == c.Back || current == c.Saved
+	if saved := pending && hasCopy; current != "" && !saved {
 		if err := save(l, current); err != nil {
 			return fmt.Errorf("keep a copy of the keys and the configuration: %w", err)
 		}

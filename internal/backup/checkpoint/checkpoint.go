@@ -144,7 +144,8 @@ func read(l layout.Layout, dir string, names []string) (files, error) {
 	all := files{}
 	for _, name := range names {
 		fi, err := os.Stat(l.Under(name))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && !fi.Mode().IsRegular() {
+		irregular := err == nil && !fi.Mode().IsRegular()
+		if errors.Is(err, fs.ErrNotExist) || irregular {
 			continue
 		}
 		data, err := os.ReadFile(l.Under(name))
@@ -170,7 +171,8 @@ func (f files) write(l layout.Layout, now files) error {
 	names := slices.DeleteFunc(slices.Sorted(maps.Keys(f)), func(name string) bool { return slices.Contains(last, name) })
 	for _, name := range append(names, last...) {
 		want, wanted := f[name]
-		if have, there := now[name]; !wanted || there && have.equal(want) {
+		have, there := now[name]
+		if unchanged := there && have.equal(want); !wanted || unchanged {
 			continue
 		}
 		if err := atomicfile.MkdirWrite(l.Under(name), want.data, want.mode, 0o700); err != nil {

@@ -104,7 +104,8 @@ func (j *Job) copyTo(ctx context.Context, t backup.Target, to, newest string, pe
 	}
 	// A master that does not answer only matters if nobody else has the newest backup.
 	if unasked != nil && !slices.ContainsFunc(offers, func(o offer) bool { return o.Name == newest }) {
-		errs = append(errs, exitcode.Errorf(exitcode.Unreachable, "no master that answers has %s: %w", newest, unasked).WithHint("hactl backup save, on a master that runs"))
+		errs = append(errs, exitcode.Errorf(exitcode.Unreachable, "no master that answers has %s: %w", newest, unasked).
+			WithHint("hactl backup save, on a master that runs"))
 	}
 	return copied, errors.Join(errs...)
 }

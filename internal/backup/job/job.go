@@ -173,7 +173,8 @@ func (j *Job) SaveDue(ctx context.Context, tried time.Time) (Result, error) {
 func (j *Job) save(ctx context.Context, tried *time.Time) (Result, error) {
 	targets, errs := Destinations(j.cfg.Cluster, j.cfg.Layout)
 	if len(targets) == 0 {
-		return Result{}, exitcode.Errorf(exitcode.Usage, "etcd.backup.to contains no backup destination").WithHint("hactl backup save FILE, or add a destination to the configuration")
+		return Result{}, exitcode.Errorf(exitcode.Usage, "etcd.backup.to contains no backup destination").
+			WithHint("hactl backup save FILE, or add a destination to the configuration")
 	}
 	release, err := j.cfg.Ledger.Lock(ctx, ledger.Saving)
 	if err != nil {
@@ -307,7 +308,8 @@ func (j *Job) SaveFile(ctx context.Context, path string) (backup.Manifest, error
 		if cause, ok := errors.AsType[*fs.PathError](err); ok {
 			err = cause.Err // omit the temporary name from the message
 		}
-		return backup.Manifest{}, exitcode.Errorf(exitcode.Failed, "save a backup in %s: %w", dir, err).WithHint("check that the directory exists and is writable: ls -ld %s", dir)
+		return backup.Manifest{}, exitcode.Errorf(exitcode.Failed, "save a backup in %s: %w", dir, err).
+			WithHint("check that the directory exists and is writable: ls -ld %s", dir)
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()

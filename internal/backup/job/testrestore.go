@@ -129,7 +129,10 @@ func restoreInto(ctx context.Context, dir string, r *backup.Reader, changes *etc
 	defer func() { _ = database.Close(); <-done }()
 	return etcdrestore.Restore(etcdconf.Config{
 		Name: trial, Cluster: trial, StateDir: dir, DataDir: filepath.Join(dir, dataDir), PeerURL: trialURL, Quota: math.MaxInt64,
-	}, etcdrestore.Source{Database: etcdrestore.StripHashUnchecked(database), Size: r.Manifest.Size, Changes: changes, Trial: true, Cause: etcddata.Restoring, From: r.Manifest.Name()})
+	}, etcdrestore.Source{
+		Database: etcdrestore.StripHashUnchecked(database), Size: r.Manifest.Size, Changes: changes, Trial: true, Cause: etcddata.Restoring,
+		From: r.Manifest.Name(),
+	})
 }
 
 // throttledChanges pauses after as many bytes as a throttledWriter. c may be nil.

@@ -1,6 +1,7 @@
 package ledger
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -79,7 +80,7 @@ func (s State) Last() time.Time { return s.Newest().Made }
 func (s State) Newest() Destination {
 	var newest Destination
 	for _, p := range s.Destinations {
-		if p.Revision > newest.Revision || p.Revision == newest.Revision && p.Made.After(newest.Made) {
+		if cmp.Or(cmp.Compare(p.Revision, newest.Revision), p.Made.Compare(newest.Made)) > 0 {
 			newest = p
 		}
 	}

@@ -85,7 +85,9 @@ func (all Streams) Of(master, url string) Stream {
 func (l *Ledger) Streams(ctx context.Context) (Streams, error) { return readStreams(ctx, l.client) }
 
 func readStreams(ctx context.Context, client *clientv3.Client, opts ...clientv3.OpOption) (Streams, error) {
-	resp, err := client.Txn(ctx).Then(clientv3.OpGet(idKey, opts...), clientv3.OpGet(idOfKey, opts...), clientv3.OpGet(StreamKeys, append(opts, clientv3.WithPrefix())...)).Commit()
+	resp, err := client.Txn(ctx).Then(
+		clientv3.OpGet(idKey, opts...), clientv3.OpGet(idOfKey, opts...), clientv3.OpGet(StreamKeys, append(opts, clientv3.WithPrefix())...),
+	).Commit()
 	if err != nil {
 		return Streams{}, fmt.Errorf("read the state of the continuous backup from etcd: %w", err)
 	}
@@ -114,7 +116,8 @@ func (l *Ledger) PutStream(ctx context.Context, s Stream) error {
 // LockStream makes s.Master the writer of the destination until the lease ends, unless there is one. The lock only
 // saves work: two writers store the same revisions.
 func (l *Ledger) LockStream(ctx context.Context, s Stream, lease clientv3.LeaseID) (bool, error) {
-	resp, err := l.client.Txn(ctx).If(clientv3.Compare(clientv3.CreateRevision(s.lock()), "=", 0)).Then(clientv3.OpPut(s.lock(), s.Master, clientv3.WithLease(lease))).Commit()
+	free := clientv3.Compare(clientv3.CreateRevision(s.lock()), "=", 0)
+	resp, err := l.client.Txn(ctx).If(free).Then(clientv3.OpPut(s.lock(), s.Master, clientv3.WithLease(lease))).Commit()
 	return err == nil && resp.Succeeded, err
 }
 

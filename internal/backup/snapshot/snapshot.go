@@ -95,7 +95,8 @@ func Read(ctx context.Context, r io.Reader, dir string, room Room) (*File, error
 	u := &unpacker{dir: dir, room: room}
 	err := u.unpack(ctx, bufio.NewReader(r), "", time.Time{}, 0)
 	if err == nil && u.found == nil {
-		err = exitcode.Errorf(exitcode.Usage, "it contains no etcd snapshot").WithHint("pass the file that etcdctl snapshot save wrote, or a backup as hactl wrote it")
+		err = exitcode.Errorf(exitcode.Usage, "it contains no etcd snapshot").
+			WithHint("pass the file that etcdctl snapshot save wrote, or a backup as hactl wrote it")
 	}
 	if err != nil && u.found != nil {
 		return nil, errors.Join(err, u.found.Close())
@@ -134,7 +135,8 @@ func (u *unpacker) unpack(ctx context.Context, r *bufio.Reader, name string, mad
 	switch format := formatOf(head); format {
 	case "bolt":
 		if u.found != nil {
-			return exitcode.Errorf(exitcode.Usage, "it contains several databases: %.200q and %.200q", u.name, name).WithHint("unpack it, and pass the one that you mean")
+			return exitcode.Errorf(exitcode.Usage, "it contains several databases: %.200q and %.200q", u.name, name).
+				WithHint("unpack it, and pass the one that you mean")
 		}
 		if u.found, err = u.spool(ctx, r); err == nil {
 			u.found.Made, u.name = made, name

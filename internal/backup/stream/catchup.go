@@ -38,7 +38,8 @@ func (t *term) follow(ctx context.Context, written int64) error {
 		return nil
 	}
 	for began := time.Now(); t.read < t.latest; {
-		if t.full() || time.Since(began) > callWait || t.spent >= share && t.owed <= 0 {
+		hadItsShare := t.spent >= share && t.owed <= 0
+		if t.full() || time.Since(began) > callWait || hadItsShare {
 			return nil
 		}
 		asked, from := time.Now(), t.read
@@ -66,7 +67,8 @@ func (t *term) nextPage(ctx context.Context) (clientv3.WatchResponse, error) {
 	defer cancel()
 	page, err := t.cfg.Backlog(ctx, t.read)
 	events, compacted := page.GetEvents(), page.GetCompactRevision()
-	if err == nil && compacted == 0 && (len(events) == 0 || events[len(events)-1].Kv.ModRevision <= t.read) {
+	advances := len(events) > 0 && events[len(events)-1].Kv.ModRevision > t.read
+	if err == nil && compacted == 0 && !advances {
 		err = fmt.Errorf("this master's member lacks revision %d", t.read+1)
 	}
 	return clientv3.WatchResponse{Events: events, CompactRevision: compacted}, err

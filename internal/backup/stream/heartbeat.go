@@ -49,8 +49,9 @@ func (h *heartbeats) is(e *mvccpb.Event) bool {
 	case e.Kv.Version < 2: // it was created or deleted
 		return false
 	}
+	isBeat := below(layout.KeyRoot) && strings.HasSuffix(key, "/beat")
 	return below(h.prefix+"/leases/", h.prefix+"/masterleases/", h.prefix+"/peerserverleases/", layout.KeyFences, layout.KeyVIPClients) ||
-		key == "compact_rev_key" || below(layout.KeyRoot) && strings.HasSuffix(key, "/beat")
+		key == "compact_rev_key" || isBeat
 }
 
 // nodeDigest ignores what a kubelet changes every five minutes even if nothing has happened.

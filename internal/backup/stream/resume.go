@@ -143,7 +143,8 @@ func (t *term) keepBase(ctx context.Context) {
 	pause, old := 2*retryAfter*t.cfg.Tick, false
 	for sleep.For(ctx, t.cfg.Tick) {
 		lacks := func() bool { return t.base.Load() < t.began.Load() || old }
-		if !t.leads.Load() || !lacks() && time.Since(listed) < checkBaseEvery*t.cfg.Tick || time.Since(listed) < retryAfter*t.cfg.Tick {
+		checkedLately := !lacks() && time.Since(listed) < checkBaseEvery*t.cfg.Tick
+		if !t.leads.Load() || checkedLately || time.Since(listed) < retryAfter*t.cfg.Tick {
 			continue
 		}
 		listed = time.Now()

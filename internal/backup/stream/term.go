@@ -131,7 +131,9 @@ func (t *term) tick(ctx context.Context) (over bool, err error) {
 		return true, nil
 	}
 	t.checkUpload()
-	if t.state.Failed == nil && (t.changes == nil && t.unreadable == 0 || time.Since(t.progress) < lockTTL*time.Second) {
+	unhindered := t.changes == nil && t.unreadable == 0
+	advances := unhindered || time.Since(t.progress) < lockTTL*time.Second
+	if t.state.Failed == nil && advances {
 		t.lock(ctx, all)
 	} else {
 		t.unlock(ctx) // another master may reach the destination, or have a member that is not busy; this one keeps trying
@@ -143,7 +145,8 @@ func (t *term) tick(ctx context.Context) (over bool, err error) {
 
 // redundant reports whether the other writer stores whatever this one could.
 func (t *term) redundant(other ledger.Stream) bool {
-	return len(t.queue) == 0 || other.Began < t.queue[0].name.First && other.Revision >= t.queue[0].name.Last
+	covered := len(t.queue) > 0 && other.Began < t.queue[0].name.First && other.Revision >= t.queue[0].name.Last
+	return len(t.queue) == 0 || covered
 }
 
 // readFiles returns the master's files if they have changed.
@@ -197,8 +200,12 @@ func (t *term) receive(ctx context.Context, resp clientv3.WatchResponse, open bo
 		for ; len(events) > 0 && events[0].Kv.ModRevision == r.Number; events = events[1:] {
 			r.Events = append(r.Events, events[0])
 		}
-		if err := t.add(ctx, r); err != nil || t.read != r.Number || t.changes == nil && t.full() { // the rest is skipped, or read again
+		if err := t.add(ctx, r); err != nil {
 			return err
+		}
+		backlogWaits := t.changes == nil && t.full()
+		if t.read != r.Number || backlogWaits { // the rest is skipped, or read again
+			return nil
 		}
 	}
 	return nil

@@ -175,8 +175,10 @@ func (w *Writer) fail(err error) {
 // record writes the state to the ledger if something has happened, or after so many ticks; 0: not for time alone.
 func (w *Writer) record(ctx context.Context, every time.Duration) {
 	s, was := w.state, w.recorded
-	news := s.Current != was.Current || s.NoBase != was.NoBase || s.Began != was.Began || (s.Failed == nil) != (was.Failed == nil) || (s.Broke == nil) != (was.Broke == nil)
-	if !news && (every == 0 || time.Since(was.At).Abs() < every*w.cfg.Tick) {
+	news := s.Current != was.Current || s.NoBase != was.NoBase || s.Began != was.Began ||
+		(s.Failed == nil) != (was.Failed == nil) || (s.Broke == nil) != (was.Broke == nil)
+	timeUp := every != 0 && time.Since(was.At).Abs() >= every*w.cfg.Tick
+	if !news && !timeUp {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, callWait)

@@ -112,7 +112,8 @@ func inZone(wall time.Time, loc *time.Location, zone string) (near time.Time, er
 	for _, days := range []int{-1, 1} { // before and after a change of the clocks
 		_, offset := wall.AddDate(0, 0, days).In(loc).Zone()
 		near = wall.Add(-time.Duration(offset) * time.Second).In(loc)
-		if name, actual := near.Zone(); actual == offset && (zone == "" || strings.EqualFold(zone, name)) {
+		name, actual := near.Zone()
+		if named := zone == "" || strings.EqualFold(zone, name); named && actual == offset {
 			found = append(found, near)
 		}
 	}

@@ -97,7 +97,8 @@ func newRemoval(keep []string) *removal {
 // defeat: the kernel refuses to remove a mount point (EBUSY) before it checks that it is empty.
 func (r *removal) remove(parent int, name, path string, ownDisk bool) error {
 	err := unix.Unlinkat(parent, name, 0)
-	if errors.Is(err, unix.EISDIR) || errors.Is(err, unix.EPERM) && runtime.GOOS == "darwin" {
+	isDirOnMac := errors.Is(err, unix.EPERM) && runtime.GOOS == "darwin"
+	if errors.Is(err, unix.EISDIR) || isDirOnMac {
 		err = unix.Unlinkat(parent, name, unix.AT_REMOVEDIR)
 	}
 	mounted := errors.Is(err, unix.EBUSY)

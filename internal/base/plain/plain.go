@@ -92,9 +92,10 @@ var wide = []*unicode.RangeTable{unicode.Han, unicode.Hangul, unicode.Hiragana, 
 func width(s string) int {
 	n := 0
 	for _, r := range s {
+		narrowForm := r >= 0xFF61 && r <= 0xFFDC
 		switch {
 		case unicode.In(r, unicode.Mn, unicode.Me):
-		case unicode.In(r, wide...) && (r < 0xFF61 || r > 0xFFDC): // the others in this range are narrow forms
+		case unicode.In(r, wide...) && !narrowForm:
 			n += 2
 		default:
 			n++

@@ -26,7 +26,8 @@ type Deferral struct {
 
 // Waits is called at each check for the work, and reports whether work that is due should wait.
 func (d *Deferral) Waits(ctx context.Context, due bool, now time.Time) bool {
-	if due && d.Busy != nil && (d.since.IsZero() || now.Sub(d.since) < maxDeferral) {
+	mayWait := d.since.IsZero() || now.Sub(d.since) < maxDeferral
+	if due && d.Busy != nil && mayWait {
 		if why := d.Busy(ctx); why != nil {
 			if d.since.IsZero() {
 				d.since = now

@@ -20,7 +20,9 @@ func Accept(ln *net.UnixListener) (net.Conn, error) {
 		var allowed bool
 		_ = localnet.Control(conn, func(fd int) error { // an unknown client is not allowed
 			peer, err := linux.GetsockoptUcred(fd, syscall.SOL_SOCKET, linux.SO_PEERCRED)
-			allowed = err == nil && (peer.Uid == 0 || int(peer.Uid) == os.Geteuid())
+			if err == nil {
+				allowed = peer.Uid == 0 || int(peer.Uid) == os.Geteuid()
+			}
 			return err
 		})
 		if allowed {

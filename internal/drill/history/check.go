@@ -193,7 +193,9 @@ func (s state) step(do step) (bool, state) {
 		return do.revision >= last(s.written) && slices.Equal(do.seen, s.written), s
 	default:
 		n := len(do.seen)
-		kept := n <= len(s.written) && slices.Equal(do.seen, s.written[:n]) && (n == len(s.written) || s.written[n] > do.kept)
+		isPrefix := n <= len(s.written) && slices.Equal(do.seen, s.written[:n])
+		lostWrite := n < len(s.written) && s.written[n] <= do.kept
+		kept := isPrefix && !lostWrite
 		return next && kept, state{do.seen, do.revision}
 	}
 }

@@ -40,8 +40,10 @@ func (d session) run(ctx context.Context, f drill.Fault, on string, lasts time.D
 	if err != nil {
 		return nil, err
 	}
-	switch cluster := d.Cluster.Config; {
-	case f.BreaksBalancer() && (d.Cluster.Dev || cluster.FrontDoor.Endpoint() == ""):
+	cluster := d.Cluster.Config
+	noSharedAddress := d.Cluster.Dev || cluster.FrontDoor.Endpoint() == ""
+	switch {
+	case f.BreaksBalancer() && noSharedAddress:
 		m, _ := cluster.MasterByName(on)
 		k.Server = "https://" + cluster.BalancerAddress(m)
 	case d.Cluster.Endpoint != "":

@@ -106,7 +106,8 @@ func (d session) plan(now *status.Report) (plan string, err error) {
 	if err != nil {
 		return "", d.refuse(err)
 	}
-	if f := now.Failover; f != nil && f.Level != config.FailoverTraffic.String() && (d.Fault == nil || d.Fault.HitsMachine()) {
+	mayHitMachine := d.Fault == nil || d.Fault.HitsMachine()
+	if f := now.Failover; f != nil && f.Level != config.FailoverTraffic.String() && mayHitMachine {
 		plan += " If the master is a node, its pods may be replaced on other nodes."
 	}
 	if !d.Begins.IsZero() {

@@ -26,7 +26,8 @@ func (f *fencer) learnPods(ctx context.Context) error {
 	stopped := slices.ContainsFunc(f.sharing, func(uid string) bool {
 		return !slices.ContainsFunc(all, func(p process) bool { return p.pod == uid })
 	})
-	if err != nil || len(all) > 0 && !started && !stopped && f.settled {
+	upToDate := len(all) > 0 && !started && !stopped && f.settled
+	if err != nil || upToDate {
 		return err
 	}
 	pods, err := apiclient.List[corev1.Pod](ctx, f.api, apiclient.Pods, apiclient.OnNode(f.node))

@@ -138,7 +138,8 @@ func (p *Prober) connect(ctx context.Context, t *target) {
 	raw, err := p.Dial(short, "tcp", t.Address)
 	cancel()
 	p.mu.Lock()
-	if t.known && (err == nil || errors.Is(err, syscall.ECONNREFUSED)) {
+	responded := err == nil || errors.Is(err, syscall.ECONNREFUSED)
+	if t.known && responded {
 		t.answered()
 	}
 	keep := err == nil && t.conn == nil && !t.handshaking

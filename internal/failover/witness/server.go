@@ -33,7 +33,9 @@ func Serve(ctx context.Context, ln net.Listener, t *Trust, master Master) error 
 	handle := func(pattern string, forNodes bool, answer func(node string, r *http.Request) (any, bool)) {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			node := nodeOf(r.TLS.PeerCertificates[0])
-			if (node != "") != forNodes || forNodes && master != nil && master.Gone(node) {
+			isNode := node != ""
+			gone := isNode && forNodes && master != nil && master.Gone(node)
+			if isNode != forNodes || gone {
 				w.WriteHeader(http.StatusForbidden)
 			} else if v, ok := answer(node, r); !ok {
 				w.WriteHeader(http.StatusServiceUnavailable)

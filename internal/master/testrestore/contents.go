@@ -179,7 +179,10 @@ func allocatedRanges(c *config.Cluster) (ranges []netip.Prefix) {
 	listed := func(sign string) bool {
 		return slices.Contains(controllers, sign+"nodeipam") || slices.Contains(controllers, sign+"node-ipam-controller")
 	}
-	if on, err := strconv.ParseBool(args["allocate-node-cidrs"]); err == nil && !on || listed("-") || !listed("") && !slices.Contains(controllers, "*") {
+	on, err := strconv.ParseBool(args["allocate-node-cidrs"])
+	turnedOff := err == nil && !on
+	selected := listed("") || slices.Contains(controllers, "*")
+	if turnedOff || listed("-") || !selected {
 		return nil
 	}
 	for text := range strings.SplitSeq(cmp.Or(args["cluster-cidr"], c.Kubernetes.ClusterCIDR), ",") {
@@ -194,7 +197,8 @@ func allocatedRanges(c *config.Cluster) (ranges []netip.Prefix) {
 func (d *contents) checkServiceIP(cfg Config) *exitcode.Error {
 	c := cfg.Cluster
 	own, err := c.Kubernetes.ServiceIP()
-	if err != nil || d.serviceIP == "" || d.serviceIP == own.String() || slices.Contains(c.FrontDoor.SANs, d.serviceIP) || c.APIServer.ExtraArgs["tls-cert-file"] != "" {
+	if err != nil || d.serviceIP == "" || d.serviceIP == own.String() ||
+		slices.Contains(c.FrontDoor.SANs, d.serviceIP) || c.APIServer.ExtraArgs["tls-cert-file"] != "" {
 		return nil
 	}
 	return refuse("pods reach the API at %.50q, and with kubernetes.serviceCIDR %s its certificate would be for %s", d.serviceIP, c.Kubernetes.ServiceCIDR, own).

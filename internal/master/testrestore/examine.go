@@ -193,5 +193,6 @@ func reason(answer []byte) string {
 	if json.Unmarshal(answer, &status) == nil {
 		return status.Message
 	}
-	return strings.Join(slices.DeleteFunc(strings.Split(strings.TrimSpace(string(answer)), "\n"), func(line string) bool { return strings.HasPrefix(line, "[+]") }), "; ")
+	passed := func(line string) bool { return strings.HasPrefix(line, "[+]") }
+	return strings.Join(slices.DeleteFunc(strings.Split(strings.TrimSpace(string(answer)), "\n"), passed), "; ")
 }

@@ -58,7 +58,8 @@ func decode[T any](object []byte) (typed T, ok bool) {
 
 // isDue reports whether the CronJob controller would make up for a missed run (its mostRecentScheduleTime).
 func isDue(c batchv1.CronJob, now time.Time) bool {
-	if c.DeletionTimestamp != nil || c.Spec.Suspend != nil && *c.Spec.Suspend {
+	suspended := c.Spec.Suspend != nil && *c.Spec.Suspend
+	if c.DeletionTimestamp != nil || suspended {
 		return false
 	}
 	text := c.Spec.Schedule
@@ -79,7 +80,9 @@ func isDue(c batchv1.CronJob, now time.Time) bool {
 
 func isUnfinished(j batchv1.Job) bool {
 	ended := func(c batchv1.JobCondition) bool {
-		return (c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed) && c.Status == corev1.ConditionTrue
+		final := c.Type == batchv1.JobComplete || c.Type == batchv1.JobFailed
+		return final && c.Status == corev1.ConditionTrue
 	}
-	return j.DeletionTimestamp == nil && (j.Spec.Suspend == nil || !*j.Spec.Suspend) && !slices.ContainsFunc(j.Status.Conditions, ended)
+	suspended := j.Spec.Suspend != nil && *j.Spec.Suspend
+	return j.DeletionTimestamp == nil && !suspended && !slices.ContainsFunc(j.Status.Conditions, ended)
 }

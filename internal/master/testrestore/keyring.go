@@ -53,8 +53,9 @@ func parseKeyring(text []byte) (*keyring, error) {
 			Providers []map[string]providerConfig
 		}
 	}
-	if err := yaml.Unmarshal(text, &file); err != nil || text != nil && len(file.Resources) == 0 {
-		return nil, errors.New("it is no EncryptionConfiguration with resources") // err may quote a key
+	malformed := yaml.Unmarshal(text, &file) != nil // the error may quote a key
+	if empty := text != nil && len(file.Resources) == 0; malformed || empty {
+		return nil, errors.New("it is no EncryptionConfiguration with resources")
 	}
 	k, by := &keyring{}, map[string][]provider{}
 	for _, r := range file.Resources {
@@ -165,7 +166,8 @@ func decryptCBC(block cipher.Block, data []byte) ([]byte, bool) {
 	cipher.NewCBCDecrypter(block, data[:aes.BlockSize]).CryptBlocks(padded, data[aes.BlockSize:])
 	last := padded[len(padded)-1:]
 	object, ok := bytes.CutSuffix(padded, bytes.Repeat(last, int(last[0])))
-	return object, ok && last[0] > 0 && slices.ContainsFunc([]string{protobufMagic, `{"`, cborMagic}, func(magic string) bool { return bytes.HasPrefix(object, []byte(magic)) })
+	beginsWith := func(magic string) bool { return bytes.HasPrefix(object, []byte(magic)) }
+	return object, ok && last[0] > 0 && slices.ContainsFunc([]string{protobufMagic, `{"`, cborMagic}, beginsWith)
 }
 
 // ErrKMS is returned by Decrypt for a value whose key is in a KMS.

@@ -97,7 +97,8 @@ func keyHint(file string) string {
 	if file != "" {
 		return "put the cluster's own encryption file at " + file + " on every master, or move that file away if the backup has its own"
 	}
-	return "for an etcd snapshot, --encryption-config FILE: the cluster's /etc/kubernetes/encryption.yaml, or what --encryption-provider-config of its API servers names"
+	return "for an etcd snapshot, --encryption-config FILE: the cluster's /etc/kubernetes/encryption.yaml, " +
+		"or what --encryption-provider-config of its API servers names"
 }
 
 func missing(r master.Reference) error {

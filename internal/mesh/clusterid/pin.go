@@ -51,7 +51,9 @@ func (p Pin) call(ctx context.Context, method string, req, reply any, cc *grpc.C
 	return p.check(reply, invoke(p.address(ctx), method, req, reply, cc, opts...))
 }
 
-func (p Pin) stream(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+func (p Pin) stream(
+	ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption,
+) (grpc.ClientStream, error) {
 	s, err := open(p.address(ctx), desc, cc, method, opts...)
 	if err != nil {
 		return nil, err

@@ -187,7 +187,8 @@ func (n *Node) missing() []Seed {
 		}
 		seen := false
 		for _, e := range n.view {
-			if (e.Name == s.Name || s.Name == "" && e.Address == s.Address) && (e.State == Alive || e.State == Suspect) {
+			sameAddress := s.Name == "" && e.Address == s.Address
+			if isSeed := e.Name == s.Name || sameAddress; isSeed && e.State.Present() {
 				seen = true
 			}
 		}

@@ -20,6 +20,9 @@ const (
 	Left    State = "left"    // it left on purpose
 )
 
+// Present reports whether memberlist still counts the peer as a member.
+func (s State) Present() bool { return s == Alive || s == Suspect }
+
 // Peer is a node, as this node sees it.
 type Peer struct {
 	Name     string        `json:"name"`
@@ -62,7 +65,7 @@ func (p view) get(name string, now time.Time) *peer {
 func (p view) alive() int {
 	n := 0
 	for _, e := range p {
-		if e.State == Alive || e.State == Suspect {
+		if e.State.Present() {
 			n++
 		}
 	}

@@ -106,8 +106,8 @@ func (c Card) check() error {
 	var errs []error
 	for _, f := range []struct{ name, value string }{
 		{"name", c.Name}, {"address", c.Address}, {"machine", c.Machine}, {"release", c.Release},
-		{"Kubernetes version", c.Kubernetes}, {"configuration's hash", c.Config}, {"cluster id", c.Cluster}, {"CA's fingerprint", c.CA}, {"without", c.Without}, {"backup", c.Restores},
-		{"emulated version", c.Emulates},
+		{"Kubernetes version", c.Kubernetes}, {"configuration's hash", c.Config}, {"cluster id", c.Cluster}, {"CA's fingerprint", c.CA},
+		{"without", c.Without}, {"backup", c.Restores}, {"emulated version", c.Emulates},
 	} {
 		if len(f.value) > maxField || !printable(f.value) {
 			errs = append(errs, fmt.Errorf("%s: not printable, or longer than %d bytes", f.name, maxField))

@@ -100,7 +100,7 @@ func (p *peerTable) get(node string, now time.Time) *entry {
 func (p *peerTable) makeRoom() bool {
 	var oldest string
 	for name, e := range p.others {
-		if !e.alive && (oldest == "" || e.at.Before(p.others[oldest].at)) {
+		if older := oldest == "" || e.at.Before(p.others[oldest].at); older && !e.alive {
 			oldest = name
 		}
 	}
@@ -111,7 +111,7 @@ func (p *peerTable) makeRoom() bool {
 // setAlive records that a node takes part, or no longer does, and reports whether that is new.
 func (p *peerTable) setAlive(node, from string, alive bool, now time.Time) bool {
 	e := p.get(node, now)
-	if e == nil || e.alive == alive && e.from == from {
+	if unchanged := e != nil && e.alive == alive && e.from == from; e == nil || unchanged {
 		return false
 	}
 	e.alive, e.from, e.at = alive, from, now

@@ -52,7 +52,7 @@ func (r Rotation) Run(ctx context.Context) error {
 		case obstacle != "": // reported below
 		case s.do == finish:
 			return nil
-		case (s.do == awaitOthers || s.do == renew) && o.Used.IsZero():
+		case s.do == awaitOthers && o.Used.IsZero(), s.do == renew && o.Used.IsZero():
 			o.Used = time.Now().UTC()
 			revision, err = r.put(ctx, &o, revision)
 			continue

@@ -72,7 +72,10 @@ type Handover struct {
 
 // pausing reports whether the rotation must wait for others, although all masters have confirmed o.
 func (o Spec) pausing(now time.Time) bool {
-	return (o.Stage == Trust || o.Stage == Issue && o.Overlap) && o.Pause > 0 && (o.Used.IsZero() || now.Before(o.pauseEnd()))
+	overlaps := o.Stage == Issue && o.Overlap
+	hasPause := o.Stage == Trust || overlaps
+	notOver := o.Used.IsZero() || now.Before(o.pauseEnd())
+	return hasPause && o.Pause > 0 && notOver
 }
 
 // pauseEnd is valid once Used is set.

@@ -129,7 +129,7 @@ const retryAfter = 5 * time.Second
 func (s *Store) Follow(ctx context.Context, master string, apply func(context.Context, Spec) error) {
 	var last Report
 	s.spec.Follow(ctx, s.client, backoff.Backoff{Base: retryAfter, Max: retryAfter, Jitter: -1}, func(o *Spec, err error) (again bool) {
-		if err != nil || last.Done && last.Round == o.Round {
+		if applied := err == nil && last.Done && last.Round == o.Round; err != nil || applied {
 			return err != nil
 		}
 		r := Report{Master: master, Round: o.Round, Done: true}

@@ -57,7 +57,8 @@ func (c *Config) validate() error {
 		case !filepath.IsAbs(path):
 			errs = append(errs, fmt.Errorf("%s: %q is not an absolute path", what, path))
 		case len(path) > maxSocketPath:
-			errs = append(errs, fmt.Errorf("%s: %s has %d characters, but a socket's path can have at most %d: use a directory with a shorter path", what, path, len(path), maxSocketPath))
+			errs = append(errs, fmt.Errorf("%s: %s has %d characters, but a socket's path can have at most %d: use a directory with a shorter path",
+				what, path, len(path), maxSocketPath))
 		}
 	}
 	if c.Socket != "" && c.Socket == c.NotifySocket {

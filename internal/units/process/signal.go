@@ -119,6 +119,8 @@ func (p *Process) remaining() ([]stat, error) {
 	p.mu.Unlock()
 	return descendants(all, func(s stat) bool {
 		// After the leader was reaped, the group's number may have been reused.
-		return (!reaped && (s.PID == p.pid || s.PGID == p.pid)) || hasMark(s.PID, p.mark)
+		inGroup := s.PID == p.pid || s.PGID == p.pid
+		inOurGroup := inGroup && !reaped
+		return inOurGroup || hasMark(s.PID, p.mark)
 	}), nil
 }

@@ -29,7 +29,8 @@ func ChildStarted(pid int) (time.Time, error) {
 	}
 	var oldest stat
 	for _, s := range all {
-		if s.PPID == pid && s.live() && (oldest.PID == 0 || s.Start < oldest.Start) {
+		older := oldest.PID == 0 || s.Start < oldest.Start
+		if s.PPID == pid && s.live() && older {
 			oldest = s
 		}
 	}

@@ -141,7 +141,8 @@ func masks(dir string) (all []mount) {
 		case hidden:
 			all = append(all, mount{at: filepath.Join(dir, name), from: os.DevNull})
 		}
-		if d.IsDir() && (hidden || strings.Count(name, "/") >= maskDepth) {
+		descend := !hidden && strings.Count(name, "/") < maskDepth
+		if d.IsDir() && !descend {
 			return fs.SkipDir
 		}
 		return nil

@@ -56,7 +56,8 @@ func (m *stateCache) confirm(unit string, pid int, now time.Time) bool {
 
 // keep remembers s, unless the unit has changed since lookUp returned seen.
 func (m *stateCache) keep(s units.State, seen int, now time.Time) {
-	running := s.Active == units.Active || s.Active == units.Activating && s.MainPID != 0
+	starting := s.Active == units.Activating && s.MainPID != 0
+	running := s.Active == units.Active || starting
 	if m.following && running && m.epoch+m.seen[s.Name] == seen {
 		m.units[s.Name] = cachedState{s, now, now}
 	}

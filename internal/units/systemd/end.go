@@ -112,7 +112,8 @@ func EndBound(ctx context.Context) error {
 	}
 	defer m.Close()
 	conn, err := m.bus(ctx)
-	if errors.Is(err, fs.ErrPermission) || err != nil && os.Geteuid() != 0 {
+	unprivileged := err != nil && os.Geteuid() != 0
+	if errors.Is(err, fs.ErrPermission) || unprivileged {
 		return nil // systemd is hidden from this unit, so it cannot have bound any
 	}
 	if err != nil {

@@ -42,7 +42,8 @@ func word(s string, command bool) (string, error) {
 		return "", err
 	}
 	plain := func(r rune) bool {
-		return r < utf8.RuneSelf && (unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-_=./:@,+%$?&*[]", r))
+		harmless := unicode.IsLetter(r) || unicode.IsDigit(r) || strings.ContainsRune("-_=./:@,+%$?&*[]", r)
+		return r < utf8.RuneSelf && harmless
 	}
 	if s != "" && !strings.ContainsFunc(s, func(r rune) bool { return !plain(r) }) {
 		return q[1 : len(q)-1], nil

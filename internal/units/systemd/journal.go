@@ -30,7 +30,8 @@ func lastError(journal, unit string) string {
 		journal = journal[:end]
 	}
 	lines := slices.DeleteFunc(strings.Split(journal, "\n"), func(line string) bool {
-		return line == "" || jobLine.MatchString(line) || strings.HasPrefix(line, unit+": ") && !strings.Contains(line, "Failed at step")
+		bySystemd := strings.HasPrefix(line, unit+": ") && !strings.Contains(line, "Failed at step")
+		return line == "" || jobLine.MatchString(line) || bySystemd
 	})
 	if len(lines) == 0 {
 		return ""

@@ -268,7 +268,8 @@ func (r *renderer) confine(u units.Unit, box Sandbox, opt Options) {
 		r.on("RestrictNamespaces")
 	}
 	r.on("RestrictRealtime", "RestrictSUIDSGID")
-	r.on("PrivateDevices", "PrivateMounts", "ProtectClock", "ProtectControlGroups", "ProtectHostname", "ProtectKernelLogs", "ProtectKernelModules", "ProtectKernelTunables")
+	r.on("PrivateDevices", "PrivateMounts", "ProtectClock", "ProtectControlGroups", "ProtectHostname",
+		"ProtectKernelLogs", "ProtectKernelModules", "ProtectKernelTunables")
 	if box.SystemBus {
 		r.comment("It calls systemd and looks at the other units' processes.")
 		r.set("ProtectProc", "default")
@@ -361,7 +362,10 @@ func (r *renderer) hide(u units.Unit, box Sandbox) {
 		if !filepath.IsAbs(h.Path) {
 			r.fault("hidden: %q is not an absolute path", h.Path)
 		}
-		named := func(arg string) bool { return names(arg, h.Path) || h.Via != "" && names(arg, h.Via) }
+		named := func(arg string) bool {
+			indirectly := h.Via != "" && names(arg, h.Via)
+			return names(arg, h.Path) || indirectly
+		}
 		if !slices.ContainsFunc(slices.Concat(u.Exec, u.Env), named) && !under(paths...)(h.Path) {
 			paths, optional = append(paths, h.Path), append(optional, "-"+h.Path)
 		}
@@ -439,7 +443,7 @@ func (r *renderer) listenTCP(addresses []string) {
 		host, port, err := net.SplitHostPort(a)
 		n, perr := strconv.ParseUint(port, 10, 16)
 		switch {
-		case err != nil || perr != nil || n == 0 || (host != "" && net.ParseIP(host) == nil):
+		case err != nil || perr != nil || n == 0, host != "" && net.ParseIP(host) == nil:
 			r.fault("listen: %q is not ADDRESS:PORT", a)
 		case host == "":
 			r.set("ListenStream", port)

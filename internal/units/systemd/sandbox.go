@@ -132,10 +132,11 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 		// etcd comes first, because everything waits for its disk, and it is never the one to kill.
 		return Sandbox{
 			User: unitEtcd, ReadWrite: []string{l.State()}, Creates: []string{l.EtcdData() + "*", snapshots(l)}, Data: l.EtcdData(),
-			Hidden: hide(logs, balancerState(l), checkpoints(l)).powers().secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
-			Opens:  []string{l.PKI() + "/etcd/*", l.PKI() + "/apiserver-etcd-client.*"},
-			Needs:  l.TestRestoreDir(), // hidden from the units that start later, once it exists
-			Chown:  true, Nice: -10, OOMScoreAdjust: -900,
+			Hidden: hide(logs, balancerState(l), checkpoints(l)).powers().
+				secrets(l, "pki/etcd/server.key", "pki/etcd/peer.key", "pki/etcd/healthcheck-client.key", "pki/apiserver-etcd-client.key"),
+			Opens: []string{l.PKI() + "/etcd/*", l.PKI() + "/apiserver-etcd-client.*"},
+			Needs: l.TestRestoreDir(), // hidden from the units that start later, once it exists
+			Chown: true, Nice: -10, OOMScoreAdjust: -900,
 		}
 	case unit == unitAPIServer:
 		return Sandbox{

@@ -38,8 +38,11 @@ func Groups(root, volume string) (groups []string) {
 	for _, mount := range mounts {
 		pod := "pod" + filepath.Base(filepath.Join(mount, "../../.."))
 		_ = filepath.WalkDir(hierarchy, func(path string, d fs.DirEntry, err error) error { // groups come and go
-			if err != nil || d.Name() != pod && !strings.HasSuffix(d.Name(), "-"+strings.ReplaceAll(pod, "-", "_")+".slice") ||
-				!ondisk.Exists(filepath.Join(path, freezerOf(path).control)) {
+			if err != nil {
+				return nil
+			}
+			isPods := d.Name() == pod || strings.HasSuffix(d.Name(), "-"+strings.ReplaceAll(pod, "-", "_")+".slice")
+			if !isPods || !ondisk.Exists(filepath.Join(path, freezerOf(path).control)) {
 				return nil
 			}
 			groups = append(groups, path)

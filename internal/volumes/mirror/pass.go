@@ -79,7 +79,8 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 	if !c.paused && !changed && !intact(to, info) {
 		changed, e.Type = true, 0
 	}
-	if kind != e.Type || changed && kind == syscall.S_IFLNK { // so nothing is ever written through a link
+	changedLink := changed && kind == syscall.S_IFLNK
+	if kind != e.Type || changedLink { // so nothing is ever written through a link
 		*e = entry{}
 		if err := removeAll(to); err != nil {
 			return err
@@ -100,10 +101,12 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 		err = c.file(ctx, dir, info, to)
 		e.cost = time.Since(began) - (c.waited - waited)
 	}
-	if err == nil && c.paused && (changed || info.IsDir()) {
+	wasRead := changed || info.IsDir()
+	if err == nil && c.paused && wasRead {
 		err = c.checkUnchanged(dir, info)
 	}
-	if err == nil && (!changed || settled && !c.paused) { // see flush, which a pause has no time for
+	durable := settled && !c.paused // see flush, which a pause has no time for
+	if upToDate := !changed || durable; err == nil && upToDate {
 		e.Stamp = found
 	}
 	return err
@@ -112,14 +115,17 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 // intact reports whether nobody has removed or changed a file of the mirror.
 func intact(path string, source fs.FileInfo) bool {
 	info, err := os.Lstat(path)
-	return err == nil && (!source.Mode().IsRegular() || info.Size() == source.Size() && info.ModTime().Equal(source.ModTime()))
+	same := err == nil && info.Size() == source.Size() && info.ModTime().Equal(source.ModTime())
+	onlyMustExist := err == nil && !source.Mode().IsRegular()
+	return same || onlyMustExist
 }
 
 // checkUnchanged fails if a file has changed since the pass began.
 func (c *copier) checkUnchanged(dir *os.Root, before fs.FileInfo) error {
 	after, err := dir.Lstat(before.Name())
 	at := time.Unix(0, stampOf(before).Changed)
-	if err != nil || stampOf(after) != stampOf(before) || at.After(c.At) && at.Before(time.Now()) {
+	duringPass := at.After(c.At) && at.Before(time.Now())
+	if err != nil || stampOf(after) != stampOf(before) || duringPass {
 		return fmt.Errorf("%w: %q", ErrModified, before.Name())
 	}
 	return nil
@@ -181,7 +187,8 @@ func (c *copier) child(ctx context.Context, dir *os.Root, name, to string, paren
 		}
 		err = c.update(ctx, dir, info, filepath.Join(to, name), parent.Children[name])
 	}
-	if !c.paused && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrModified)) { // a later pass sees what it has become
+	inFlux := errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.ENOTDIR) || errors.Is(err, ErrModified)
+	if inFlux && !c.paused { // a later pass sees what the file has become
 		c.changes++
 		return false, nil
 	}

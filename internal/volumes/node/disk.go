@@ -60,7 +60,9 @@ func survey(spec volumes.Spec, last volumes.Report, diskOf func(string) disk, no
 	next.Volumes = map[string]volumes.State{}
 	for _, v := range slices.SortedStableFunc(slices.Values(spec.Volumes), func(a, b volumes.Entry) int { return a.Deleted.Compare(b.Deleted) }) {
 		s := last.Volumes[v.Name]
-		s.Missing = v.Copy && (!ondisk.Exists(v.Path) || s.Missing && !hasFiles(v.Path))
+		stillEmpty := v.Copy && s.Missing && !hasFiles(v.Path)
+		gone := v.Copy && !ondisk.Exists(v.Path)
+		s.Missing = gone || stillEmpty
 		if v.Deleted.IsZero() {
 			s.Bytes, s.GiveUp = 0, false
 		} else {

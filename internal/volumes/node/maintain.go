@@ -85,7 +85,8 @@ func (j *job) checkFits(ctx context.Context, repo restic.Repository, s restic.Sn
 	if err != nil || size <= j.room() || size <= max(0, j.room())+usage(j.Path)+usage(filepath.Dir(repo.Dir)) {
 		return err
 	}
-	return fmt.Errorf("%w, and need %d MiB, which this disk lacks: make room, or plan to restore it by hand, with restore --sparse of restic 0.15 or later", errSparse, size>>20)
+	return fmt.Errorf("%w, and need %d MiB, which this disk lacks: make room, or plan to restore it by hand, with restore --sparse of restic 0.15 or later",
+		errSparse, size>>20)
 }
 
 // expire removes the copies of a volume that has long been gone. They stay if only Kubernetes has forgotten it.

@@ -55,7 +55,8 @@ func (j *job) checkCurrent(latest restic.Snapshot) error {
 	if latest.ID == "" || latest.Of(filepath.Base(j.Path)) || ondisk.Exists(j.successorMark(latest)) {
 		return nil
 	}
-	return fmt.Errorf("%w: the latest copy, of %s, is of another one. To take that copy, run on the node: mv %s %[3]s.old, and then: hactl volume restore --all. To keep the directory: touch %s",
+	return fmt.Errorf("%w: the latest copy, of %s, is of another one. "+
+		"To take that copy, run on the node: mv %s %[3]s.old, and then: hactl volume restore --all. To keep the directory: touch %s",
 		errStale, latest.Time.UTC().Format(time.RFC3339), j.Path, j.successorMark(latest))
 }
 

@@ -53,7 +53,8 @@ func (r Repository) LatestAt(ctx context.Context, at time.Time) (latest Snapshot
 	var all []Snapshot
 	err = r.query(ctx, &all, "snapshots")
 	for _, s := range all {
-		if s.complete() && s.Time.After(latest.Time) && (at.IsZero() || !s.Time.After(at)) {
+		inTime := at.IsZero() || !s.Time.After(at)
+		if s.complete() && s.Time.After(latest.Time) && inTime {
 			latest = s
 		}
 	}

@@ -44,7 +44,8 @@ func Begin(ctx context.Context, stores ...Store) *Clients {
 		c.Run(working, all...)
 	})
 	informer.Go(func() {
-		apiclient.Follow(listening, apiclient.Over(stores[0].HTTP, stores[0].Server), apiclient.ConfigMaps.In(stores[0].Namespace), c.informerEvents.listed, c.informerEvents.changed)
+		apiclient.Follow(listening, apiclient.Over(stores[0].HTTP, stores[0].Server), apiclient.ConfigMaps.In(stores[0].Namespace),
+			c.informerEvents.listed, c.informerEvents.changed)
 	})
 	c.stop = func() { stop(); work.Wait() }
 	c.stopInformer = func() { stopInformer(); informer.Wait() }
