@@ -94,6 +94,11 @@ func (b *Balancer) probing(m *member) probe.Config {
 	switch k.Kind {
 	case CheckHTTPS:
 		https.Ended = func() { m.prober.Kick() } // the next process may listen before the next probe
+		https.Starting = func() bool {
+			b.mu.Lock()
+			defer b.mu.Unlock()
+			return b.starts(m, time.Now())
+		}
 		cfg.Check, cfg.Close = probe.HTTPS(https)
 		cfg.Alive = probe.Alive(https)
 		cfg.Hangs = func(silent time.Duration) bool { return b.unanswered(m, silent) }

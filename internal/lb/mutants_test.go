@@ -13,6 +13,8 @@ var mutants = mutant.Set{
 		"lb", "TestANewBalancerAsksBeforeItForwards"),
 	"a successor forgets who is starting": mutant.New("lb/starting.go", "slices.Contains(b.cfg.Starting, m.backend.Address)", "slices.Contains(b.cfg.Starting, \"\")",
 		"lb", "TestASuccessorKnowsWhoHasStarted"),
+	"a ping ends the start": mutant.New("lb/probe/check.go", "Result{Answer: cfg.alive(ctx).Answer}", "Result{Answer: cfg.alive(ctx).Answer, Phase: pool.Started}",
+		"lb/probe", "TestAStartIsFollowedWithoutEtcd"),
 	"only a probe notices a death": mutant.New("lb/probe/check.go", "c.ended()", "",
 		"lb", "TestADeathIsNoticedWithoutAClient"),
 	"a client waits for one server only": mutant.New("lb/dataplane/hold.go", "!t.held.Load()", "false",

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -36,6 +37,8 @@ type HTTPSConfig struct {
 	// Ended is called when the server ends a connection without a word, as the kernel does for a process
 	// that has died. It must not block, and may be nil.
 	Ended func()
+	// Starting reports whether clients wait for the server's start; see HTTPS. It may be nil.
+	Starting func() bool
 }
 
 // HTTPS returns a check that is OK if GET Path returns 200 over verified TLS, and a function
@@ -45,7 +48,8 @@ type HTTPSConfig struct {
 // waits for etcd, and on an overloaded machine everything is slow. So if there is no answer
 // within half of the time, the check also requests Alive, which depends on nothing. If that is
 // answered, even with a refusal, the result is NotReady instead of Silent: no new connections, but
-// the old ones are kept.
+// the old ones are kept. While clients wait for the server's start, that second request is for Path without
+// etcd's checks, whose answer also has the phase.
 func HTTPS(cfg HTTPSConfig) (Check, func()) {
 	cfg = cfg.withDefaults()
 	t := cfg.transport()
@@ -53,7 +57,7 @@ func HTTPS(cfg HTTPSConfig) (Check, func()) {
 		if fresh {
 			t.CloseIdleConnections()
 		}
-		return readyOrAlive(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path) }, cfg.alive)
+		return readyOrAlive(ctx, func(ctx context.Context) Result { return cfg.get(ctx, t, cfg.Path) }, cfg.secondQuestion)
 	}, t.CloseIdleConnections
 }
 
@@ -61,6 +65,20 @@ func HTTPS(cfg HTTPSConfig) (Check, func()) {
 func Alive(cfg HTTPSConfig) Check {
 	cfg = cfg.withDefaults()
 	return func(ctx context.Context, _ bool) Result { return cfg.alive(ctx) }
+}
+
+// secondQuestion returns the phase Unknown unless the answer shows another one.
+func (cfg HTTPSConfig) secondQuestion(ctx context.Context) Result {
+	if cfg.Starting == nil || !cfg.Starting() {
+		return Result{Answer: cfg.alive(ctx).Answer}
+	}
+	path, query, _ := strings.Cut(cfg.Path, "?")
+	cfg.Alive = path + "?exclude=etcd&exclude=etcd-readiness&" + query
+	r := cfg.alive(ctx)
+	if r.Answer == pool.OK {
+		r.Phase = pool.Started
+	}
+	return r
 }
 
 // alive requests cfg.Alive over a new connection, which ends with the request.
@@ -92,14 +110,16 @@ func readyOrAlive(ctx context.Context, ready, alive func(context.Context) Result
 	whole := time.Until(deadline)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	var second atomic.Int32 // the phase in alive's answer
 	defer time.AfterFunc(whole/2, func() {
 		if r := alive(ctx); r.Answer == pool.OK || r.Answer == pool.NotReady {
+			second.Store(int32(r.Phase))
 			time.AfterFunc(time.Until(deadline)-whole/20, func() { cancel(errOnlyAlive) })
 		}
 	}).Stop()
 	r := ready(ctx)
 	if r.Answer != pool.OK && r.Answer != pool.NotReady && errors.Is(context.Cause(ctx), errOnlyAlive) {
-		return Result{Answer: pool.NotReady, Why: errOnlyAlive.Error()}
+		return Result{Answer: pool.NotReady, Why: errOnlyAlive.Error(), Phase: pool.Phase(second.Load())}
 	}
 	return r
 }
