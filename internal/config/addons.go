@@ -29,7 +29,7 @@ func AddonNames() []string {
 // Addons configures the built-in add-ons. One with settings of its own has a type that embeds
 // Addon. Every field in here is tagged omitdefault; see Marshal.
 type Addons struct {
-	Network    Addon      `yaml:"network,omitdefault"`
+	Network    PodNetwork `yaml:"network,omitdefault"`
 	KubeProxy  Addon      `yaml:"kube-proxy,omitdefault"`
 	DNS        DNS        `yaml:"dns,omitdefault"`
 	Metrics    Addon      `yaml:"metrics,omitdefault"`
@@ -49,6 +49,15 @@ type Addon struct {
 	Enabled bool    `yaml:"enabled,omitdefault"`
 	Patches []Patch `yaml:"patches,omitdefault"` // applied in order
 }
+
+// PodNetwork configures flannel and kube-network-policies.
+type PodNetwork struct {
+	Addon
+	OpenVXLAN bool `yaml:"openVXLAN,omitdefault"` // nodes take VXLAN from anyone
+}
+
+// Filtered reports whether nodes take VXLAN only from each other.
+func (n PodNetwork) Filtered() bool { return n.Enabled && !n.OpenVXLAN }
 
 // LocalStorage configures the add-on that makes volumes of directories on the nodes.
 type LocalStorage struct {
@@ -93,7 +102,7 @@ func (k *checker) idleProtection(s LocalStorage, b Backup) {
 // ByName returns the built-in add-on with the name; nil if there is none.
 func (a *Addons) ByName(name string) *Addon {
 	return map[string]*Addon{
-		AddonNetwork:    &a.Network,
+		AddonNetwork:    &a.Network.Addon,
 		AddonKubeProxy:  &a.KubeProxy,
 		AddonDNS:        &a.DNS.Addon,
 		AddonMetrics:    &a.Metrics,

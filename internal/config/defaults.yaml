@@ -78,7 +78,9 @@ masters:
 
 # The built-in add-ons. With hactl/v1, the first four are on by default.
 #- addons:
-#-   network: {enabled: true}     # flannel and kube-network-policies
+#-   network:                     # flannel and kube-network-policies
+#-     enabled: true
+#-     openVXLAN: false           # true: nodes take VXLAN from anyone, instead of only from each other
 #-   kube-proxy: {enabled: true}
 #-   dns:                         # CoreDNS
 #-     enabled: true

@@ -18,8 +18,9 @@ func (j *judge) services(master string, n WatchNotice) {
 	case j.has(n.Code): // all agents see the same objects
 		return
 	case n.Code == CodePodAccess:
-		j.add(Warning, n.Code, n.Name, "on "+n.Object+": systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints",
-			"pods do not use the balancer, because hactl-pods does not work on nodes such as %s", n.Text)
+		j.add(Warning, n.Code, n.Name,
+			"on "+n.Object+": systemctl status hactl-pods; to do without it, set apiServer.podAccess: endpoints and addons.network.openVXLAN: true",
+			"pods do not use the balancer, or VXLAN is open, because hactl-pods does not work on nodes such as %s", n.Text)
 		return
 	default:
 		j.add(Warning, n.Code, n.Name, "kubectl describe apiservice "+n.Object, "namespaces cannot be deleted while an aggregated API is down: %s", n.Text)

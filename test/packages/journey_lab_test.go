@@ -63,6 +63,11 @@ func TestJourney(t *testing.T) {
 		{"a policy for the API", j.policyForTheAPI},
 		{"a webhook", j.webhook},
 		{"kubectl top", j.top},
+		{"the manual lists every port", func(s site) {
+			if err := whole.ComparePorts(s.must("m1", whole.Listeners) + "\n" + s.must("w1", whole.Listeners)); err != nil {
+				s.t.Error(err)
+			}
+		}},
 		{"a master loses power", j.powerCut},
 		{"a deleted namespace comes back", j.undelete},
 		{"a copy of its volume", func(s site) { s.volumesAreCopied() }},

@@ -58,6 +58,7 @@ singletons: [{name: kube-scheduler}, {name: kube-controller-manager}, {name: own
 })
 
 func TestUnitsAreApart(t *testing.T)           { lookIntoUnits(pair.share(t)) }
+func TestVXLANComesOnlyFromNodes(t *testing.T) { closeThePodNetwork(pair.share(t)) }
 func TestAShutdownWaitsForPods(t *testing.T)   { shutDown(pair.share(t)) }
 func TestNodesOutliveAnExpiredCA(t *testing.T) { pair.share(t).underPods(theCAsExpire) }
 func TestNodesOutliveTheirKeys(t *testing.T)   { pair.take(t).underPods(theKeysAreStolen) }

@@ -77,10 +77,26 @@ func (n Nodes) reconcile(ctx context.Context, api *apiclient.Client) error {
 // Run works until ctx ends. It logs an error once, and tries again, as before the first API
 // server serves.
 func (n Nodes) Run(ctx context.Context) error {
-	var both errgroup.Group // a join does not wait while publishing fails
-	both.Go(func() error { return n.admit(ctx) })
-	both.Go(func() error { return n.run(ctx, n.Etcd.IsLeader, n.publishIf, asAdmin(n.Layout, n.reconcile)) })
-	return both.Wait()
+	var all errgroup.Group // a join does not wait while publishing fails
+	all.Go(func() error { return n.admit(ctx) })
+	all.Go(func() error { return n.run(ctx, n.Etcd.IsLeader, n.publishIf, asAdmin(n.Layout, n.reconcile)) })
+	if n.Cluster.Addons.Network.Filtered() {
+		all.Go(func() error { return n.publishSenders(ctx) })
+	}
+	return all.Wait()
+}
+
+// publishSenders follows the Nodes until ctx ends. It begins anew now and then, since an older master deletes what it has published.
+func (n Nodes) publishSenders(ctx context.Context) error {
+	repeat(ctx, time.Second, maxBackoff, asAdmin(n.Layout, func(ctx context.Context, api *apiclient.Client) error {
+		round, cancel := context.WithTimeout(ctx, nodesEvery)
+		defer cancel()
+		if err := joining.PublishSenders(round, api); round.Err() == nil {
+			return err
+		}
+		return nil
+	}), func(err error) { n.Logger.Warn("cannot publish the senders of VXLAN", "err", err) })
+	return nil
 }
 
 func (n Nodes) run(ctx context.Context, leads func(context.Context) bool, publish func(context.Context, bool) error, remove func(context.Context) error) error {

@@ -112,6 +112,9 @@ func (l Layout) EgressSocket() string { return l.path("run/hactl/egress.sock") }
 // TunnelNodesFile lists the nodes whose tunnels a master accepts.
 func (l Layout) TunnelNodesFile() string { return l.path("etc/hactl/tunnel-nodes") }
 
+// VXLANSendersFile has the nodes' addresses that flannel does not announce.
+func (l Layout) VXLANSendersFile() string { return l.path("etc/hactl/vxlan-senders.json") }
+
 // TunnelFile tells a node where the masters accept its tunnels.
 func (l Layout) TunnelFile() string { return l.path("etc/hactl/tunnel.json") }
 

@@ -108,9 +108,20 @@ func Publish(ctx context.Context, api *apiclient.Client, c *config.Cluster, ca C
 }
 
 func publish(ctx context.Context, api *apiclient.Client, name string, data map[string]string, keep bool) error {
+	err := publishOnce(ctx, api, name, data, keep)
+	if apiclient.Is(err, http.StatusConflict) { // PublishSenders may have written, which leaves the other keys as they were
+		err = publishOnce(ctx, api, name, data, keep)
+	}
+	return apiclient.Ignore(err, http.StatusConflict) // another master was faster
+}
+
+func publishOnce(ctx context.Context, api *apiclient.Client, name string, data map[string]string, keep bool) error {
 	want := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{managed: "hactl"}}, Data: data}
 	var have corev1.ConfigMap
 	err := api.Get(ctx, configMaps, name, &have)
+	if senders, ok := have.Data[KeySenders]; ok {
+		data[KeySenders] = senders
+	}
 	switch {
 	case apiclient.Is(err, http.StatusNotFound):
 		err = api.Create(ctx, configMaps, want, nil)
@@ -124,7 +135,7 @@ func publish(ctx context.Context, api *apiclient.Client, name string, data map[s
 		want.ResourceVersion, want.Labels = have.ResourceVersion, have.Labels
 		err = api.Write(ctx, http.MethodPut, configMaps.Named(name), want, nil)
 	}
-	return apiclient.Ignore(err, http.StatusConflict) // another master was faster
+	return err
 }
 
 type object = map[string]any

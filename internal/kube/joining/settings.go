@@ -34,6 +34,8 @@ type Settings struct {
 	// Service is where pods reach the API, and Pods are their ranges, if the node's balancer is to serve them.
 	Service netip.AddrPort `json:"service,omitzero"`
 	Pods    []netip.Prefix `json:"pods,omitempty"`
+	// FilterVXLAN says that nodes take VXLAN only from each other.
+	FilterVXLAN bool `json:"filterVXLAN,omitempty"`
 	// Volumes is addons.storage.path.
 	Volumes string `json:"volumes,omitempty"`
 	// VolumeAgent says that nodes run hactl-volumes.
@@ -90,6 +92,7 @@ func SettingsOf(c *config.Cluster) *Settings {
 	s.Volumes, s.VolumeAgent = c.Addons.Storage.Path, c.Addons.Storage.Tended()
 	s.ShutdownGrace, s.Graceful = k.ShutdownGracePeriod, k.ShutdownGracePeriod > 0
 	s.Tuning, s.Cloud = c.Tuning, c.HasCloud()
+	s.FilterVXLAN = c.Addons.Network.Filtered()
 	s.Fence = c.Failover() == config.FailoverFence
 	s.NFTables = on(config.AddonKubeProxy) &&
 		!slices.ContainsFunc(c.Addons.KubeProxy.Patches, func(p config.Patch) bool { return anyKernel.MatchString(p.Patch) })

@@ -17,4 +17,10 @@
 //     service proxy then decides again.
 //   - While the balancer is down, connections go directly to an API server.
 //   - Connections outlive a restart by systemd (fdstore.go). If the process stops or dies, they are reset.
+//
+// The same unit closes the built-in pod network (vxlan.go, design/decisions/0029):
+//
+//   - flannel's devices only get VXLAN from the nodes, on the cluster's interface.
+//   - A node is admitted as soon as flannel can send to it. No node is refused while the filter is set up.
+//   - This table, too, outlasts a flush and ends with the process, so no stale list locks a new node out.
 package pods

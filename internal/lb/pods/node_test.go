@@ -31,9 +31,10 @@ import (
 )
 
 const (
-	nodeEnv   = "HACTL_PODS_TEST_NODE"   // the process is a test in a network namespace of its own
-	daemonEnv = "HACTL_PODS_TEST_DAEMON" // it is the unit: "SERVICE PODS RESTART-WITHIN ADMIN-SOCKET"
-	waitLimit = time.Minute
+	nodeEnv    = "HACTL_PODS_TEST_NODE"    // the process is a test in a network namespace of its own
+	daemonEnv  = "HACTL_PODS_TEST_DAEMON"  // it is the unit: "SERVICE PODS RESTART-WITHIN ADMIN-SOCKET"
+	sendersEnv = "HACTL_PODS_TEST_SENDERS" // the unit's VXLANSenders
+	waitLimit  = time.Minute
 )
 
 var balancerAt = netip.MustParseAddrPort("127.0.0.1:6443")
@@ -45,6 +46,7 @@ func TestMain(m *testing.M) {
 		within, _ := time.ParseDuration(args[2])
 		Run(ctx, Config{
 			Service: netip.MustParseAddrPort(args[0]), To: balancerAt, Admin: lb.NewClient(args[3]), Logger: slog.Default(), RestartWithin: within,
+			VXLANSenders: os.Getenv(sendersEnv), rereadEvery: time.Hour,
 			From: []netip.Prefix{netip.MustParsePrefix(args[1]), netip.MustParsePrefix("10.250.0.0/16"), netip.MustParsePrefix("fd00:250::/64")},
 		})
 		return

@@ -32,7 +32,7 @@ const (
 	retryAfter = 2 * time.Second
 )
 
-// Run diverts connections until ctx ends, or until SIGUSR2 makes it leave them to a successor. It needs
+// Run diverts connections and filters VXLAN until ctx ends, or until SIGUSR2 makes it leave them to a successor. It needs
 // CAP_NET_ADMIN, CAP_SYS_ADMIN and Linux 5.13. A node works without it, so Run only reports what the kernel
 // refuses, and tries again.
 func Run(ctx context.Context, cfg Config) {
@@ -48,28 +48,66 @@ func Run(ctx context.Context, cfg Config) {
 			}
 		})
 	}
-	last := ""
-	report := func(level slog.Level, state string) {
-		if state != last {
-			last = state
-			cfg.Logger.Log(ctx, level, "the way to the kubernetes Service", "state", state)
-			notify("READY=1\nSTATUS=" + strings.ReplaceAll(state, "\n", "; "))
-		}
+	var status unitStatus
+	var jobs []func()
+	if cfg.Service.IsValid() {
+		report, inherited := status.part(ctx, cfg.Logger, "the way to the kubernetes Service"), loadFDStore()
+		jobs = append(jobs, func() { repeat(running, report, func() error { return divert(ctx, running, cfg, inherited, report) }) })
+	} else {
+		loadFDStore().close()
 	}
-	for inherited := loadFDStore(); ; {
-		d, err := open(cfg, inherited)
-		if err == nil {
-			if err = d.follow(running, report); err == nil && ctx.Err() == nil {
-				err = d.handOver()
-			} else {
-				err = errors.Join(err, d.close())
-			}
-		}
-		if err != nil {
+	if cfg.VXLANSenders != "" {
+		report := status.part(ctx, cfg.Logger, "the pod network's filter")
+		jobs = append(jobs, func() {
+			repeat(running, report, func() error { return filterVXLAN(running, cfg, report) })
+		})
+	}
+	for _, job := range jobs { // only now does the status know all its parts
+		all.Go(job)
+	}
+}
+
+// repeat runs a job until ctx ends, and reports its errors.
+func repeat(ctx context.Context, report func(slog.Level, string), job func() error) {
+	for again := true; again; again = sleep.For(ctx, retryAfter) {
+		if err := job(); err != nil {
 			report(slog.LevelWarn, failed+err.Error())
 		}
-		if !sleep.For(running, retryAfter) {
+	}
+}
+
+// divert diverts connections until running ends. It leaves them to a successor, unless ctx has ended, too.
+func divert(ctx, running context.Context, cfg Config, inherited fdStore, report func(slog.Level, string)) error {
+	d, err := open(cfg, inherited)
+	if err != nil {
+		return err
+	}
+	if err = d.follow(running, report); err == nil && ctx.Err() == nil {
+		return d.handOver()
+	}
+	return errors.Join(err, d.close())
+}
+
+// unitStatus is the unit's status text. The unit is ready once each part has reported.
+type unitStatus struct {
+	mu    sync.Mutex
+	parts []string
+}
+
+// part returns the function with which a job reports its state.
+func (s *unitStatus) part(ctx context.Context, log *slog.Logger, subject string) func(slog.Level, string) {
+	i := len(s.parts)
+	s.parts = append(s.parts, "")
+	return func(level slog.Level, state string) {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		if state == s.parts[i] {
 			return
+		}
+		log.Log(ctx, level, "the pods' network has changed", "part", subject, "state", state)
+		s.parts[i] = state
+		if !slices.Contains(s.parts, "") {
+			notify("READY=1\nSTATUS=" + strings.ReplaceAll(strings.Join(s.parts, "; "), "\n", "; "))
 		}
 	}
 }

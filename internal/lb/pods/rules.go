@@ -13,7 +13,6 @@ import (
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
-	"github.com/mdlayher/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/hactl/hactl/internal/base/localnet"
@@ -24,9 +23,6 @@ const (
 	name = "hactl-pods"
 	// The packet mark. kube-proxy, portmap, Calico, Cilium and the AWS plugin use higher bits.
 	mark, markMask = 0x68, 0x7f
-	// tableOwner is NFT_TABLE_F_OWNER: only the socket that created the table can change it, and the
-	// table ends with that socket.
-	tableOwner = 2
 	// metaTime is NFT_META_TIME_NS.
 	metaTime = 30
 )
@@ -39,9 +35,7 @@ const (
 // The node uses the first target, and pods the one that fallback finds. Service proxies have the priority
 // -100. Their choice counts while there is no target.
 type rules struct {
-	conn             *nftables.Conn
-	socket           *netlink.Conn // conn's
-	table            *nftables.Table
+	owned
 	podsNAT, nodeNAT *nftables.Chain
 	fallback         fallback
 	service          netip.AddrPort
@@ -50,26 +44,19 @@ type rules struct {
 
 // newRules creates a table without a target. It has no effect after the time until; zero: no limit.
 func newRules(table string, cfg Config, until time.Time) (*rules, error) {
-	service := cfg.Service
-	r := &rules{service: service, table: &nftables.Table{Name: table, Family: nftables.TableFamilyIPv4}}
+	service, family := cfg.Service, nftables.TableFamilyIPv4
 	if service.Addr().Is6() {
-		r.table.Family = nftables.TableFamilyIPv6
+		family = nftables.TableFamilyIPv6
 	}
+	r := &rules{service: service}
 	var err error
-	r.conn, err = nftables.New(nftables.AsLasting(), nftables.WithSockOptions(func(c *netlink.Conn) error { r.socket = c; return nil }))
-	if err != nil {
+	if r.owned, err = newOwned(table, family); err != nil {
 		return nil, err
-	}
-	if err := createOwned(r.socket, r.table); err != nil {
-		return nil, errors.Join(err, r.close())
 	}
 	if r.fallback, err = newFallback(r.conn, r.table, service.Addr()); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
-	chain := func(name string, kind nftables.ChainType, hook *nftables.ChainHook, priority nftables.ChainPriority) *nftables.Chain {
-		return r.conn.AddChain(&nftables.Chain{Table: r.table, Name: name, Type: kind, Hooknum: hook, Priority: &priority})
-	}
-	pods := chain("mark-prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -120)
+	pods := r.chain("mark-prerouting", nftables.ChainTypeFilter, nftables.ChainHookPrerouting, -120)
 	for _, p := range cfg.From {
 		if p.Addr().BitLen() == service.Addr().BitLen() {
 			r.add(pods, r.toService(), address(p, false), before(until), setMark())
@@ -78,37 +65,13 @@ func newRules(table string, cfg Config, until time.Time) (*rules, error) {
 	r.add(pods, r.toService(), r.fallback.answered())
 	// Replies are marked for filters that check the reverse path, such as firewalld's.
 	r.add(pods, []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(name + "\x00"))}, setMark())
-	r.add(chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), before(until), setMark())
-	r.podsNAT = chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110)
-	r.nodeNAT = chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110)
+	r.add(r.chain("mark-output", nftables.ChainTypeFilter, nftables.ChainHookOutput, -120), r.toService(), before(until), setMark())
+	r.podsNAT = r.chain("nat-prerouting", nftables.ChainTypeNAT, nftables.ChainHookPrerouting, -110)
+	r.nodeNAT = r.chain("nat-output", nftables.ChainTypeNAT, nftables.ChainHookOutput, -110)
 	if err := r.conn.Flush(); err != nil {
 		return nil, errors.Join(err, r.close())
 	}
 	return r, nil
-}
-
-// createOwned creates a table with the flag tableOwner, which package nftables does not send.
-func createOwned(socket *netlink.Conn, t *nftables.Table) error {
-	attributes, err := netlink.MarshalAttributes([]netlink.Attribute{
-		{Type: unix.NFTA_TABLE_NAME, Data: []byte(t.Name + "\x00")},
-		{Type: unix.NFTA_TABLE_FLAGS, Data: binary.BigEndian.AppendUint32(nil, tableOwner)},
-	})
-	if err != nil {
-		return err
-	}
-	batch := []byte{unix.AF_UNSPEC, unix.NFNETLINK_V0, 0, unix.NFNL_SUBSYS_NFTABLES}
-	if _, err := socket.SendMessages([]netlink.Message{
-		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_BEGIN, Flags: netlink.Request}, Data: batch},
-		{
-			Header: netlink.Header{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_NEWTABLE, Flags: netlink.Request | netlink.Acknowledge | netlink.Create},
-			Data:   append([]byte{byte(t.Family), unix.NFNETLINK_V0, 0, 0}, attributes...),
-		},
-		{Header: netlink.Header{Type: unix.NFNL_MSG_BATCH_END, Flags: netlink.Request}, Data: batch},
-	}); err != nil {
-		return err
-	}
-	_, err = socket.Receive()
-	return err
 }
 
 // point addresses new connections to the targets, if there are any.
@@ -136,20 +99,17 @@ func (r *rules) addTo(p fdStore) error {
 	return localnet.Control(r.socket, func(fd int) error { return p.addFD(kindRules, uintptr(fd)) })
 }
 
-// close removes the table.
-func (r *rules) close() error { return r.conn.CloseLasting() }
-
-func (r *rules) add(c *nftables.Chain, parts ...[]expr.Any) {
-	r.conn.AddRule(&nftables.Rule{Table: r.table, Chain: c, Exprs: slices.Concat(parts...)})
-}
-
 func (r *rules) toService() []expr.Any {
 	a := r.service.Addr()
-	return append(address(netip.PrefixFrom(a, a.BitLen()), true),
-		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{unix.IPPROTO_TCP}),
+	return append(address(netip.PrefixFrom(a, a.BitLen()), true), toPort(unix.IPPROTO_TCP, r.service.Port())...)
+}
+
+func toPort(protocol byte, port uint16) []expr.Any {
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{protocol}),
 		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 2, Len: 2},
-		equals(binary.BigEndian.AppendUint16(nil, r.service.Port())),
-	)
+		equals(binary.BigEndian.AppendUint16(nil, port)),
+	}
 }
 
 // address matches a packet whose source, or destination, is in p.

@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
@@ -142,11 +143,17 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 			return changed, err
 		}
 	}
-	switch differs, err := keepTunnelFile(l, data[joining.KeyTunnel], dryRun); {
-	case err != nil:
-		return changed, err
-	case differs:
-		changed = append(changed, l.TunnelFile())
+	files := map[string]string{l.TunnelFile(): data[joining.KeyTunnel]}
+	if senders := data[joining.KeySenders]; senders != "" { // an older master deletes the key
+		files[l.VXLANSendersFile()] = senders
+	}
+	for _, file := range slices.Sorted(maps.Keys(files)) {
+		switch differs, err := keepSettings(file, files[file], dryRun); {
+		case err != nil:
+			return changed, err
+		case differs:
+			changed = append(changed, file)
+		}
 	}
 	if dryRun {
 		return changed, nil

@@ -421,6 +421,9 @@ func (r *run) plan(ctx context.Context) error {
 	if r.settings != nil && r.settings.Service.IsValid() {
 		note(StepBalancer, "lead pods' connections to %s through the balancer, with an interface and an nftables table named %s", r.settings.Service, podsName)
 	}
+	if r.settings != nil && r.settings.FilterVXLAN {
+		note(StepBalancer, "take VXLAN only from the cluster's nodes, with an nftables table named hactl-vxlan")
+	}
 	if r.settings != nil {
 		keys := append(sysctlKeys(r.cfg.Layout, r.kernelNeeds(), r.record.Kernel), slices.Sorted(maps.Keys(r.tuning().Sysctls))...)
 		note(StepMachine, "set %s, now and at every boot", strings.Join(keys, ", "))

@@ -240,7 +240,7 @@ func Reset(ctx context.Context, cfg Config) (*Result, error) {
 // are removed, running the command again continues.
 func (r *run) ownFiles() (paths []string) {
 	l := r.cfg.Layout
-	all := append([]string{dropInFile(l), l.TunnelFile(), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
+	all := append([]string{dropInFile(l), l.TunnelFile(), l.VXLANSendersFile(), l.Kubeconfig("bootstrap-kubelet"), l.Kubeconfig("kubelet")}, kubeletFiles(l)...)
 	if !r.record.Master {
 		all = append(all, caFile(l), l.AppliedFiles())
 		if text, err := os.ReadFile(l.ConfigFile()); err == nil && strings.HasPrefix(string(text), joining.Mark) {

@@ -58,9 +58,9 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 	}
 	s.checkUnit(ctx, units, kubeletUnit, status.LevelDown)
 	s.checkNode(ctx, l, r.Settings)
-	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded) // without it, new masters and CAs are missed
-	if fault := podsFault(ctx, r, units); fault != "" {
-		s.add(status.LevelDegraded, status.CodePodAccess, "journalctl -u "+podsName+"; hactl join --worker", "pods do not use the balancer: %s", fault)
+	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded)                    // without it, new masters and CAs are missed
+	if fault := podsFault(ctx, r, units); fault != "" && r.Settings.Service.IsValid() { // of the filter alone, the masters warn
+		s.add(status.LevelDegraded, status.CodePodAccess, "journalctl -u "+podsName+"; hactl join --worker", "pods do not use the balancer, or VXLAN is open: %s", fault)
 	}
 	return s
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
-	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -19,10 +18,9 @@ const (
 	tunnelUnit = tunnelName + ".service"
 )
 
-// keepTunnelFile writes the tunnel's settings, or removes them if they are empty. A running tunnel
-// follows the file.
-func keepTunnelFile(l layout.Layout, settings string, dryRun bool) (changed bool, err error) {
-	have, err := os.ReadFile(l.TunnelFile())
+// keepSettings writes a file that a running unit follows, or removes it if the settings are empty.
+func keepSettings(file, settings string, dryRun bool) (changed bool, err error) {
+	have, err := os.ReadFile(file)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
@@ -31,9 +29,9 @@ func keepTunnelFile(l layout.Layout, settings string, dryRun bool) (changed bool
 	case dryRun:
 		return true, nil
 	case settings == "":
-		return true, os.Remove(l.TunnelFile())
+		return true, os.Remove(file)
 	}
-	return true, atomicfile.MkdirWrite(l.TunnelFile(), []byte(settings), 0o644, 0o755)
+	return true, atomicfile.MkdirWrite(file, []byte(settings), 0o644, 0o755)
 }
 
 // tunnel starts this node's tunnel if the masters want one, and else removes it.
@@ -44,7 +42,7 @@ func (r *run) tunnel(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if _, err := keepTunnelFile(l, settings, false); err != nil {
+	if _, err := keepSettings(l.TunnelFile(), settings, false); err != nil {
 		return err
 	}
 	if settings == "" {

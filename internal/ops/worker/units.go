@@ -1,29 +1,48 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/pressure"
 	"github.com/hactl/hactl/internal/base/version"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/lb/pods"
 	"github.com/hactl/hactl/internal/units"
 	volumenode "github.com/hactl/hactl/internal/volumes/node"
 )
 
-// podsName is the unit that leads pods through the node's balancer (package lb/pods).
+// podsName is the unit that leads pods through the node's balancer, and filters VXLAN (package lb/pods).
 const (
 	podsName = "hactl-pods"
 	podsUnit = podsName + ".service"
 )
 
+func wantsPodsUnit(s *joining.Settings) bool {
+	if s == nil {
+		return false
+	}
+	return s.Service.IsValid() || s.FilterVXLAN
+}
+
 // servePods starts that unit if the cluster wants it, and else removes it. Its rules end with it.
 func (r *run) servePods(ctx context.Context) error {
-	if r.settings == nil || !r.settings.Service.IsValid() {
+	if !wantsPodsUnit(r.settings) {
 		return r.removeUnit(ctx, podsUnit)
 	}
-	exec := []string{r.cfg.Hactl, "lb", "pods", "--service", r.settings.Service.String(), "--balancer", r.endpoint()}
+	service := "none"
+	if r.settings.Service.IsValid() {
+		service = r.settings.Service.String()
+	}
+	exec := []string{r.cfg.Hactl, "lb", "pods", "--service", service, "--balancer", r.endpoint()}
+	if r.settings.FilterVXLAN {
+		if err := r.keepSenders(); err != nil {
+			return err
+		}
+		exec = append(exec, "--filter-vxlan")
+	}
 	for _, p := range r.settings.Pods {
 		exec = append(exec, "--from", p.String())
 	}
@@ -34,9 +53,20 @@ func (r *run) servePods(ctx context.Context) error {
 	})
 }
 
+// keepSenders writes the file without which VXLAN stays open. If the masters have not published it yet, a node that
+// may have traffic waits for Fetch, and a new one begins with an empty list.
+func (r *run) keepSenders() error {
+	senders := r.data[joining.KeySenders]
+	if senders == "" && r.wasNode {
+		return nil
+	}
+	_, err := keepSettings(r.cfg.Layout.VXLANSendersFile(), cmp.Or(senders, "[]"), false)
+	return err
+}
+
 // podsFault returns why that unit does not work on the node with the record r; empty if it does, or is not wanted.
 func podsFault(ctx context.Context, r Record, all Units) string {
-	if r.Settings == nil || !r.Settings.Service.IsValid() {
+	if !wantsPodsUnit(r.Settings) {
 		return ""
 	}
 	ctx, cancel := pressure.WithTimeout(ctx, statusTimeout)

@@ -1,0 +1,165 @@
+//go:build linux
+
+package pods
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"maps"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	socket "github.com/mdlayher/netlink"
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/sleep"
+)
+
+const (
+	// flannelPrefix begins the names of flannel's devices, whatever their VNI and family.
+	flannelPrefix = "flannel"
+	// rereadAfter is the shortest pause between two readings of the overlay.
+	rereadAfter = 100 * time.Millisecond
+)
+
+// overlay is the pod network, as this node's kernel has it. flannel has written the other nodes' addresses into its
+// devices' forwarding tables, so they are known without credentials, and while the API is down.
+type overlay struct {
+	devices []device
+	senders map[sender]bool
+}
+
+// device is one of flannel's, and takes the datagrams with its port and VNI.
+type device struct{ index, port, vni int }
+
+// sender is a node's address, and an interface on which its packets may arrive.
+type sender struct {
+	link    int
+	address netip.Addr
+}
+
+// filterVXLAN keeps the filter until ctx ends. After an error it removes the filter, which would lock new nodes out.
+func filterVXLAN(ctx context.Context, cfg Config, report func(slog.Level, string)) error {
+	f, err := newFilter()
+	if err != nil {
+		return fmt.Errorf("create the nftables table %s, which needs Linux 5.13: %w", filterName, err)
+	}
+	defer f.close()
+	for last := (overlay{}); err == nil && ctx.Err() == nil; {
+		last, err = f.update(ctx, cfg, last, report)
+	}
+	if err != nil {
+		return fmt.Errorf("filter VXLAN: %w", err)
+	}
+	return nil
+}
+
+// update reads the overlay, fits the filter to it, and waits until it may be out of date.
+func (f *filter) update(ctx context.Context, cfg Config, last overlay, report func(slog.Level, string)) (overlay, error) {
+	// With a subscription of its own, a reading answers all the changes that have queued up.
+	changes, err := socket.Dial(unix.NETLINK_ROUTE, &socket.Config{Groups: unix.RTMGRP_LINK | unix.RTMGRP_NEIGH})
+	if err != nil {
+		return last, err
+	}
+	defer changes.Close()
+	state := "VXLAN only from nodes"
+	now, err := readOverlay(cfg.VXLANSenders)
+	switch {
+	case errors.Is(err, netlink.ErrDumpInterrupted):
+		sleep.For(ctx, rereadAfter)
+		return last, nil
+	case errors.Is(err, fs.ErrNotExist):
+		state = "VXLAN is open until the masters have published its senders"
+	case err != nil:
+		return last, err
+	}
+	// A reading can miss an entry while another is deleted, so a sender stays until two have missed it.
+	both := map[sender]bool{}
+	maps.Copy(both, last.senders)
+	maps.Copy(both, now.senders)
+	if err := f.admit(now.devices, both); err != nil {
+		return last, err
+	}
+	report(slog.LevelInfo, state)
+	sleep.For(ctx, rereadAfter)
+	now.awaitChange(ctx, changes, cmp.Or(cfg.rereadEvery, 10*time.Second))
+	return now, nil
+}
+
+// awaitChange returns when o may be out of date, after the limit, or when ctx ends.
+func (o overlay) awaitChange(ctx context.Context, changes *socket.Conn, limit time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = changes.SetReadDeadline(time.Now()) })()
+	matters := func(m socket.Message) bool {
+		index := int(binary.NativeEndian.Uint32(m.Data[4:])) // in the headers of both links and neighbours
+		return bytes.Contains(m.Data, []byte(flannelPrefix)) || slices.ContainsFunc(o.devices, func(d device) bool { return d.index == index })
+	}
+	for {
+		if messages, err := changes.Receive(); err != nil || slices.ContainsFunc(messages, matters) { // also if some were lost
+			return
+		}
+	}
+}
+
+// readOverlay adds the senders in the file to those that flannel announces.
+func readOverlay(file string) (o overlay, err error) {
+	var unannounced []netip.Addr
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return o, err
+	}
+	if err := json.Unmarshal(text, &unannounced); err != nil {
+		return o, fmt.Errorf("%s: %w", file, err)
+	}
+	links, err := netlink.LinkList()
+	if err != nil {
+		return o, err
+	}
+	o.senders = map[sender]bool{}
+	for _, l := range links {
+		v, ok := l.(*netlink.Vxlan)
+		if !ok || !strings.HasPrefix(v.Name, flannelPrefix) {
+			continue
+		}
+		o.devices = append(o.devices, device{v.Index, v.Port, v.VxlanId})
+		entries, err := netlink.NeighList(v.Index, unix.AF_BRIDGE)
+		if err != nil {
+			return o, err
+		}
+		for _, e := range entries {
+			a, _ := netip.AddrFromSlice(e.IP)
+			o.add(v.VtepDevIndex, a.Unmap())
+		}
+		for _, a := range unannounced {
+			o.add(v.VtepDevIndex, a)
+		}
+	}
+	return o, nil
+}
+
+// add admits a node on flannel's interface, and on that of the route to the node: two interfaces in one subnet answer
+// for each other. A private address behind another interface's router is left out, since that may be the Internet.
+func (o overlay) add(link int, a netip.Addr) {
+	if !a.IsValid() {
+		return
+	}
+	o.senders[sender{link, a}] = true
+	routes, _ := netlink.RouteGet(a.AsSlice()) // there may be none
+	for _, r := range routes {
+		if r.Gw == nil || !a.IsPrivate() {
+			o.senders[sender{r.LinkIndex, a}] = true
+		}
+	}
+}

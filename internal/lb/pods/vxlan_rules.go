@@ -1,0 +1,133 @@
+//go:build linux
+
+package pods
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+
+	"github.com/google/nftables"
+	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	filterName = "hactl-vxlan"
+	// podBridge is that of the add-on's CNI configuration.
+	podBridge = "cni0"
+	// elementsPerMessage is within the 64 KiB of a netlink attribute.
+	elementsPerMessage = 500
+)
+
+// filter is the nftables table that closes the pod network. For each device it has these rules:
+//
+//	input:    udp dport PORT  jump DEVICE
+//	DEVICE:   vni != VNI  return;  iif . saddr @senders  return;  drop
+//	forward:  iifname cni0  udp dport PORT  oif . daddr @senders  drop
+//
+// Other overlays on that port pass, and so do the probes of hactl apply. Pods must not send to it, because they
+// would get their node's address. What passes is still subject to the host's firewall.
+type filter struct {
+	owned
+	input, forward *nftables.Chain
+	sets           map[int]*nftables.Set // by the bits of an address
+	devices        []device
+	senders        map[sender]bool
+}
+
+// newFilter creates a table that drops nothing.
+func newFilter() (*filter, error) {
+	table, err := newOwned(filterName, nftables.TableFamilyINet)
+	if err != nil {
+		return nil, err
+	}
+	f := &filter{owned: table, sets: map[int]*nftables.Set{}}
+	f.input = f.chain("input", nftables.ChainTypeFilter, nftables.ChainHookInput, -10)
+	f.forward = f.chain("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, -10)
+	for bits, address := range map[int]nftables.SetDatatype{32: nftables.TypeIPAddr, 128: nftables.TypeIP6Addr} {
+		// Without an ID, package nftables would count in a variable that the diversion uses, too.
+		f.sets[bits] = &nftables.Set{
+			Table: f.table, ID: uint32(bits), Name: "senders-" + address.Name, KeyType: nftables.MustConcatSetType(nftables.TypeIFIndex, address),
+		}
+		err = errors.Join(err, f.conn.AddSet(f.sets[bits], nil))
+	}
+	if err = errors.Join(err, f.conn.Flush()); err != nil {
+		return nil, errors.Join(err, f.close())
+	}
+	return f, nil
+}
+
+// admit lets only the senders reach the devices. The rules come last, so no sender's packet is ever dropped.
+func (f *filter) admit(devices []device, senders map[sender]bool) error {
+	if err := errors.Join(f.change(f.conn.SetAddElements, senders, f.senders), f.change(f.conn.SetDeleteElements, f.senders, senders)); err != nil {
+		return err
+	}
+	f.senders = senders
+	if slices.Equal(devices, f.devices) {
+		return nil
+	}
+	f.conn.FlushTable(f.table)
+	for _, d := range devices {
+		f.guard(d)
+	}
+	f.devices = devices
+	return f.conn.Flush()
+}
+
+// change adds or deletes those of the senders that are not in except.
+func (f *filter) change(do func(*nftables.Set, []nftables.SetElement) error, senders, except map[sender]bool) error {
+	elements := map[int][]nftables.SetElement{}
+	for s := range senders {
+		if bits := s.address.BitLen(); !except[s] {
+			elements[bits] = append(elements[bits], nftables.SetElement{Key: append(native(uint32(s.link)), s.address.AsSlice()...)})
+		}
+	}
+	for bits, all := range elements {
+		for some := range slices.Chunk(all, elementsPerMessage) {
+			if err := errors.Join(do(f.sets[bits], some), f.conn.Flush()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// guard adds a device's rules to the next transaction.
+func (f *filter) guard(d device) {
+	verdict := func(kind expr.VerdictKind, chain string) []expr.Any {
+		return []expr.Any{&expr.Verdict{Kind: kind, Chain: chain}}
+	}
+	drop := append([]expr.Any{&expr.Counter{}}, verdict(expr.VerdictDrop, "")...)
+	chain := f.conn.AddChain(&nftables.Chain{Table: f.table, Name: fmt.Sprint("device-", d.index)})
+	f.add(f.input, toPort(unix.IPPROTO_UDP, uint16(d.port)), verdict(expr.VerdictJump, chain.Name))
+	f.add(chain, []expr.Any{ // a fragment that is too short for this is dropped below
+		&expr.Payload{DestRegister: 1, Base: expr.PayloadBaseTransportHeader, Offset: 12, Len: 3},
+		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(d.vni))[1:]},
+	}, verdict(expr.VerdictReturn, ""))
+	fromPods := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(podBridge + "\x00"))}
+	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		f.add(chain, f.isSender(family, false), verdict(expr.VerdictReturn, ""))
+		f.add(f.forward, toPort(unix.IPPROTO_UDP, uint16(d.port)), fromPods, f.isSender(family, true), drop)
+	}
+	f.add(chain, drop)
+}
+
+// isSender matches a packet of a family that comes from a sender, or goes to one.
+func (f *filter) isSender(family netip.Addr, destination bool) []expr.Any {
+	protocol, link, address := byte(unix.NFPROTO_IPV4), expr.MetaKeyIIF, loadAddress(family, destination)
+	if family.Is6() {
+		protocol = unix.NFPROTO_IPV6
+	}
+	if destination {
+		link = expr.MetaKeyOIF
+	}
+	address.DestRegister = unix.NFT_REG32_01
+	set := f.sets[family.BitLen()]
+	return []expr.Any{
+		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals([]byte{protocol}),
+		&expr.Meta{Key: link, Register: 1}, address, &expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
+	}
+}
