@@ -107,6 +107,7 @@ func runApply(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
+	warnOfFields(e, cluster.Exposure())
 	logsIn := slices.ContainsFunc(cluster.Machines(), func(m config.Machine) bool { return m.SSH != config.SSH{Host: m.Address} })
 	if onMaster && !logsIn && !slices.ContainsFunc(overSSH, c.IsSet) {
 		return runBootstrap(c, e, false)

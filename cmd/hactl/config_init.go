@@ -38,6 +38,7 @@ func configInit(c *cli.Context, e *env) error {
 	if err != nil {
 		return err
 	}
+	warnOfFields(e, cluster.Exposure())
 	path := c.String("config")
 	switch {
 	case path == "-" && c.Bool("example"):
