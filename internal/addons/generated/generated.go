@@ -294,8 +294,8 @@ func counterpart(lists [][]any, i int, previous []any) any {
 	texts, isText := each[string](column(lists, i))
 	fits := func(other any) bool {
 		text, _ := other.(string)
-		otherText := isText && text == ""
-		if otherText || has(lists[len(lists)-1], other) {
+		lacksText := isText && text == ""
+		if lacksText || has(lists[len(lists)-1], other) {
 			return false
 		}
 		return !isText || len(recall(compare(texts), text)) == 0

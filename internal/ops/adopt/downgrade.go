@@ -72,7 +72,7 @@ func (s *session) prepareDowngrade(ctx context.Context) (needed bool, err error)
 		WithHint("journalctl -u %s, and hactl etcd member replace if its data is damaged; then hactl adopt undo again", master.Etcd)
 }
 
-// endDowngrade is called when kubeadm's older member runs again, and so keeps the cluster's version from rising. During a
+// endDowngrade is called when kubeadm's older member runs again. That member keeps the cluster's version from rising. During a
 // downgrade, etcd would not let a damaged member of hactl join again.
 func (s *session) endDowngrade(ctx context.Context) error {
 	admin, err := s.admin()

@@ -102,8 +102,10 @@ func (s *session) awaitVolumes(ctx context.Context) (attached []corev1.UniqueVol
 
 // stays reports whether a pod that cannot move is left where it is.
 func (s *session) stays(f facts, p drain.Pod) bool {
-	stuck := f.wouldBeLost(p) || f.unschedulable(p)
-	return s.Force && stuck
+	if !s.Force {
+		return false
+	}
+	return f.wouldBeLost(p) || f.unschedulable(p)
 }
 
 // cordon cordons the node unless it is, and returns it; nil: it was deleted.

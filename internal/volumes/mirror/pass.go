@@ -105,8 +105,8 @@ func (c *copier) update(ctx context.Context, dir *os.Root, info fs.FileInfo, to 
 	if err == nil && c.paused && wasRead {
 		err = c.checkUnchanged(dir, info)
 	}
-	durable := settled && !c.paused // see flush, which a pause has no time for
-	if upToDate := !changed || durable; err == nil && upToDate {
+	showsChanges := settled && !c.paused // see flush, which a pause has no time for
+	if upToDate := !changed || showsChanges; err == nil && upToDate {
 		e.Stamp = found
 	}
 	return err
