@@ -56,6 +56,18 @@ type Settings struct {
 	config.Tuning                       // of all nodes
 }
 
+// KubeletFields returns the fields of KubeletConfiguration that follow from other settings. The user's own replace them. s may be nil.
+func (s *Settings) KubeletFields() map[string]any {
+	fields := map[string]any{}
+	if s == nil {
+		return fields
+	}
+	if s.Domain != "" && s.Domain != config.DefaultClusterDomain {
+		fields["clusterDomain"] = s.Domain
+	}
+	return fields
+}
+
 // Images returns where the node gets images.
 func (s Settings) Images() config.Images {
 	return config.Images{Mirror: s.Mirror, Mirrors: s.Mirrors, NoFallback: s.NoFallback, CAFile: s.CAFile, CredentialsFile: s.CredentialsFile}

@@ -342,7 +342,7 @@ func (r *run) kubeletText() ([]byte, error) {
 		return nil, err
 	}
 	own = kubeletconf.Merge(r.tuning().Kubelet, own)
-	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout)}
+	m := machine{socket: r.record.Socket, driver: r.driver, resolv: resolvConf(r.cfg.Layout), derived: r.settings.KubeletFields()}
 	taints, err := parseTaints(slices.Concat(r.named.Taints, r.record.Taints))
 	if err != nil {
 		return nil, err
@@ -351,9 +351,6 @@ func (r *run) kubeletText() ([]byte, error) {
 		if !slices.ContainsFunc(m.taints, func(have taint) bool { return have.Key == t.Key && have.Effect == t.Effect }) {
 			m.taints = append(m.taints, t)
 		}
-	}
-	if r.settings != nil && r.settings.Domain != config.DefaultClusterDomain {
-		m.domain = r.settings.Domain
 	}
 	if r.settings != nil && r.cfg.master != nil {
 		m.reserved = reservation()

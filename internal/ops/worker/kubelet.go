@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -64,13 +65,14 @@ type machine struct {
 	driver   string // the cgroup driver; empty: use the cluster's setting
 	resolv   string // file with the name servers for pods; empty: the default
 	taints   []taint
-	domain   string        // the cluster's; empty: as in the cluster's kubelet settings
+	derived  object        // from cluster.yaml: see joining.Settings.KubeletFields
 	reserved object        // what pods must leave to the control plane; nil: there is none
 	grace    time.Duration // how long a shutdown waits for the pods, unless the user's settings say otherwise
 }
 
 func (m machine) settings() object {
 	here := object{"containerRuntimeEndpoint": "unix://" + m.socket}
+	maps.Copy(here, m.derived)
 	if m.driver != "" {
 		here["cgroupDriver"] = m.driver
 	}
@@ -79,9 +81,6 @@ func (m machine) settings() object {
 	}
 	if len(m.taints) > 0 {
 		here["registerWithTaints"] = m.taints
-	}
-	if m.domain != "" {
-		here["clusterDomain"] = m.domain
 	}
 	if m.reserved != nil {
 		here["kubeReserved"] = m.reserved

@@ -40,7 +40,7 @@ func TestIgnoredKubeletSettingsAreNamed(t *testing.T) {
 		"\ufeff---\r\nkind: KubeletConfiguration\r\nmaxPods: 50\r\n---\r\n": "",
 
 		"maxpods: 50\n":  "the kubelet ignores maxpods; write maxPods",
-		"max-pods: 50\n": "max-pods" + unknown,
+		"max-pods: 50\n": "the kubelet ignores max-pods; write maxPods",
 		"authentication: {webhook: {cacheTtl: 1m}}":     "the kubelet ignores authentication.webhook.cacheTtl; write cacheTTL",
 		"memorySwap: {swapBehaviour: LimitedSwap}":      "memorySwap.swapBehaviour" + unknown,
 		"registerWithTaints: [{key: a, affect: b}]":     "registerWithTaints[0].affect" + unknown,

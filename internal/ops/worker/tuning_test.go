@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"encoding/json"
 	"os"
 	"slices"
 	"strings"
@@ -9,8 +10,11 @@ import (
 
 	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/kube/eviction"
+	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/preflight"
+	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/test/hosttest"
 	"github.com/hactl/hactl/test/must"
 )
@@ -37,6 +41,23 @@ func tuned(t *testing.T) *whole {
 	must.Do(t, w.join())
 	w.cfg.Ticket = nil
 	return w
+}
+
+// A new field of cluster.yaml that reaches the kubelet gets a row here.
+func TestEachSettingReachesTheKubelet(t *testing.T) {
+	const file = "apiVersion: hactl/v1alpha1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 10.0.0.11}]\n"
+	for setting, want := range map[string]string{
+		"kubelet: {maxPods: 50}":                                              "maxPods: 50",
+		"kubernetes: {shutdownGracePeriod: 30s}":                              "shutdownGracePeriod: 30s",
+		"kubernetes: {clusterDomain: example.local}\nmastersAsNodes: tainted": "clusterDomain: example.local",
+	} {
+		published := must.Get(json.Marshal(joining.SettingsOf(must.Get(config.Parse("cluster.yaml", []byte(file+setting)))(t))))(t)
+		r := &run{Runner: steps.NewRunner(t.Output(), nil), cfg: Config{Layout: layout.Layout{Root: t.TempDir()}}}
+		r.settings = must.Get(joining.ReadSettings(map[string]string{joining.KeySettings: string(published)}))(t)
+		if text := must.Get(r.kubeletText())(t); !strings.Contains(string(text), "\n"+want+"\n") {
+			t.Errorf("with %s, the kubelet gets\n%s", setting, text)
+		}
+	}
 }
 
 func TestANodeGetsItsSettings(t *testing.T) {
