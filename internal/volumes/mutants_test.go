@@ -35,7 +35,7 @@ var mutants = mutant.Set{
 	"retention breaks the last set":  mutant.New("volumes/restic/sets.go", "if whole || i < recentSets {", "if i < recentSets {", "volumes/node", "TestTheLastSetOutlastsRetention"),
 	"a set is chosen without a list": mutant.New("ops/volume/sets.go", "unlisted[namespace] && o.Copies != Latest", "false", "ops/volume", "TestWhichCopiesARestoreTakes"),
 	"a stale set is taken unasked":   mutant.New("ops/volume/sets.go", "|| isRecent(last)", "|| true", "ops/volume", "TestWhichCopiesARestoreTakes"),
-	"a status goes back alone":       mutant.New("ops/volume/owners.go", "len(mine) != len(copied) || ", "len(copied) == 0 || ", "ops/volume", "TestAnOwnerGoesBackWithItsSet"),
+	"a status goes back alone":       mutant.New("ops/volume/owners.go", "len(mine) != len(o.Claims) || ", "", "ops/volume", "TestAnOwnerGoesBackWithItsSet"),
 	"a status fits any claims":       mutant.New("volumes/owner.go", " && slices.Equal(s.Claims, o.Claims)", "", "ops/volume", "TestAnOwnerGoesBackWithItsSet"),
 	"a refused status is passed":     mutant.New("ops/volume/owners.go", `failure != "" && o.Copies != Latest`, "false", "ops/volume", "TestAnOwnerGoesBackWithItsSet"),
 	"a list moves a volume":          mutant.New("agent/storage/move.go", "Listings[v.Name].ID == r.ID:", "Listings[v.Name].ID == r.ID:\nready[v.Node()] = append(ready[v.Node()], moved(v, host))", "agent/storage", "TestAListMovesNothing"),

@@ -22,13 +22,18 @@ type ownedSet struct {
 	list  *Step // asks a node for the status that is stored with the set
 }
 
-// ownedSets leaves out an owner that has a volume which stays, or gets another copy: no status fits them all.
+// ownedSets leaves out an owner that has a volume which stays, or gets another copy: no status fits them all. A volume
+// that is not in the backup stays, too, and may be that of a running primary.
 func (c cluster) ownedSets(owners []volumes.Owner, plan []*Step) (sets []ownedSet) {
 	for _, o := range owners {
 		mine := slices.DeleteFunc(slices.Clone(plan), func(s *Step) bool { return !s.takesSet() || !slices.Contains(o.Claims, s.Claim) })
-		copied := slices.DeleteFunc(slices.Clone(o.Claims), func(claim string) bool { return c.optedOut[claim] })
+		if slices.ContainsFunc(o.Claims, func(claim string) bool { return c.optedOut[claim] }) {
+			for _, s := range mine {
+				s.addNote(keepsStatus(o))
+			}
+		}
 		differs := func(s *Step) bool { return s.request.Set != mine[0].request.Set }
-		if len(mine) == 0 || len(mine) != len(copied) || slices.ContainsFunc(mine, differs) {
+		if len(mine) == 0 || len(mine) != len(o.Claims) || slices.ContainsFunc(mine, differs) {
 			continue
 		}
 		list := *mine[0]
@@ -81,12 +86,15 @@ func (set ownedSet) rewind(o Options, setStatus func(*volumes.OwnerStatus) error
 			s.State, s.Why = failed, fmt.Sprintf("%s cannot get the status of its copies' instant: %s", set.owner, failure)
 			s.Note = fmt.Sprintf("to restore the volumes of %s without that status: %s %s", set.owner, o.command(namespaceOf(s.Claim)), Latest)
 		case failure != "" || !fits:
-			s.addNote(fmt.Sprintf("%s does not get the status of its copies' instant; if a database has failed over in between, check that its replicas agree",
-				set.owner))
+			s.addNote(keepsStatus(set.owner))
 		default:
 			s.Owner = set.owner.String()
 		}
 	}
+}
+
+func keepsStatus(o volumes.Owner) string {
+	return o.String() + " does not get the status of its copies' instant; if a database has failed over in between, check that its replicas agree"
 }
 
 func (s *Step) addNote(note string) {

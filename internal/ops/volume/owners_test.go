@@ -24,7 +24,7 @@ func TestAnOwnerGoesBackWithItsSet(t *testing.T) {
 		note               string
 	}{
 		"one set":                {sets: "aaa", stored: own, wantSet: "yes", wantState: planned},
-		"a claim has opted out":  {sets: "aa-", optedOut: "shop/3", stored: own, wantSet: "yes", wantState: planned},
+		"a claim has opted out":  {sets: "aa-", optedOut: "shop/3", stored: own, wantState: planned, note: "does not get the status"},
 		"a volume stays":         {sets: "aa-", stored: own, wantState: planned},
 		"two sets":               {sets: "aab", stored: own, wantState: planned},
 		"nothing is stored":      {sets: "aaa", wantState: planned, note: "does not get the status"},
