@@ -88,6 +88,9 @@ func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance
 			return exitcode.Errorf(exitcode.Usage, "--%s %v: want more than 0", flag, c.Duration(flag))
 		}
 	}
+	if c.Command.Name == "renew" && !c.IsSet("lapse") { // the default would make the maintenance last for ever
+		return exitcode.Errorf(exitcode.Usage, "want --lapse").WithHint("--lapse 5m; or --lapse 0, so that it lasts until hactl maintenance end")
+	}
 	if c.Command.Name != "check" {
 		if err := mastersOnly(layoutOf(c), "run it on a master"); err != nil {
 			return err

@@ -9,7 +9,8 @@ import (
 	"github.com/hactl/hactl/internal/status/downtime"
 )
 
-// Renew gives a machine's maintenance a new Options.Lapse, from now on.
+// Renew gives a machine's maintenance a new Options.Lapse, from now on. If the maintenance is already ending, Renew
+// does that, too, but fails: the machine may no longer go down.
 func Renew(ctx context.Context, o Options) (*Result, error) {
 	return connected(ctx, o, func(ctx context.Context, s *session) (*Result, error) { return s.renew(ctx) })
 }
@@ -25,7 +26,10 @@ func (s *session) renew(ctx context.Context) (*Result, error) {
 			return "", exitcode.Errorf(exitcode.Refused, "%s is not in maintenance", plain.Word(s.Machine)).WithHint("%s", s.command("begin"))
 		}
 		r.Lapse = s.Lapse
-		return "", s.put(ctx, all, r)
+		if err := s.put(ctx, all, r); err != nil || r.State != status.Ending {
+			return "", err
+		}
+		return "", exitcode.Errorf(exitcode.Failed, "the maintenance of %s is already ending", plain.Word(s.Machine)).WithHint("%s", s.command("begin"))
 	})
 }
 

@@ -70,6 +70,10 @@ var stories = map[string]func(*world){
 		}
 		begunAgain := func(s *session, ctx context.Context) (*Result, error) { s.lapsed = true; return s.end(ctx) }
 		w.fails(exitcode.Failed, "begun the maintenance of w1 again")(w.do(begunAgain, w1, ""))
+		ending := read().Records[0]
+		ending.State = status.Ending
+		must.Get(read().Put(w.Context(), w.etcd, ending))(w.T)
+		w.fails(exitcode.Failed, "already ending")(w.do(renew, attended, ""))
 		w.must(lapsed(read()), w1)
 		w.want("network")
 	},
