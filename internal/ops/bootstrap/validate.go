@@ -58,6 +58,9 @@ func Validate(o ValidateOptions) (v Validation, err error) {
 	if v.Cluster != nil {
 		faults, warnings := builtin.Check(v.Cluster)
 		warnings = slices.Concat(warnings, kube.Hazards(v.Cluster), v.Cluster.Exposure())
+		if len(o.Files) == 0 { // nothing copies the files that a master's own configuration names
+			faults = append(faults, v.Cluster.Uncopied()...)
+		}
 		if len(faults)+len(warnings) > 0 {
 			config.Locate(slices.Concat(faults, warnings), o.Layout, o.Files...)
 			v.Faults, v.Warnings = append(v.Faults, faults...), append(v.Warnings, warnings...)

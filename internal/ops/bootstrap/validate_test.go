@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/test/must"
 )
 
@@ -38,5 +39,18 @@ func TestAnAddressThatCannotWorkHoldsUpNoUpgrade(t *testing.T) {
 		if err != nil || v.Report().Valid != member || !strings.Contains(said, "10.0.x.x") {
 			t.Errorf("on a member: %v: %+v, %v", member, v.Report(), err)
 		}
+	}
+}
+
+func TestARelativePathIsOnlyValidAtTheDesk(t *testing.T) {
+	l := layout.Layout{Root: t.TempDir()}
+	const text = "{apiVersion: hactl/v1, kind: Cluster, name: prod, masters: [{name: m1, address: 10.0.0.11}], apiServer: {tokenAuthFile: ./tokens.csv}}"
+	must.Do(t, os.MkdirAll(filepath.Dir(l.ConfigFile()), 0o700))
+	must.Do(t, os.WriteFile(l.ConfigFile(), []byte(text), 0o600))
+	if v := must.Get(Validate(ValidateOptions{Files: []string{l.ConfigFile()}}))(t); len(v.Faults) > 0 {
+		t.Errorf("at the desk: %v", v.Faults)
+	}
+	if v := must.Get(Validate(ValidateOptions{Layout: l}))(t); len(v.Faults) != 1 || v.Faults[0].Path != "apiServer.tokenAuthFile" {
+		t.Errorf("on a master: %v", v.Faults)
 	}
 }
