@@ -109,6 +109,8 @@ func Gather(ctx context.Context, cfg Config) Facts {
 	f.Networks, _ = localnet.Networks() // see addresses
 	if f.Cluster != nil {
 		f.Master, _ = Self(f.Cluster, cfg.Name, f.Hostname, f.Addresses) // the check of the name reports the error
+	}
+	if f.Cluster != nil && !cfg.Restoring { // masters that restore recognize each other by the backup
 		f.TokenErr = checkToken(cfg.Layout.Under(f.Cluster.Token.File))
 	}
 	// Not together with the others, which would disturb the measurement.

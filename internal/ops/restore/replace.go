@@ -15,7 +15,7 @@ import (
 )
 
 // staleStatus introduces the resources whose present status is unknown.
-const staleStatus = "if one of these has failed over since, its operator promotes the former primary again, which can lose commits"
+const staleStatus = "if one of these still has its volumes and has failed over since, its operator promotes the former primary again, which can lose commits"
 
 // replaceData replaces this machine's data with p.
 func (r *run) replaceData(p *etcdrestore.Prepared) (err error) {
