@@ -44,7 +44,7 @@ type Balancer struct {
 	noEarlyVerdictUntil time.Time        // until then no backend is judged early; see hang.go
 	overload            pool.Overload    // see overload.go
 	shutDown            time.Time        // when a backend that was shutting down last closed its port
-	samplingSince       time.Time        // when lost packets last began to start the samplers; see network.go
+	knockingSince       time.Time        // when lost packets last began to cause knocks; see network.go
 	distressAt          time.Time        // when it last made a distress call
 	serving             bool             // at least one backend is usable
 	turned              time.Time        // when that last changed
@@ -63,6 +63,7 @@ type Balancer struct {
 	lookUp     chan struct{} // makes the resolver check again which names are due
 	refused    refusal       // only the control loop uses it
 	troubled   chan struct{}
+	lostPacket chan struct{}
 	handedOver atomic.Bool
 	leaving    atomic.Bool   // Run was told to stop
 	stopping   atomic.Bool   // no more connections are accepted
@@ -83,6 +84,7 @@ func New(cfg Config) (*Balancer, error) {
 		pool:    pool.New[*dataplane.Target](cfg.Algorithm),
 		members: map[string]*member{}, drains: map[string]bool{}, names: map[string]*name{},
 		reload: make(chan struct{}, 1), lookUp: make(chan struct{}, 1), troubled: make(chan struct{}, 1), allProbed: make(chan struct{}),
+		lostPacket: make(chan struct{}, 1),
 	}
 	b.ticked.Store(b.started.UnixNano()) // Alive is true before the control loop's first turn
 	b.byTarget.Store(&map[*dataplane.Target]*member{})

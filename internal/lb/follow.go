@@ -182,9 +182,6 @@ func (b *Balancer) index() {
 
 func (b *Balancer) newProber(m *member) {
 	m.prober = probe.New(b.probing(m))
-	if b.cfg.Check.Kind == CheckHTTPS {
-		m.sampler = probe.NewSampler(b.checking(m), func(r probe.Result) { b.sampled(m, r) })
-	}
 	b.startProber(m)
 }
 
@@ -196,9 +193,6 @@ func (b *Balancer) startProber(m *member) {
 	ctx, stop := context.WithCancel(b.runProbers)
 	m.stop = stop
 	b.probers.Go(func() { m.prober.Run(ctx) })
-	if sampler := m.sampler; sampler != nil {
-		b.probers.Go(func() { sampler.Run(ctx) })
-	}
 	if address := m.backend.Address; b.cfg.MastersPort != 0 && b.cfg.Check.Kind == CheckHTTPS && b.cfg.Check.Fall <= minUnanswered {
 		b.probers.Go(func() { b.hearDistress(ctx, m, address) })
 	}
@@ -208,6 +202,7 @@ func (b *Balancer) startProbers(ctx context.Context) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.runProbers = ctx
+	b.probers.Go(func() { b.knockAfterLosses(ctx) })
 	for _, m := range b.members {
 		b.startProber(m)
 	}

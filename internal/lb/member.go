@@ -21,8 +21,7 @@ type member struct {
 	listed  string  // the backend's name in the list
 	target  *dataplane.Target
 	prober  *probe.Prober
-	sampler *probe.Sampler     // nil unless the check is HTTPS
-	stop    context.CancelFunc // ends both
+	stop    context.CancelFunc // ends it
 
 	health      pool.Health
 	startup     pool.Startup
@@ -43,11 +42,12 @@ type member struct {
 	early       bool      // they were before Check.Timeout, and no probe has ended since
 	wasCut      bool      // they were although its machine responded, and no probe has succeeded since; see overload.go
 
-	path       probe.Path
-	loss       pool.Loss
-	distressAt time.Time // when its master last said that it is cut off
-	shunned    string    // why it is not used although it may be ready; see network.go
-	shunnedAt  time.Time
+	path          probe.Path
+	loss          pool.Loss
+	unreachableAt time.Time // see noteUnreachable
+	distressAt    time.Time // when its master last said that it is cut off
+	shunned       string    // why it is not used although it may be ready; see network.go
+	shunnedAt     time.Time
 
 	sighted    bool   // it has answered, so generation is known
 	generation string // of its cluster; see generation.go

@@ -21,6 +21,8 @@ var mutants = mutant.Set{
 		"lb", "TestNoClientReachesAServerThatIsStarting"),
 	"a server is held for ever": mutant.New("lb/pool/startup.go", "now.Sub(s.since) < s.limit()", "true",
 		"lb", "TestAServerThatNeverGetsReadyIsReached"),
+	"a link that is up stays up": mutant.New("lb/network.go", "m.unreachableAt = now", "",
+		"lb", "TestABackendWhoseLinkFlapsIsAvoided"),
 	"whoever is unready shuts down": mutant.New("lb/overload.go", "m.stopping", "m.health.State == pool.Draining",
 		"lb", "TestOverloadedBackendsAreNotCutInTurn"),
 }

@@ -1,57 +1,96 @@
 package lb
 
 import (
+	"context"
+	"strings"
 	"time"
 
+	"github.com/hactl/hactl/internal/base/knock"
+	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
 
 // A backend can pass its checks and still fail its clients, because of the network: the path to it
-// loses packets, or its master has just been cut off from the others (distress.go), which /readyz shows
+// loses packets or goes down again and again, or its master has just been cut off from the others (distress.go), which /readyz shows
 // only after a second or more. Such a backend is shunned while another one is usable: it gets no new
 // connections, and its old ones are reset.
 
 const (
 	whyLossy  = "packets to it are lost"
+	whyFlaps  = "its link has just been down"
 	whyCutOff = "its master reaches no other master"
 
-	// Lost packets start the samplers for at most samplingFor in each samplingEvery.
-	samplingFor   = 4 * time.Second
-	samplingEvery = 15 * time.Second
+	// Lost packets cause knocks for at most knockingFor in each knockingEvery.
+	knockingFor   = 4 * time.Second
+	knockingEvery = 15 * time.Second
+
+	// steadyLink is for how long a link must have been up again.
+	steadyLink = 10 * time.Second
 )
 
-// sampled handles a result of m's sampler.
-func (b *Balancer) sampled(m *member, r probe.Result) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.noteLoss(m, r, time.Now())
-}
-
-// noteLoss counts whether an answer needed a retransmission. If so, all backends are sampled
-// for a moment, to find out soon whether that was chance, and whose fault it is.
+// noteLoss counts whether an answer needed a retransmission.
 func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
-	if !r.Verified {
-		return
-	}
-	was := m.loss.Lossy()
-	m.loss.Observe(r.Lost)
-	if m.loss.Lossy() != was {
+	if r.Verified && b.countLoss(m, knock.Answers{r.Lost}, now) {
 		b.refresh(now)
 	}
-	if !r.Lost || m.loss.Lossy() {
-		return
+}
+
+// countLoss reports whether the answers have changed the verdict on the path to m. A loss causes knocks at
+// all backends, to find out soon whether it was chance, and whose fault it is.
+func (b *Balancer) countLoss(m *member, answers knock.Answers, now time.Time) (changed bool) {
+	was := m.loss.Lossy()
+	for _, lost := range answers {
+		m.loss.Observe(lost)
 	}
-	if now.Sub(b.samplingSince) >= samplingEvery {
-		b.samplingSince = now
-	}
-	if now.Sub(b.samplingSince) < samplingFor {
-		for _, each := range b.members {
-			if each.sampler != nil {
-				each.sampler.Start()
-			}
+	if answers.Losses() > 0 && !m.loss.Lossy() {
+		if now.Sub(b.knockingSince) >= knockingEvery {
+			b.knockingSince = now
+		}
+		if now.Sub(b.knockingSince) < knockingFor {
+			latest.Wake(b.lostPacket)
 		}
 	}
+	return m.loss.Lossy() != was
+}
+
+// knockAfterLosses runs until ctx ends. Probes alone would be too few, and if the backend is etcd's leader,
+// they all wait for its lost packets.
+func (b *Balancer) knockAfterLosses(ctx context.Context) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-b.lostPacket:
+		}
+		addresses := map[*member]string{}
+		b.mu.Lock()
+		for _, m := range b.members {
+			if m.removed.IsZero() && !strings.HasPrefix(m.backend.Address, "unix:") {
+				addresses[m] = m.backend.Address
+			}
+		}
+		b.mu.Unlock()
+		series := knock.Series(ctx, addresses, b.cfg.Check.Timeout/3)
+		b.mu.Lock()
+		for m, answers := range series {
+			b.countLoss(m, answers, time.Now())
+		}
+		b.refresh(time.Now()) // only now, or the first path would be blamed for a fault of all
+		b.mu.Unlock()
+	}
+}
+
+// noteUnreachable remembers when m's machine last did not respond while another backend worked.
+func (b *Balancer) noteUnreachable(m *member, now time.Time) {
+	if m.health.State == pool.Ejected && !b.reaches(m, now) && b.othersWork(m.hangsSince(), now) {
+		m.unreachableAt = now
+	}
+}
+
+// mayFlap reports whether m has returned, but its link was down a moment ago.
+func (m *member) mayFlap(now time.Time) bool {
+	return m.health.State == pool.Ready && now.Sub(m.unreachableAt) < steadyLink
 }
 
 // shun decides which backends are shunned, and returns those that were not before.
@@ -62,20 +101,27 @@ func (b *Balancer) shun(now time.Time) (newly []*member) {
 			b.log.Warn("backend is avoided, its connections are reset", "backend", m.backend.Name, "why", why, "connections", m.target.Active())
 			m.shunnedAt, newly = now, append(newly, m)
 		}
+		if why == "" && m.mayFlap(now) {
+			m.unreachableAt = time.Time{} // it is needed, and keeps the clients that it gets now
+		}
 		m.shunned = why
 	}
 	return newly
 }
 
+func (m *member) hasNetworkFault(now time.Time) bool {
+	return m.inDistress(now) || m.loss.Lossy() || m.mayFlap(now)
+}
+
 func (b *Balancer) whyShun(m *member, now time.Time) string {
-	if !m.inDistress(now) && !m.loss.Lossy() {
+	if !m.hasNetworkFault(now) {
 		return ""
 	}
 	var better, answered bool // another backend is usable; and has answered since m's call
 	var waits bool            // another one only waits for etcd, whose leader m may be
 	clean := 0                // paths that are, less those that are not
 	for _, o := range b.members {
-		if o != m && o.usable(now) && !o.inDistress(now) && !o.loss.Lossy() {
+		if o != m && o.usable(now) && !o.hasNetworkFault(now) {
 			better, answered = true, answered || o.good.After(m.distressAt)
 		}
 		waits = waits || o != m && o.last.Answer == pool.NotReady && (o.last.Stuck || !o.last.Verified) && now.Sub(o.good) < sparedStuck
@@ -89,6 +135,8 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 	switch {
 	case m.inDistress(now) && answered:
 		return whyCutOff
+	case m.mayFlap(now) && better:
+		return whyFlaps
 	case !m.loss.Lossy():
 	case better && clean > 0: // otherwise the fault may be ours
 		return whyLossy

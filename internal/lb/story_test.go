@@ -283,12 +283,17 @@ func TestLossyBackendIsAvoided(t *testing.T) {
 	})
 }
 
-func TestALostPacketStartsTheSamplers(t *testing.T) {
-	ca, s := three(t)
-	r := newRig(t, ca, Config{Source: sourceOf(s[:]...), Check: seldom(ca)})
-	r.untilReady("a")
-	r.observed(r.member("a"), answers['l'])
-	eventually(t, "pings to all", func() bool { return min(s[0].pings.Load(), s[1].pings.Load(), s[2].pings.Load()) > 2 })
+func TestABackendWhoseLinkFlapsIsAvoided(t *testing.T) {
+	clean := strings.Repeat(".", 28)
+	tellAll(t, map[string]outcome{
+		"each time that it returns":     {story{"uuuu....uuuu....", clean, clean}, "a", "bc"},
+		"until its link is steady":      {story{"uuuu" + clean[:20], clean, clean}, "a", "abc"},
+		"and no sooner":                 {story{"uuuu" + clean[:19], clean, clean}, "a", "bc"},
+		"not one that was frozen":       {story{"____.", clean, clean}, "a", "abc"},
+		"not if it was our own link":    {story{"uuuu..", "uuuu..", "uuuuu."}, "", "abc"},
+		"not when the others fail":      {story{"uuuu....", "......xx", "......xx"}, "a", "a"},
+		"nor again when they come back": {story{"uuuu......", "......xx..", "......xx.."}, "a", "abc"},
+	})
 }
 
 func TestMasterKnowsThatItLosesPackets(t *testing.T) {

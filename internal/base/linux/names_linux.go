@@ -94,6 +94,7 @@ const (
 	SizeofRtAttr                = unix.SizeofRtAttr
 	TCP_INFO                    = unix.TCP_INFO
 	TCP_KEEPIDLE                = unix.TCP_KEEPIDLE
+	TCP_QUICKACK                = unix.TCP_QUICKACK
 	TFD_CLOEXEC                 = unix.TFD_CLOEXEC
 	TFD_NONBLOCK                = unix.TFD_NONBLOCK
 	TFD_TIMER_ABSTIME           = unix.TFD_TIMER_ABSTIME

@@ -99,6 +99,7 @@ const (
 	SizeofRtAttr                = 0x4
 	TCP_INFO                    = 0xb
 	TCP_KEEPIDLE                = 0x4
+	TCP_QUICKACK                = 0xc
 	TFD_CLOEXEC                 = 0x80000
 	TFD_NONBLOCK                = 0x800
 	TFD_TIMER_ABSTIME           = 0x1

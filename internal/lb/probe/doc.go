@@ -9,5 +9,4 @@
 // under way, because their times say nothing about the backend.
 //
 // The HTTPS check also asks TCP whether packets were lost, and whether the machine responds (Path).
-// After a loss, a Sampler asks more often.
 package probe

@@ -6,7 +6,6 @@ import (
 	"net"
 	"net/http"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -66,37 +65,5 @@ func TestAMachineThatRefusesIsReachable(t *testing.T) {
 	var p Path
 	if _, err := p.dial(t.Context(), dialer(), "tcp", "127.0.0.1:1"); err == nil || p.Unreachable(time.Now().Add(time.Hour)) != 0 {
 		t.Errorf("%v, or it is unreachable", err)
-	}
-}
-
-func TestSamplesAreFewAndSlowerForABusyBackend(t *testing.T) {
-	for name, c := range map[string]struct {
-		takes  time.Duration
-		answer Result
-		within time.Duration
-		want   int
-	}{
-		"quick":   {0, Result{Verified: true}, time.Hour, samples},
-		"busy":    {200 * time.Millisecond, Result{Verified: true}, 3 * time.Second, 3},
-		"losing":  {200 * time.Millisecond, Result{Verified: true, Lost: true}, 3 * time.Second, samples},
-		"refused": {0, Result{Answer: pool.Gone}, time.Hour, 1},
-		"silent":  {sampleTimeout, Result{Answer: pool.Silent}, time.Hour, samples},
-	} {
-		synctest.Test(t, func(t *testing.T) {
-			asked, closed := 0, 0
-			s := NewSampler(HTTPSConfig{}, func(Result) {})
-			s.done = func() { closed++ }
-			s.ping = func(context.Context, bool) Result {
-				asked++
-				time.Sleep(c.takes)
-				return c.answer
-			}
-			ctx, cancel := context.WithTimeout(t.Context(), c.within-time.Millisecond)
-			defer cancel()
-			s.Start()
-			if s.Run(ctx); asked != c.want || closed != 1 {
-				t.Errorf("%s: %d requests, want %d; closed %d times", name, asked, c.want, closed)
-			}
-		})
 	}
 }
