@@ -63,10 +63,9 @@ func (a *Agent) addParts() {
 // addMasterParts adds the parts that need an etcd member or an API server.
 func (a *Agent) addMasterParts() {
 	env, c, l, log := a.Env, a.Cluster, a.Layout, a.Logger
-	loss := &member.PacketLoss{Balancer: a.Balancer.StatusAfter, Own: a.Etcd.Own(), Others: a.Etcd.Others(), PeerLossy: a.gossip.Lossy, Record: a.Record}
 	a.add("follow-voters", supervise.Func(a.Etcd.FollowVoters))
 	a.add("etcd-stand-in", &member.StandIn{Env: env})
-	a.add("announce-readiness", peers.Announcer{Gossip: a.gossip, APIServerReady: a.Probes.APIServerReady, SyncTime: a.upkeep.SyncTime, Lossy: loss.Lossy})
+	a.add("announce-readiness", peers.Announcer{Gossip: a.gossip, APIServerReady: a.Probes.APIServerReady, SyncTime: a.upkeep.SyncTime})
 	a.add("warn-balancer", supervise.Func(a.gossip.WarnBalancer))
 	a.add("record-backends", &observe.Backends{Env: env})
 	a.add("promote-learners", &member.Learners{Env: env, Admin: a.upkeep.Admin})
@@ -75,7 +74,6 @@ func (a *Agent) addMasterParts() {
 	a.add("release-held-pods", &kubetasks.HeldPods{Env: env, Troubles: a.troubles})
 	a.add("check-apiserver-cache", a.cache)
 	a.add("etcd-upkeep", a.upkeep)
-	a.add("avoid-packet-loss", loss)
 	a.add("record-trends", &observe.Trends{File: l.TrendsFile(), Member: a.Probes.MemberGauges, Balancer: a.Balancer.Status, Logger: log})
 	a.add("role-bindings", &kubetasks.Bindings{Bind: a.host.Bind, Troubles: a.troubles, Logger: log})
 	a.add("render-addons", supervise.Func(a.addons.render))

@@ -30,7 +30,7 @@ func wire(s *shared) (*Agent, error) {
 	if err != nil {
 		return nil, err
 	}
-	upkeep, err := member.NewUpkeep(env, gossip.Disks)
+	upkeep, err := member.NewUpkeep(env)
 	if err != nil {
 		return nil, err
 	}

@@ -12,6 +12,7 @@ type Addition string
 // The additions, as they are named in etcd.disable.
 const (
 	EarlyElection Addition = "earlyElection" // members elect a leader as soon as the old one's process is lost
+	GrayFailover  Addition = "grayFailover"  // a member with a slow disk or lost packets gives way to the others
 	RepeatWrites  Addition = "repeatWrites"  // writes that are lost with a leader are proposed again
 	StandIn       Addition = "standIn"       // another member answers an API server whose own is down
 	Detour        Addition = "detour"        // another member answers the clients of one that is defragmented
@@ -20,7 +21,7 @@ const (
 
 // Additions returns all additions.
 func Additions() []Addition {
-	return []Addition{EarlyElection, RepeatWrites, StandIn, Detour, AutoRebuild}
+	return []Addition{EarlyElection, GrayFailover, RepeatWrites, StandIn, Detour, AutoRebuild}
 }
 
 // Uses reports whether an addition is on.

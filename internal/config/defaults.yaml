@@ -216,7 +216,7 @@ etcd:
   quota: 8Gi                      # maximum size of the database; beyond it, only reads and deletes work
   #- defrag: 50%                  # unused share of the file at which a member is defragmented, one at a time; or never
   #- replaceAfter: 1h             # a spare replaces a master that has been lost for that long; default: never
-  #- disable: [standIn]           # hactl's additions to turn off: earlyElection, repeatWrites, standIn, detour, autoRebuild
+  #- disable: [standIn]           # hactl's additions to turn off: earlyElection, grayFailover, repeatWrites, standIn, detour, autoRebuild
   #- stock: false                 # true turns them all off
   backup:
     every: 1h

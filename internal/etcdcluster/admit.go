@@ -96,7 +96,7 @@ func (m *Member) isStopping() bool {
 func (m *Member) interceptors() []grpc.ServerOption {
 	leases := keyguard.Leases{Config: m.cfg, Server: m.Server} // before the detour, which uses the member's own certificate
 	return []grpc.ServerOption{
-		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, leases.Unary, keyguard.New(m.cfg, m.Server), m.detour.Unary, m.repeat.Unary),
+		grpc.ChainUnaryInterceptor(m.answerWhileStopping, m.admitCall, leases.Unary, keyguard.New(m.cfg, m.Server), m.gray.Unary, m.detour.Unary, m.repeat.Unary),
 		grpc.ChainStreamInterceptor(m.admitStream, leases.Stream, m.detour.Stream),
 	}
 }

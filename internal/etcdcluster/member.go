@@ -20,6 +20,7 @@ import (
 	"github.com/hactl/hactl/internal/config/layout"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/detour"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
+	"github.com/hactl/hactl/internal/etcdcluster/additions/gray"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/repeat"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/standin"
 	"github.com/hactl/hactl/internal/etcdcluster/backlog"
@@ -45,6 +46,7 @@ type Member struct {
 	server   atomic.Pointer[etcdserver.EtcdServer] // nil until it was started
 	repeat   repeat.Interceptor
 	detour   *detour.Detour
+	gray     *gray.Judge
 	// refusedLearner gets a value if the server must start again; see ReplayedAddition.
 	refusedLearner chan struct{}
 
@@ -64,6 +66,7 @@ func New(cfg etcdconf.Config) (*Member, error) {
 	}
 	m := &Member{cfg: cfg, metrics: metrics, refusedLearner: make(chan struct{}, 1), answered: map[string]bool{}}
 	m.detour = detour.New(cfg, m.Server, metrics.detour)
+	m.gray = &gray.Judge{Config: cfg, Detour: m.detour}
 	return m, nil
 }
 
@@ -354,8 +357,12 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 			if m.cfg.WatchdogEvery > 0 {
 				background.Go(func() { m.feedWatchdog(ctx, e.Server) })
 			}
-			if m.cfg.Uses(config.EarlyElection) {
-				background.Go(func() { election.Run(ctx, m.cfg, e.Server) })
+			watch := election.NewWatch(m.cfg, e.Server)
+			if m.cfg.Uses(config.EarlyElection) || m.cfg.Uses(config.GrayFailover) {
+				background.Go(func() { watch.Run(ctx) })
+			}
+			if m.cfg.Uses(config.GrayFailover) {
+				background.Go(func() { m.gray.Run(ctx, e.Server, watch) })
 			}
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
 			background.Go(func() { m.serveSocket(ctx, etcddata.OwnSocket(m.cfg.StateDir), e.Server, sendDatabase) })

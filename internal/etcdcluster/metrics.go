@@ -38,7 +38,7 @@ func newMetrics(reg prometheus.Registerer) (*metrics, error) {
 			Buckets: prometheus.ExponentialBuckets(0.05, 2, 7),
 		}),
 		detour: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: etcdadmin.DetourMetric, Help: "1 while another member serves this one's clients, since it is being defragmented.",
+			Name: etcdadmin.DetourMetric, Help: "1 while another member serves this one's clients, since it is being defragmented or its disk is slow.",
 		}),
 	}
 	return m, health.Register(reg, m.ready, m.selfRead, m.selfReadErrors, m.moves, m.held, m.detour)

@@ -16,7 +16,7 @@ import (
 // homes has the packages for the abbreviations in front of the tests' names.
 var homes = map[string]string{
 	"*packages*": "../packages", "*packaging*": "../../deploy/packages",
-	"*lease*": "lease", "*hosts*": "lease", "*balancer*": "lb", "*units*": "lbsystemd", "*backups*": "backups", "*address*": "vip",
+	"*lease*": "lease", "*hosts*": "lease", "*balancer*": "lb", "*units*": "lbsystemd", "*backups*": "backups", "*address*": "vip", "*gray*": "gray",
 	"*masters*": "../masters", "*whole*": "../whole", "*dev*": "../e2e", "*pairs*": "random", "*histories*": "../../internal/drill/history", "*terms*": "../history/terms",
 }
 

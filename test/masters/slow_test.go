@@ -52,8 +52,7 @@ func TestWatchdogSlowDisk(t *testing.T) {
 	w := m.writer(t, three...)
 	pids, began := m.mainPIDs(t, "kube-apiserver"), time.Now()
 
-	// Only the leader, by less than an election timeout: it stays leader, and every write waits for
-	// it.
+	// Only the leader, by less than an election timeout.
 	m.giveAll(t, "m1")
 	heal := m.slowDisk(t, "m1", 600*time.Millisecond)
 	m.lookFor(t, "with a slow disk under the leader", 30*time.Second, nil)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/logging"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/test/must"
 	"github.com/hactl/hactl/test/testwait"
@@ -74,7 +75,8 @@ func RunProcess(tb testing.TB, m *Master) *Process {
 	text, err := json.Marshal(struct {
 		Name, Cluster, DataDir, StateDir, ClientURL, LocalAddress, PeerURL string
 		Heartbeat, Election                                                time.Duration
-	}{m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL, m.Cfg.Heartbeat, m.Cfg.Election})
+		Disabled                                                           []config.Addition
+	}{m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL, m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.Disabled})
 	must.Do(tb, err)
 	exe, err := os.Executable()
 	must.Do(tb, err)

@@ -81,17 +81,6 @@ func Dial(cluster *config.Cluster, own int, l layout.Layout) (*Conn, error) {
 // Own returns the connection to this master's member.
 func (c *Conn) Own() *clientv3.Client { return c.members[c.own] }
 
-// Others returns the connections to the other masters' members, by name.
-func (c *Conn) Others() map[string]*clientv3.Client {
-	others := map[string]*clientv3.Client{}
-	for i, m := range c.masters {
-		if i != c.own {
-			others[m.Name] = c.members[i]
-		}
-	}
-	return others
-}
-
 // IsLeader reports whether this master's member responds and is the leader.
 func (c *Conn) IsLeader(ctx context.Context) bool { return Leads(ctx, c.Own()) }
 

@@ -2,8 +2,7 @@
 //
 //	Learners   promotes new members, and removes those that never start
 //	Rejoiner   rebuilds the member if its data is damaged, rolled back or of an older generation
-//	Upkeep     compacts, defragments, forecasts growth, and moves leadership off a slow disk
-//	PacketLoss moves leadership off this master while it loses packets
+//	Upkeep     compacts, defragments, and forecasts growth
 //	StandIn    serves the API server's etcd requests while the member is down
 //	Records    tells other masters what data this one has
 //

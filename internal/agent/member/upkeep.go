@@ -59,11 +59,10 @@ type Upkeep struct {
 	GrowthFile string           // stores the database's past sizes
 
 	// Gauges reads the member's metrics.
-	Gauges     func(ctx context.Context, names ...string) (map[string]float64, error)
-	OtherDisks func() []upkeep.Disk
-	Deferral   pressure.Deferral // lets a defragmentation wait while the quota is far
-	Record     func(event.Event)
-	Logger     *slog.Logger
+	Gauges   func(ctx context.Context, names ...string) (map[string]float64, error)
+	Deferral pressure.Deferral // lets a defragmentation wait while the quota is far
+	Record   func(event.Event)
+	Logger   *slog.Logger
 
 	defragmented time.Time // when this master's member was last defragmented
 	compacted    time.Time // when this master last compacted all history
@@ -73,13 +72,13 @@ type Upkeep struct {
 }
 
 // NewUpkeep returns the Upkeep of this master's member.
-func NewUpkeep(env part.Env, otherDisks func() []upkeep.Disk) (*Upkeep, error) {
+func NewUpkeep(env part.Env) (*Upkeep, error) {
 	c, l := env.Cluster, env.Layout
 	share, err := c.Etcd.DefragShare()
 	return &Upkeep{
 		Admin:  etcdadmin.New(etcdadmin.Config{Endpoints: c.EtcdClientURLs(), TLS: env.Etcd.TLS, Logger: env.Logger, Kubernetes: etcdconf.KubernetesKeysOf(c)}),
 		Client: env.Etcd.Cluster, Self: env.Self.EtcdClientURL(), Share: share, Data: l.EtcdData(),
-		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: env.Probes.MemberGauges, OtherDisks: otherDisks,
+		GrowthFile: filepath.Join(l.State(), layout.EtcdGrowthName), Gauges: env.Probes.MemberGauges,
 		Deferral: env.Deferral("defragmentation"), Record: env.Record, Logger: env.Logger,
 	}, err
 }
@@ -130,8 +129,6 @@ func (k *Upkeep) check(ctx context.Context) error {
 	}
 	now := time.Now()
 	k.recordSize(ctx, v, now)
-	leading := k.disk.leading(v, k.OtherDisks(), now)
-	v.Leading = leading
 	// The lock's own writes are among the few that a full etcd accepts. Without any writes, it
 	// does not notice the pages that a compaction has freed.
 	needsWrite := v.Compacted && upkeep.IsOutOfSpace(v.Members)
@@ -152,7 +149,6 @@ func (k *Upkeep) check(ctx context.Context) error {
 	if v, err = k.view(ctx); err != nil { // things may have changed while we waited for the lock
 		return err
 	}
-	v.Leading = leading
 	return k.do(ctx, v, upkeep.Next(v))
 }
 
@@ -226,9 +222,6 @@ func (k *Upkeep) do(ctx context.Context, v upkeep.View, a upkeep.Action) error {
 			k.full, k.compacted = time.Time{}, time.Time{} // etcd may be full again before the next check
 		}
 		detail = k.growth.cause()
-	case upkeep.MoveLeader:
-		detail = "to " + a.To
-		_, err = k.Admin.MoveLeader(ctx, a.To)
 	default:
 		return nil
 	}

@@ -40,7 +40,6 @@ func keepers(t *testing.T, c *etcdtest.Cluster) (ks []*Upkeep, events *[]event.E
 			Record:     func(e event.Event) { *events = append(*events, e) },
 			Logger:     logging.Discard(),
 			GrowthFile: filepath.Join(t.TempDir(), "growth.json"),
-			OtherDisks: func() []upkeep.Disk { return nil },
 		})
 	}
 	return ks, events
@@ -152,38 +151,11 @@ func TestFullOfData(t *testing.T) {
 	}
 }
 
-// Members measure their disks, and leadership moves away from one that is permanently slow.
-func TestLeadershipLeavesASlowDisk(t *testing.T) {
-	t.Parallel()
-	c := etcdtest.Start(t, 3, etcdtest.Options{})
-	ks, events := keepers(t, c)
-	leader := c.Leader()
-	best := c.Follower()
-	own := ks[slices.Index(c.Members, leader)]
-	own.OtherDisks = func() (disks []upkeep.Disk) {
-		for _, m := range c.Members {
-			disks = append(disks, upkeep.Disk{Member: m.Name, Sync: map[bool]time.Duration{true: 4 * time.Millisecond, false: 64 * time.Millisecond}[m == best]})
-		}
-		return disks
-	}
-	count := 0.0
-	own.Gauges = func(context.Context, ...string) (map[string]float64, error) {
-		count += 100
-		return map[string]float64{probe.SyncCount: count, probe.SyncSum: count * 0.2}, nil
-	}
-	own.disk.leads = time.Now().Add(-time.Hour)
-	looks := 0
-	for ; len(*events) == 0 && looks < 20; looks++ {
-		must.Do(t, own.check(t.Context()))
-	}
-	if looks < 5 || len(*events) != 1 || (*events)[0].Action != "move-leader" || (*events)[0].Result != "ok" {
-		t.Errorf("after %d looks: %+v", looks, *events)
-	}
-	if now := c.Leader(); now != best {
-		t.Errorf("%s leads, and %s has the best disk", now.Name, best.Name)
-	}
-	if told := own.disk.gossiped.Load(); told != 256 {
-		t.Errorf("the others hear of %d ms", told)
+func TestTheTimeOfASyncIsRounded(t *testing.T) {
+	var k Upkeep
+	k.disk.measure(map[string]float64{probe.SyncCount: 100, probe.SyncSum: 20})
+	if got := k.SyncTime(); got != 256*time.Millisecond {
+		t.Errorf("200 ms are reported as %v", got)
 	}
 }
 
@@ -192,7 +164,7 @@ func TestOnlyADefragmentationFarFromTheQuotaWaits(t *testing.T) {
 		kind  upkeep.Kind
 		size  int64
 		waits bool
-	}{{upkeep.Defragment, 79, true}, {upkeep.Defragment, 80, false}, {upkeep.MoveLeader, 10, false}} {
+	}{{upkeep.Defragment, 79, true}, {upkeep.Defragment, 80, false}, {upkeep.Compact, 10, false}} {
 		var m etcdadmin.MemberStatus
 		m.DBSize, m.DBQuota = c.size, 100
 		if canWait(upkeep.View{Members: []etcdadmin.MemberStatus{m}}, upkeep.Action{Kind: c.kind}) != c.waits {

@@ -9,7 +9,6 @@ import (
 	"github.com/hactl/hactl/internal/agent/supervise"
 	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/version"
-	"github.com/hactl/hactl/internal/etcdcluster/upkeep"
 	"github.com/hactl/hactl/internal/mesh/gossip"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/status"
@@ -48,12 +47,11 @@ func (g *Gossip) meta() gossip.Meta {
 	return gossip.Meta{Version: version.Release, APIServer: c.APIServerAddress(self), Balancer: c.BalancerAddress(self), Agent: c.AgentAddress(self)}
 }
 
-// Announcer gossips whether this master's API server is ready, and how good its disk and network are.
+// Announcer gossips whether this master's API server is ready, and how fast its disk is.
 type Announcer struct {
 	Gossip         *Gossip
 	APIServerReady health.Check
 	SyncTime       func() time.Duration // of etcd's disk; 0: unknown
-	Lossy          func() bool          // this machine loses packets
 }
 
 // Run announces each change until ctx ends.
@@ -61,7 +59,7 @@ func (a Announcer) Run(ctx context.Context) error {
 	g := a.Gossip
 	return supervise.Every(ctx, readyEvery, func(ctx context.Context) error {
 		now := g.meta()
-		now.Ready, now.Sync, now.Lossy = a.APIServerReady(ctx) == nil, int(a.SyncTime().Milliseconds()), a.Lossy()
+		now.Ready, now.Sync = a.APIServerReady(ctx) == nil, int(a.SyncTime().Milliseconds())
 		if now == g.announced {
 			return nil
 		}
@@ -115,22 +113,4 @@ func (g *Gossip) Report(context.Context) ([]status.Peer, error) {
 func (g *Gossip) Alive(name string) bool {
 	peers, _ := g.Peers()
 	return slices.ContainsFunc(peers, func(p gossip.Peer) bool { return p.Name == name && p.State.Present() })
-}
-
-// Lossy reports whether the named master has said that it loses packets.
-func (g *Gossip) Lossy(name string) bool {
-	peers, _ := g.Peers()
-	return slices.ContainsFunc(peers, func(p gossip.Peer) bool { return p.Name == name && p.Meta.Lossy })
-}
-
-// Disks returns how fast the disks of the other live masters are, except those that lose packets.
-func (g *Gossip) Disks() []upkeep.Disk {
-	peers, _ := g.Peers()
-	var disks []upkeep.Disk
-	for _, p := range peers {
-		if !p.Self && p.State == gossip.Alive && !p.Meta.Lossy {
-			disks = append(disks, upkeep.Disk{Member: p.Name, Sync: time.Duration(p.Meta.Sync) * time.Millisecond})
-		}
-	}
-	return disks
 }

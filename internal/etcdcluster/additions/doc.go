@@ -5,6 +5,9 @@
 //
 //	election  earlyElection  elects a leader as soon as the old       MsgForgetLeader and MsgHup reach
 //	                         one's process is lost (ADR 17)           Raft through Process
+//	gray      grayFailover   replaces a leader that is slow or loses  CutPeer drops a peer's messages; the
+//	                         packets, and has a slow member's         histogram of the log's syncs;
+//	                         clients relayed (ADR 52)                 election; detour
 //	repeat    repeatWrites   proposes a write again that was lost     LinearizableReadNotify; the text
 //	                         with a leader; its fence stops the       of ErrProposalDropped; at most 128
 //	                         first proposal (ADR 18)                  comparisons in a transaction
@@ -21,7 +24,7 @@
 //	                         standin                                  socket, and closes a killed
 //	                                                                  process's highest descriptors first
 //
-// etcd.stock: true in cluster.yaml turns off all that have a switch. The fifth switch, autoRebuild, is
+// etcd.stock: true in cluster.yaml turns off all that have a switch. The sixth switch, autoRebuild, is
 // the agent's, which calls etcdadmin's Rejoin. The checks that decide whether a member may run at all
 // (intent, generation, older disk images, damage) are part of the member, and its hooks on etcd's log
 // lines are in internal/etcdlog. docs/etcd-differences.md has the user's view.

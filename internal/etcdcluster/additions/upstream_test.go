@@ -77,6 +77,7 @@ func hasTexts(t *testing.T) {
 		{"etcdlog", "etcdserver/server.go", `lg.Warn(` + strconv.Quote(etcdlog.UnannouncedLine)},
 		{"etcdlog", "raft/log.go", `logger.Panicf("` + etcdlog.ForgottenLine},
 		{"etcddata/history.go", "storage/wal/util.go", `"%016x-%016x.wal"`},
+		{"succession.go: CutPeer", "etcdserver/api/rafthttp/stream.go", `if paused { continue }`},
 		{"member.go", "etcdserver/server.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/api/rafthttp/util.go", `permanently removed from the cluster"`},
 		{"member.go", "etcdserver/bootstrap.go", `has already been bootstrapped"`},
@@ -90,6 +91,7 @@ func hasTexts(t *testing.T) {
 		{"etcdadmin/work.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "defrag_inflight"`},
 		{"etcdadmin/work.go", "etcdserver/metrics.go", `Subsystem: "server", Name: "snapshot_apply_in_progress_total"`},
 		{"agent/probe/member.go", "storage/wal/metrics.go", `Subsystem: "disk", Name: "wal_fsync_duration_seconds"`},
+		{"gray/judge.go", "storage/wal/metrics.go", `"wal_fsync_duration_seconds", Help: "The latency distributions of fsync called by WAL."`},
 		{"agent/observe/trends.go", "storage/backend/metrics.go", `Subsystem: "disk", Name: "backend_commit_duration_seconds"`},
 		{"agent/observe/trends.go", "storage/mvcc/metrics.go", `Subsystem: "mvcc", Name: "db_total_size_in_bytes"`},
 	} {

@@ -2,8 +2,6 @@
 //
 //	the members' status  ──▶ Next     ──▶ compact, defragment this member, disarm the alarm
 //	sizes over time      ──▶ Forecast ──▶ when the database will be full
-//	how slow disks are   ──▶ Lead     ──▶ which member should lead instead
-//	lost packets         ──▶ Loss     ──▶ when the leader should hand over
 //
 // Each master's agent decides only for itself, by the same rules, and acts while it has the
 // cluster's restart lock. So no coordinator is needed, and an agent that dies leaves nothing

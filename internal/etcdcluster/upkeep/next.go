@@ -29,15 +29,13 @@ const (
 	Compact    Kind = "compact"    // drop all history
 	Defragment Kind = "defragment" // this master's member, or the one in Action.To
 	Disarm     Kind = "disarm"     // end the alarm NOSPACE
-	MoveLeader Kind = "move-leader"
 )
 
 // Action is what this master should do now, and why.
 type Action struct {
 	Kind Kind
 	Why  string
-	// To is the name of the next leader with MoveLeader. With Defragment it is the member's
-	// client URL if that belongs to another master.
+	// To is the member's client URL with Defragment, if that belongs to another master.
 	To string
 }
 
@@ -57,8 +55,6 @@ type View struct {
 	// Late says that the alarm should have ended by now. Then an agent also does the work of
 	// others, which may be dead.
 	Late bool
-	// Leading is about this master's member while it is the leader.
-	Leading Leading
 }
 
 // Own returns this master's member, or nil.
@@ -92,14 +88,7 @@ func Next(v View) Action {
 	if IsOutOfSpace(v.Members) {
 		return v.repair(self)
 	}
-	a := v.defragIfFragmented(self)
-	if well, all := etcdadmin.Voters(v.Members); a.Kind != Nothing || well < all {
-		return a
-	}
-	if to, why := Lead(v.Leading); to != "" {
-		return Action{MoveLeader, why, to}
-	}
-	return a
+	return v.defragIfFragmented(self)
 }
 
 // IsOutOfSpace reports whether etcd refuses writes because a database has reached its quota.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/hactl/hactl/internal/etcdcluster/etcdadmin"
 	"github.com/hactl/hactl/test/must"
@@ -83,10 +82,6 @@ var situations = []struct {
 	{"full for long: a member whose agent is dead", "m1 leader 400/400, m2 voter 2000/400 NOSPACE, m3 voter 400/400", "m1", lately, Defragment},
 	{"not for long", "m1 leader 400/400, m2 voter 2000/400 NOSPACE, m3 voter 400/400", "m1", func(v *View) { v.Compacted = true }, Nothing},
 	{"full for long, and space again", "m1 leader 400/400, m2 voter 400/400 NOSPACE, m3 voter 400/400", "m3", lately, Disarm},
-	{"a slow disk", "m1 leader 400/400, m2 voter 400/400, m3 voter 400/400", "m1", slow, MoveLeader},
-	{"a slow disk, and space to win elsewhere", "m1 leader 400/400, m2 voter 1000/400, m3 voter 400/400", "m1", slow, MoveLeader},
-	{"a slow disk beside a lost voter", "m1 leader 400/400, m2 voter 400/400, m3 voter 0/0 down", "m1", slow, Nothing},
-	{"a slow disk, and an alarm", "m1 leader 2000/1900, m2 voter 2000/1900 NOSPACE, m3 voter 2000/1900", "m1", slow, Compact},
 	{"the leader ends the alarm", "m1 leader 400/400, m2 voter 400/400 NOSPACE, m3 voter 400/400", "m2", nil, Nothing},
 }
 
@@ -94,11 +89,6 @@ func late(v *View) { v.Late = true }
 
 // lately is like late, after the history was dropped.
 func lately(v *View) { v.Late, v.Compacted = true, true }
-
-// slow makes the disk of the leader m1 slow.
-func slow(v *View) {
-	v.Leading = Leading{Own: Disk{"m1", time.Second}, Others: []Disk{{"m2", time.Millisecond}}, Since: time.Hour, Slow: 10}
-}
 
 // faults returns the situations in which next is wrong.
 func faults(t *testing.T, next func(View) Action) (out []string) {

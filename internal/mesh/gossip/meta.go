@@ -17,13 +17,12 @@ const metaMax = memberlist.MetaMaxSize
 // Meta is what a node says about itself. memberlist sends it with every change of the node's
 // state, so it is small: at most 512 bytes of JSON.
 type Meta struct {
-	Version   string `json:"v,omitempty"`    // of its program
-	APIServer string `json:"as,omitempty"`   // IP:PORT of its kube-apiserver
-	Balancer  string `json:"lb,omitempty"`   // IP:PORT of its load balancer
-	Agent     string `json:"ag,omitempty"`   // IP:PORT of its agent's API
-	Ready     bool   `json:"r,omitempty"`    // its API server was ready when it last looked
-	Sync      int    `json:"fs,omitempty"`   // about how many ms its disk takes to sync a write of etcd's; 0: unknown
-	Lossy     bool   `json:"loss,omitempty"` // its machine loses packets
+	Version   string `json:"v,omitempty"`  // of its program
+	APIServer string `json:"as,omitempty"` // IP:PORT of its kube-apiserver
+	Balancer  string `json:"lb,omitempty"` // IP:PORT of its load balancer
+	Agent     string `json:"ag,omitempty"` // IP:PORT of its agent's API
+	Ready     bool   `json:"r,omitempty"`  // its API server was ready when it last looked
+	Sync      int    `json:"fs,omitempty"` // about how many ms its disk takes to sync a write of etcd's; 0: unknown
 	// Leaving is set by Run before it ends, since memberlist does not tell its user whether a
 	// node left or died.
 	Leaving bool `json:"bye,omitempty"`

@@ -31,7 +31,7 @@ func fingerprint(c *config.Cluster, l layout.Layout, self config.Master, u units
 				parts = append(parts, flag, fmt.Sprint(value))
 			}
 		}
-		for _, a := range []config.Addition{config.EarlyElection, config.RepeatWrites, config.Detour} { // the others are the agent's
+		for _, a := range []config.Addition{config.EarlyElection, config.GrayFailover, config.RepeatWrites, config.Detour} { // the others are the agent's
 			if !c.Etcd.Uses(a) {
 				parts = append(parts, "without "+string(a))
 			}

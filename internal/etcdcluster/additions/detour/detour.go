@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/hactl/hactl/internal/base/health"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
@@ -48,7 +49,10 @@ type Detour struct {
 const (
 	// detourMark is in the metadata of forwarded calls, which are not forwarded again.
 	detourMark = "hactl-detour"
-	// clusterMark is beside it, with the ID of the cluster that the call is for.
+	// bypassMark replaces it if the reason is a slow disk. That may last for ever, so it must not keep the other
+	// member from a defragmentation, which forwards such calls once more.
+	bypassMark = "hactl-bypass"
+	// clusterMark is beside them, with the ID of the cluster that the call is for.
 	clusterMark = "hactl-cluster"
 	// detourTry is how long another member gets at least to show that it works, and how long to wait
 	// until other members no longer need this one.
@@ -63,7 +67,7 @@ const (
 // New returns the Detour of a member. server returns nil until the member has started. active is
 // 1 while another member answers.
 func New(cfg etcdconf.Config, server func() *etcdserver.EtcdServer, active prometheus.Gauge) *Detour {
-	return &Detour{cfg: cfg, server: server, active: active, destination: newDestination(nil)}
+	return &Detour{cfg: cfg, server: server, active: active, destination: newDestination(nil, "")}
 }
 
 // Snapshot calls read, which reads a snapshot of the member, and refuses defragmentations meanwhile:
@@ -79,7 +83,8 @@ func (d *Detour) Snapshot(read func() error) error {
 
 // destination says which member answers the clients.
 type destination struct {
-	to *grpc.ClientConn // nil: this member itself
+	to   *grpc.ClientConn // nil: this member itself
+	mark string           // detourMark or bypassMark, with to
 	// ctx ends when clients are redirected. This ends the streams that would otherwise continue
 	// for ever.
 	ctx   context.Context
@@ -87,10 +92,15 @@ type destination struct {
 	calls sync.WaitGroup // calls under way
 }
 
-func newDestination(to *grpc.ClientConn) *destination {
-	dest := &destination{to: to}
+func newDestination(to *grpc.ClientConn, mark string) *destination {
+	dest := &destination{to: to, mark: mark}
 	dest.ctx, dest.end = context.WithCancel(context.Background())
 	return dest
+}
+
+// forwards reports whether a call goes to another member. No call is forwarded twice for the same reason.
+func (dest *destination) forwards(ctx context.Context) bool {
+	return dest.to != nil && !isMarked(ctx) && len(metadata.ValueFromIncomingContext(ctx, dest.mark)) == 0
 }
 
 // beginCall returns the destination of a new call. At the end, the caller must call Done on the
@@ -112,13 +122,28 @@ func (d *Detour) current() *destination {
 // channel that is closed when the calls to the old destination have ended.
 func (d *Detour) redirect(to *grpc.ClientConn) <-chan struct{} {
 	d.mu.Lock()
+	defer d.mu.Unlock()
+	next := newDestination(nil, "")
+	if to != nil {
+		next = newDestination(to, detourMark)
+	}
+	return d.replace(next).drained()
+}
+
+// replace returns the old destination. The caller holds mu.
+func (d *Detour) replace(next *destination) *destination {
 	old := d.destination
-	d.destination = newDestination(to)
-	d.mu.Unlock()
+	d.destination = next
+	d.active.Set(health.Bool(next.to != nil))
 	old.end()
+	return old
+}
+
+// drained returns a channel that is closed when the calls to a former destination have ended.
+func (dest *destination) drained() <-chan struct{} {
 	ended := make(chan struct{})
 	go func() {
-		old.calls.Wait()
+		dest.calls.Wait()
 		close(ended)
 	}()
 	return ended
@@ -164,7 +189,7 @@ func (d *Detour) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	switch info.FullMethod {
 	case etcdserverpb.Maintenance_Defragment_FullMethodName:
-		if server, ok := info.Server.(etcdserverpb.MaintenanceServer); ok && d.current().to == nil {
+		if server, ok := info.Server.(etcdserverpb.MaintenanceServer); ok && d.current().mark != detourMark {
 			if st, err := server.Status(ctx, &etcdserverpb.StatusRequest{}); err == nil {
 				d.lastStatus.Store(st)
 			}
@@ -178,10 +203,12 @@ func (d *Detour) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	dest := d.beginCall()
 	defer dest.calls.Done()
-	if dest.to == nil {
+	// Agents learn from the list's header which member is theirs, and a slow disk does not delay it.
+	ownList := dest.mark == bypassMark && info.FullMethod == etcdserverpb.Cluster_MemberList_FullMethodName
+	if ownList || !dest.forwards(ctx) {
 		return handler(ctx, req)
 	}
-	return relay.Call(d.marked(ctx), dest.to, info.FullMethod, req)
+	return relay.Call(d.marked(ctx, dest.mark), dest.to, info.FullMethod, req)
 }
 
 // isMarked reports whether a call was forwarded by a member that is being defragmented.
@@ -189,9 +216,9 @@ func isMarked(ctx context.Context) bool {
 	return len(metadata.ValueFromIncomingContext(ctx, detourMark)) > 0
 }
 
-// marked returns the context for forwarding a call, which the other member does not forward again.
-func (d *Detour) marked(ctx context.Context) context.Context {
-	return relay.Context(ctx, detourMark, "1", clusterMark, d.server().Cluster().ID().String())
+// marked returns the context for forwarding a call.
+func (d *Detour) marked(ctx context.Context, mark string) context.Context {
+	return relay.Context(ctx, mark, "1", clusterMark, d.server().Cluster().ID().String())
 }
 
 // isForAnotherCluster reports whether a member of another cluster has forwarded a call. It still
@@ -217,17 +244,17 @@ func (d *Detour) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	if kind == reopened {
 		dest := d.current()
-		if dest.to != nil {
+		if dest.forwards(ss.Context()) {
 			handler = func(_ any, ss grpc.ServerStream) error {
-				return relay.Stream(d.marked(ss.Context()), ss, dest.to, info.FullMethod)
+				return relay.Stream(d.marked(ss.Context(), dest.mark), ss, dest.to, info.FullMethod)
 			}
 		}
 		return relay.EndWith(dest.ctx)(srv, ss, info, handler)
 	}
 	dest := d.beginCall()
 	defer dest.calls.Done()
-	if dest.to != nil && !isMarked(ss.Context()) {
-		return relay.Stream(d.marked(ss.Context()), ss, dest.to, info.FullMethod)
+	if dest.forwards(ss.Context()) {
+		return relay.Stream(d.marked(ss.Context(), dest.mark), ss, dest.to, info.FullMethod)
 	}
 	if info.FullMethod == etcdserverpb.Maintenance_Snapshot_FullMethodName {
 		d.snapshots.Add(1)
@@ -279,8 +306,6 @@ func (d *Detour) defragment(ctx context.Context, req any, handler grpc.UnaryHand
 	if to == nil {
 		return handler(ctx, req)
 	}
-	d.active.Set(1)
-	defer d.active.Set(0)
 	before := d.redirect(to)
 	defer func() { // clients come back whatever happens
 		away := d.redirect(nil)
@@ -323,7 +348,7 @@ func (d *Detour) checkFree(ctx context.Context) error {
 // holdHelper opens an idle stream, which tells the other member that it is needed until stop is
 // called.
 func (d *Detour) holdHelper(to *grpc.ClientConn) (stop func(), err error) {
-	ctx, cancel := context.WithCancel(d.marked(context.Background()))
+	ctx, cancel := context.WithCancel(d.marked(context.Background(), detourMark))
 	if _, err := etcdserverpb.NewWatchClient(to).Watch(ctx); err != nil {
 		cancel()
 		return nil, err
@@ -389,7 +414,7 @@ func (d *Detour) helper(ctx context.Context, s *etcdserver.EtcdServer) (*grpc.Cl
 		}
 		// The linearizable read also ensures that the other member has everything that this one
 		// has answered.
-		if err = d.tryHelper(ctx, conn); err == nil {
+		if err = d.tryHelper(ctx, conn, detourMark); err == nil {
 			return conn, nil
 		}
 		_ = conn.Close()
@@ -406,10 +431,10 @@ func connect(at []resolver.Address, creds credentials.TransportCredentials) (*gr
 	return grpc.NewClient("hactl:///members", append(relay.Options(creds), grpc.WithResolvers(names))...)
 }
 
-func (d *Detour) tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
+func (d *Detour) tryHelper(ctx context.Context, conn *grpc.ClientConn, mark string) error {
 	ctx, cancel := context.WithTimeout(ctx, max(detourTry, d.cfg.Election)) // a slow network has a longer election timeout
 	defer cancel()
-	resp, err := etcdserverpb.NewKVClient(conn).Range(d.marked(ctx), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
+	resp, err := etcdserverpb.NewKVClient(conn).Range(d.marked(ctx, mark), &etcdserverpb.RangeRequest{Key: []byte("hactl"), CountOnly: true})
 	if err == nil && resp.GetHeader().GetClusterId() != uint64(d.server().Cluster().ID()) { // older releases ignore clusterMark
 		return errors.New("the other member belongs to another cluster")
 	}
@@ -420,7 +445,7 @@ func (d *Detour) tryHelper(ctx context.Context, conn *grpc.ClientConn) error {
 // without its database. The member still votes, and should not seem to be lost.
 func (d *Detour) statusDuringDetour(ctx context.Context, req any, handler grpc.UnaryHandler) (any, error) {
 	s, last := d.server(), d.lastStatus.Load()
-	if d.current().to == nil || s == nil || last == nil {
+	if d.current().mark != detourMark || s == nil || last == nil {
 		return handler(ctx, req)
 	}
 	current := proto.CloneOf(last)

@@ -152,14 +152,14 @@ func TestNoDetourLeadsIntoAnotherCluster(t *testing.T) {
 	membertest.StartAll(ours)
 	membertest.StartAll(theirs)
 	d, conn := New(ours[0].Cfg, ours[0].Server, nil), theirs[0].Client().ActiveConnection()
-	if err := d.tryHelper(membertest.Within(t), conn); err == nil {
+	if err := d.tryHelper(membertest.Within(t), conn, detourMark); err == nil {
 		t.Error("a member of another cluster may help")
 	}
 	// A connection that was made again, in the middle of a detour:
-	if _, err := relay.Call(d.marked(membertest.Within(t)), conn, pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, relay.ErrNotSent) {
+	if _, err := relay.Call(d.marked(membertest.Within(t), detourMark), conn, pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, relay.ErrNotSent) {
 		t.Errorf("a write: %v", err)
 	}
-	watch, err := pb.NewWatchClient(conn).Watch(d.marked(membertest.Within(t)))
+	watch, err := pb.NewWatchClient(conn).Watch(d.marked(membertest.Within(t), detourMark))
 	if err == nil {
 		_, err = watch.Recv()
 	}

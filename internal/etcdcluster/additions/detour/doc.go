@@ -1,5 +1,5 @@
 // Package detour lets another member answer a member's clients while its database is defragmented
-// (ADR 19).
+// (ADR 19), or its disk is slow (ADR 52).
 //
 //	client ──▶ this member ──▶ another member
 //

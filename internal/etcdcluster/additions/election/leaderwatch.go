@@ -10,22 +10,36 @@ import (
 	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/etcd/server/v3/etcdserver"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
-// memberCheckEvery is how often to check the membership.
-const memberCheckEvery = time.Second
+const (
+	// memberCheckEvery is how often to check the membership.
+	memberCheckEvery = time.Second
+	// lateAnswer is the least time after which TCP repeats a lost packet.
+	lateAnswer = 200 * time.Millisecond
+)
 
-// leaderWatch keeps a link to each other member, so that this one can react immediately when the
+// Watch keeps a link to each other member, so that this one can react immediately when the
 // leader's process dies or is unreachable.
-type leaderWatch struct {
+type Watch struct {
 	cfg     etcdconf.Config
 	server  *etcdserver.EtcdServer
 	others  processes
-	running *sync.WaitGroup
+	late    chan uint64
+	running sync.WaitGroup
 	ctx     context.Context //nolint:containedctx // the watch's, for what its links start
 }
+
+// NewWatch returns the Watch of the member s.
+func NewWatch(cfg etcdconf.Config, s *etcdserver.EtcdServer) *Watch {
+	return &Watch{cfg: cfg, server: s, late: make(chan uint64, 1), others: processes{down: map[types.ID]bool{}, took: map[types.ID]time.Duration{}}}
+}
+
+// Late gets the leader's ID when it answers so late that a packet may have been lost.
+func (w *Watch) Late() <-chan uint64 { return w.late }
 
 // processes is what is known about the other members' processes.
 type processes struct {
@@ -54,33 +68,31 @@ func (p *processes) forget(id types.ID) {
 	delete(p.took, id)
 }
 
-// state returns which members are down, and how long the slowest last answer of the others
+// state returns which members are down or deposed, and how long the slowest last answer of the others
 // took.
-func (p *processes) state() (down []uint64, slowest time.Duration) {
+func (p *processes) state(deposed uint64) (down []uint64, slowest time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	down = []uint64{deposed}
 	for id := range p.down {
 		down = append(down, uint64(id))
 	}
 	for id, took := range p.took {
-		if !p.down[id] {
+		if !slices.Contains(down, uint64(id)) {
 			slowest = max(slowest, took)
 		}
 	}
 	return down, slowest
 }
 
-// Run watches the other members of s until ctx ends, and starts an election as soon as
+// Run watches the other members until ctx ends. With early elections, it starts one as soon as
 // the leader is lost.
-func Run(ctx context.Context, cfg etcdconf.Config, s *etcdserver.EtcdServer) {
-	var running sync.WaitGroup
-	defer running.Wait()
+func (w *Watch) Run(ctx context.Context) {
+	defer w.running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	w := &leaderWatch{
-		cfg: cfg, server: s, running: &running, ctx: ctx,
-		others: processes{down: map[types.ID]bool{}, took: map[types.ID]time.Duration{}},
-	}
+	w.ctx = ctx
+	cfg, s := w.cfg, w.server
 	var tlsConfig *tls.Config
 	if cfg.PeerTLS.Cert != "" {
 		var err error
@@ -109,7 +121,7 @@ func Run(ctx context.Context, cfg etcdconf.Config, s *etcdserver.EtcdServer) {
 				linkCtx, stop := context.WithCancel(ctx)
 				ended := make(chan struct{})
 				links[at] = func() { stop(); <-ended }
-				running.Go(func() { defer close(ended); peerLink{url: at.url, tls: tlsConfig, process: at}.run(linkCtx) })
+				w.running.Go(func() { defer close(ended); peerLink{url: at.url, tls: tlsConfig, process: at}.run(linkCtx) })
 			}
 		}
 		for at, end := range links {
@@ -129,21 +141,36 @@ func Run(ctx context.Context, cfg etcdconf.Config, s *etcdserver.EtcdServer) {
 
 // watched is another member's process, at one address.
 type watched struct {
-	*leaderWatch
+	*Watch
 	id  types.ID
 	url string // the link ends if this changes
 }
 
-func (p watched) answers(took time.Duration) { p.others.answers(p.id, took) }
+func (p watched) answers(took time.Duration) {
+	p.others.answers(p.id, took)
+	if took >= lateAnswer {
+		p.noteLate()
+	}
+}
+
+func (p watched) noteLate() {
+	if p.server.Leader() == p.id {
+		select {
+		case p.late <- uint64(p.id):
+		default:
+		}
+	}
+}
 
 func (p watched) lost(how string) {
 	if now := p.server.Cluster().Member(p.id); now == nil || !slices.Contains(now.PeerURLs, p.url) {
 		return // it is alive at another address
 	}
 	p.others.lost(p.id)
-	if p.server.Leader() == p.id {
+	p.noteLate()
+	if p.server.Leader() == p.id && p.cfg.Uses(config.EarlyElection) {
 		p.cfg.Logger.Info("the leader is lost", "member", p.cfg.Name, "leader", wire.MemberName(p.server.Cluster(), p.id), "why", how)
-		p.running.Go(func() { p.succeed(p.ctx) })
+		p.running.Go(func() { p.succeed(p.ctx, 0) })
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/types"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -55,8 +56,20 @@ func (s succession) turn(n int) (time.Duration, bool) {
 	return firstCampaignDelay + s.between*time.Duration(before*(before+1)/2), true
 }
 
-// succeed stands for election when the leader is down, until there is a new one.
-func (w *leaderWatch) succeed(ctx context.Context) {
+// Depose treats a living leader as lost: this member ignores it until there is another one, or for an election
+// timeout. Unless a majority does so at the same time, no pre-vote succeeds, and the leader stays.
+func (w *Watch) Depose(ctx context.Context, leader uint64) {
+	ctx, cancel := context.WithTimeout(ctx, w.cfg.Election)
+	defer cancel()
+	w.server.CutPeer(types.ID(leader))
+	defer w.server.MendPeer(types.ID(leader))
+	w.succeed(ctx, leader)
+	for !w.succession(leader).led && sleep.For(ctx, firstCampaignDelay) {
+	}
+}
+
+// succeed stands for election while the leader is down or deposed (0: nobody is), until there is a new one.
+func (w *Watch) succeed(ctx context.Context, deposed uint64) {
 	began, self := time.Now(), uint64(w.server.MemberID())
 	step := func(m *raftpb.Message) {
 		if err := w.server.Process(ctx, m); err != nil && ctx.Err() == nil {
@@ -64,17 +77,17 @@ func (w *leaderWatch) succeed(ctx context.Context) {
 		}
 	}
 	for n := 0; ; n++ {
-		after, stands := w.succession().turn(n)
+		after, stands := w.succession(deposed).turn(n)
 		if !stands {
 			return
 		}
-		if n == 0 {
+		if n == 0 || deposed != 0 { // messages that were under way may have brought the leader back
 			step(ForgetLeader(self))
 		}
 		if !sleep.For(ctx, time.Until(began.Add(after))) {
 			return
 		}
-		_, stands = w.succession().turn(n)
+		_, stands = w.succession(deposed).turn(n)
 		if !stands {
 			return
 		}
@@ -94,8 +107,8 @@ func Campaign(member uint64) *raftpb.Message {
 	return &raftpb.Message{Type: raftpb.MsgHup.Enum(), To: &member, From: new(raft.LocalAppendThread)}
 }
 
-func (w *leaderWatch) succession() succession {
-	down, slowest := w.others.state()
+func (w *Watch) succession(deposed uint64) succession {
+	down, slowest := w.others.state(deposed)
 	now := succession{self: uint64(w.server.MemberID()), down: down, between: max(campaignInterval, 2*slowest)}
 	lead := w.server.Lead()
 	now.led = lead != 0 && !slices.Contains(now.down, lead)
