@@ -44,7 +44,6 @@ type Balancer struct {
 	noEarlyVerdictUntil time.Time        // until then no backend is judged early; see hang.go
 	overload            pool.Overload    // see overload.go
 	shutDown            time.Time        // when a backend that was shutting down last closed its port
-	knockingSince       time.Time        // when lost packets last began to cause knocks; see network.go
 	distressAt          time.Time        // when it last made a distress call
 	serving             bool             // at least one backend is usable
 	turned              time.Time        // when that last changed

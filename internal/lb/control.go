@@ -105,7 +105,7 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 	rules := pool.Rules{Rise: b.cfg.Check.Rise, Fall: b.cfg.Check.Fall}
 	change, changed := m.health.Observe(rules, r.Answer, r.Why, now)
 	b.pace(m, now)
-	b.noteUnreachable(m, now)
+	b.noteUnreachable(m, r, now)
 	hangs := change.Cut || m.stuckTooLong(now)
 	if change.From != change.To {
 		b.log.Info("backend changed", "backend", m.backend.Name, "address", m.backend.Address,

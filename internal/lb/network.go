@@ -7,6 +7,7 @@ import (
 
 	"github.com/hactl/hactl/internal/base/knock"
 	"github.com/hactl/hactl/internal/base/latest"
+	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/lb/pool"
 	"github.com/hactl/hactl/internal/lb/probe"
 )
@@ -21,9 +22,9 @@ const (
 	whyFlaps  = "its link has just been down"
 	whyCutOff = "its master reaches no other master"
 
-	// Lost packets cause knocks for at most knockingFor in each knockingEvery.
-	knockingFor   = 4 * time.Second
-	knockingEvery = 15 * time.Second
+	// After a burst, there is one series of knocks in knockEvery, because thousands of nodes may lose packets at once.
+	knockBurst = 6
+	knockEvery = 3 * time.Second
 
 	// steadyLink is for how long a link must have been up again.
 	steadyLink = 10 * time.Second
@@ -31,25 +32,20 @@ const (
 
 // noteLoss counts whether an answer needed a retransmission.
 func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
-	if r.Verified && b.countLoss(m, knock.Answers{r.Lost}, now) {
+	if r.Verified && b.countLoss(m, knock.Answers{r.Lost}) {
 		b.refresh(now)
 	}
 }
 
 // countLoss reports whether the answers have changed the verdict on the path to m. A loss causes knocks at
 // all backends, to find out soon whether it was chance, and whose fault it is.
-func (b *Balancer) countLoss(m *member, answers knock.Answers, now time.Time) (changed bool) {
+func (b *Balancer) countLoss(m *member, answers knock.Answers) (changed bool) {
 	was := m.loss.Lossy()
 	for _, lost := range answers {
 		m.loss.Observe(lost)
 	}
 	if answers.Losses() > 0 && !m.loss.Lossy() {
-		if now.Sub(b.knockingSince) >= knockingEvery {
-			b.knockingSince = now
-		}
-		if now.Sub(b.knockingSince) < knockingFor {
-			latest.Wake(b.lostPacket)
-		}
+		latest.Wake(b.lostPacket)
 	}
 	return m.loss.Lossy() != was
 }
@@ -57,12 +53,14 @@ func (b *Balancer) countLoss(m *member, answers knock.Answers, now time.Time) (c
 // knockAfterLosses runs until ctx ends. Probes alone would be too few, and if the backend is etcd's leader,
 // they all wait for its lost packets.
 func (b *Balancer) knockAfterLosses(ctx context.Context) {
-	for {
+	paid := time.Now() // by then, the series so far have been one in knockEvery
+	for sleep.For(ctx, time.Until(paid)-(knockBurst-1)*knockEvery) {
 		select {
 		case <-ctx.Done():
 			return
 		case <-b.lostPacket:
 		}
+		paid = time.Now().Add(max(0, time.Until(paid)) + knockEvery)
 		addresses := map[*member]string{}
 		b.mu.Lock()
 		for _, m := range b.members {
@@ -74,16 +72,19 @@ func (b *Balancer) knockAfterLosses(ctx context.Context) {
 		series := knock.Series(ctx, addresses, b.cfg.Check.Timeout/3)
 		b.mu.Lock()
 		for m, answers := range series {
-			b.countLoss(m, answers, time.Now())
+			b.countLoss(m, answers)
 		}
 		b.refresh(time.Now()) // only now, or the first path would be blamed for a fault of all
 		b.mu.Unlock()
 	}
 }
 
-// noteUnreachable remembers when m's machine last did not respond while another backend worked.
-func (b *Balancer) noteUnreachable(m *member, now time.Time) {
-	if m.health.State == pool.Ejected && !b.reaches(m, now) && b.othersWork(m.hangsSince(), now) {
+// noteUnreachable remembers when m's machine last did not respond while another backend worked. After that, a
+// lost packet counts, too: an outage makes answers slow, so the probes have more time during the next one.
+func (b *Balancer) noteUnreachable(m *member, r probe.Result, now time.Time) {
+	down := m.health.State == pool.Ejected && !b.reaches(m, now) && b.othersWork(m.hangsSince(), now)
+	again := m.mayFlap(now) && r.Lost
+	if down || again {
 		m.unreachableAt = now
 	}
 }

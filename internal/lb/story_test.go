@@ -289,6 +289,7 @@ func TestABackendWhoseLinkFlapsIsAvoided(t *testing.T) {
 		"each time that it returns":     {story{"uuuu....uuuu....", clean, clean}, "a", "bc"},
 		"until its link is steady":      {story{"uuuu" + clean[:20], clean, clean}, "a", "abc"},
 		"and no sooner":                 {story{"uuuu" + clean[:19], clean, clean}, "a", "bc"},
+		"also if it only answers late":  {story{"uuuu....l" + clean[:19], clean, clean}, "a", "bc"},
 		"not one that was frozen":       {story{"____.", clean, clean}, "a", "abc"},
 		"not if it was our own link":    {story{"uuuu..", "uuuu..", "uuuuu."}, "", "abc"},
 		"not when the others fail":      {story{"uuuu....", "......xx", "......xx"}, "a", "a"},

@@ -13,6 +13,9 @@ func (d *Detour) Defragments() bool { return d.busy.Load() }
 // Bypass lets another member answer this one's clients, whose every read and write would wait for its slow disk.
 // It returns when that is no longer needed, the other member fails, or a defragmentation takes over.
 func (d *Detour) Bypass(ctx context.Context, needed func() bool) {
+	if !needed() {
+		return
+	}
 	to, err := d.helper(ctx, d.server())
 	if err != nil {
 		d.cfg.Logger.Debug("no other member serves this one's clients while its disk is slow", "member", d.cfg.Name, "err", err)
