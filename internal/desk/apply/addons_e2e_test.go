@@ -93,8 +93,8 @@ func (w *workplace) apply(flags ...string) (*Result, error) {
 	}
 	r := running(cfg, status.Healthy)
 	defer r.releases.close()
-	if err = r.checkAddons(w.Context()); err == nil {
-		err = r.applyAddons(cmp.Or(w.ctx, w.Context()))
+	if err = r.addons.check(w.Context()); err == nil {
+		err = r.addons.apply(cmp.Or(w.ctx, w.Context()))
 	}
 	w.said = said.String() + strings.Join(r.result.Notes, "\n")
 	w.Logf("apply %s: %v\n%.3000s", flags, err, w.said)
@@ -120,7 +120,8 @@ func (w *workplace) wantIn(text string, wanted ...string) {
 
 func (w *workplace) get(args ...string) string {
 	w.Helper()
-	out, err := exec.CommandContext(w.Context(), filepath.Join(w.Bin, "kube", "kubectl"), append([]string{"--kubeconfig", w.Kubeconfig(), "get"}, args...)...).Output()
+	out, err := exec.CommandContext(w.Context(), filepath.Join(w.Bin, "kube", "kubectl"),
+		append([]string{"--kubeconfig", w.Kubeconfig(), "get"}, args...)...).Output()
 	w.check(err)
 	return string(out)
 }
@@ -198,7 +199,8 @@ func (w *workplace) rendered(t *testing.T) {
 	w.wantIn(second["url"], first["password"]+"@second/")
 	w.wantIn(w.said, "add-on db  update Secret db/db\n", "***")
 	for key, value := range second {
-		if all := printed + w.said; key != "checksum" && (strings.Contains(all, value) || strings.Contains(all, base64.StdEncoding.EncodeToString([]byte(value)))) {
+		all := printed + w.said
+		if key != "checksum" && (strings.Contains(all, value) || strings.Contains(all, base64.StdEncoding.EncodeToString([]byte(value)))) {
 			t.Errorf("it has printed %s:\n%s", key, all)
 		}
 	}

@@ -25,7 +25,7 @@ import (
 
 // Addons are the user's add-ons in cluster.yaml.
 type Addons struct {
-	TakeOver, Recreate []string      // the names of those that may
+	TakeOver, Recreate []string      // the names of the add-ons that may do so
 	Timeout            time.Duration // for each review, and each wait
 
 	// Incomplete says that the file is a master's or a backup's, and so lacks entries that the user still has.
@@ -36,7 +36,7 @@ type Addons struct {
 	builtIn []string // the APIs that built-in add-ons bring
 }
 
-// ownAddon is one of them.
+// ownAddon is an entry of Addons.
 type ownAddon struct {
 	addon.Request
 	release   *helm.Spec     // with helm:
@@ -83,7 +83,7 @@ var traefiksChart = regexp.MustCompile(`(^|/)traefik(/|-v?\d[^/]*\.tgz|[:@][^/]+
 
 const secondTraefik = "the built-in ingress is Traefik, too, so both would claim its CRDs and its IngressClass: set addons.ingress.enabled: false"
 
-// AddonWarnings names the entries whose chart may be another one than the user expects, or collides with the built-in ingress.
+// AddonWarnings names the entries whose chart may not be the chart that the user expects, or collides with the built-in ingress.
 func AddonWarnings(c *config.Cluster, dir string) (warnings []*config.FieldError) {
 	for _, entry := range c.Addons.Own {
 		if doubt := doubtOfChart(cmp.Or(entry.Helm, entry.Chart), entry.Version, dir); doubt != "" {

@@ -146,7 +146,7 @@ func TestAChartThatFailsHoldsUpNoRepair(t *testing.T) {
 		cfg := configOn(clusterOf(t, oneMaster+"addons: {db: {chart: db}}"), master)
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		r := running(cfg, verdict)
-		if err := r.checkAddons(t.Context()); (err != nil) != stops || r.applyAddons(t.Context()) == nil {
+		if err := r.addons.check(t.Context()); (err != nil) != stops || r.addons.apply(t.Context()) == nil {
 			t.Errorf("%s: %v", verdict, err)
 		}
 	}
@@ -168,7 +168,8 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 		var steps []string
 		master := answers(func(c remote.Command) string {
 			if c.Stdin == nil {
-				return `{"addons": [{"name": "dns", "builtIn": true}, {"name": "by-hand"}, {"name": "old", "fromFile": true}, {"name": "shop", "fromFile": true}]}`
+				return `{"addons": [{"name": "dns", "builtIn": true}, {"name": "by-hand"},
+					{"name": "old", "fromFile": true}, {"name": "shop", "fromFile": true}]}`
 			}
 			request, _ := io.ReadAll(c.Stdin)
 			steps = append(steps, strings.Split(string(request), `"`)[3]+" "+c.Args[len(c.Args)-1])
@@ -179,10 +180,11 @@ func TestOnlyAnOrdinaryRunTouchesAddons(t *testing.T) {
 		cfg.Addons, _ = ReadAddons(cfg.Cluster, "testdata/addons")
 		c.edit(&cfg)
 		r := running(cfg, status.Healthy)
-		if err := r.applyAddons(t.Context()); strings.Join(steps, ", ") != c.want || (err != nil) != (name == "declined") {
+		if err := r.addons.apply(t.Context()); strings.Join(steps, ", ") != c.want || (err != nil) != (name == "declined") {
 			t.Errorf("%s: %q, %v; want %s", name, steps, err, c.want)
 		}
-		if notes := fmt.Sprint(r.result.Notes); strings.Contains(notes, "add-on old is no") != (name == "ordinary" || name == "restore") || strings.Contains(notes, "by-hand") {
+		notes := fmt.Sprint(r.result.Notes)
+		if strings.Contains(notes, "add-on old is no") != (name == "ordinary" || name == "restore") || strings.Contains(notes, "by-hand") {
 			t.Errorf("%s: %s", name, notes)
 		}
 	}
@@ -200,10 +202,11 @@ func TestOnlyPruneWithTheUsersFileUninstalls(t *testing.T) {
 			}
 			return "configmap/hactl-helm.shop.db\n"
 		})
-		cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster), Prune: true}, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return master }}
+		cfg := configOn(clusterOf(t, oneMaster), master)
+		cfg.Prune = true
 		edit(&cfg)
 		r := running(cfg, status.Healthy)
-		if err := r.applyAddons(t.Context()); err != nil || !strings.Contains(fmt.Sprint(r.result.Notes), "release shop/db "+note) {
+		if err := r.addons.apply(t.Context()); err != nil || !strings.Contains(fmt.Sprint(r.result.Notes), "release shop/db "+note) {
 			t.Errorf("%s: %v, %q", note, err, r.result.Notes)
 		}
 	}
@@ -226,7 +229,7 @@ func TestAReleaseWaitsForTheCRDsOfBuiltInAddons(t *testing.T) {
 		cfg.Host = func(config.Machine) remote.Runner { return master }
 		r := running(cfg, status.Healthy)
 		r.plan.Stages = []plan.Stage{{}}
-		r.awaitBuiltInAPIs(t.Context())
+		r.releases.awaitBuiltInAPIs(t.Context())
 		if asked != 3 {
 			t.Errorf("it has asked %d times", asked)
 		}

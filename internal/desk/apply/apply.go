@@ -3,31 +3,152 @@ package apply
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"slices"
-	"sync"
-	"time"
-
-	"golang.org/x/sync/errgroup"
+	"strings"
 
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
-	"github.com/hactl/hactl/internal/desk/roster"
-	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/ops/steps"
-	"github.com/hactl/hactl/internal/ops/upgrade/control"
-	"github.com/hactl/hactl/internal/status"
 )
 
-// Config is what Run needs.
+// Run applies the file. The Result is also valid with an error.
+func Run(ctx context.Context, cfg Config) (*Result, error) {
+	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
+	r := newRun(&cfg)
+	defer r.releases.close()
+	return r.result, r.result.fail(r.take(ctx, r.phases()))
+}
+
+// phase is a row of the list below. Its condition is only evaluated in its turn, so it may read earlier results.
+type phase struct {
+	name string
+	when func() bool
+	do   func(context.Context) error
+}
+
+// phases lists all that a run does, in order. The first error ends the run.
+func (r *run) phases() []phase {
+	var (
+		always       = func() bool { return true }
+		dryRun       = func() bool { return r.DryRun }
+		realRun      = func() bool { return !r.DryRun }
+		withTasks    = func() bool { return realRun() && len(r.plan.Stages) > 0 }
+		withoutTasks = func() bool { return realRun() && len(r.plan.Stages) == 0 }
+		partlyFailed = func() bool { return r.stages.failures != nil }
+	)
+	return []phase{
+		{"log in", always, r.fleet.logIn},
+		{"lock", realRun, r.lock.take},
+
+		{"survey the masters", always, r.survey.masters},
+		{"survey the other machines", always, r.survey.others},
+		{"survey the cluster", always, r.survey.cluster},
+		{"look for a running cluster", always, r.survey.findRunningCluster},
+
+		{"plan", always, r.proposal.make},
+		{"check the add-ons", always, r.addons.check},
+		{"show the plan", always, just(r.proposal.show)},
+		{"predict refusals", dryRun, r.checks.predict},
+		{"ask", withTasks, r.proposal.ask},
+
+		{"begin the summary", withTasks, just(r.board.live)}, // only after the plan's question, which needs the terminal
+		{"upload and check", withTasks, r.checks.prepare},
+		{"copy the named files", withTasks, r.stages.bringCopies}, // the first change
+		{"carry out the tasks", withTasks, r.stages.runAll},
+		{"clean up", withTasks, r.stages.cleanUp},
+		{"take the health", withTasks, r.health.afterTasks},
+		{"end the summary", withTasks, just(r.board.endLive)},
+		{"ask again if down", withoutTasks, r.health.recheck},
+		{"report optional failures", partlyFailed, r.endAfterVolumes},
+		{"note that the machines are done", always, just(func() { r.result.MachinesDone = true })},
+
+		{"volumes", realRun, r.volumes.protect},
+		{"add-ons and releases", always, r.addons.apply},
+		{"await the early workers", realRun, r.joins.awaitWorkers},
+		{"await the add-ons", realRun, r.health.finish},
+	}
+}
+
+// just makes a phase of what cannot fail.
+func just(do func()) func(context.Context) error {
+	return func(context.Context) error { do(); return nil }
+}
+
+// take goes through the phases. Those after the lock end if the lock is lost.
+func (r *run) take(ctx context.Context, phases []phase) error {
+	defer r.lock.release()
+	defer r.board.endLive()
+	for _, p := range phases {
+		if !p.when() {
+			continue
+		}
+		if err := p.do(r.lock.guard(ctx)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// endAfterVolumes returns the failures that have not stopped the stages. One worker's failure must not cost the others their volumes.
+func (r *run) endAfterVolumes(ctx context.Context) error {
+	if ctx.Err() != nil {
+		return r.stages.failures
+	}
+	return errors.Join(r.stages.failures, r.volumes.protect(ctx))
+}
+
+// run has the parts that carry out the phases. No part knows the run.
+type run struct {
+	*Config
+	board  *board
+	result *Result
+	plan   *plan.Plan
+
+	fleet    *fleet
+	lock     *lock
+	survey   *survey
+	proposal *proposal
+	checks   *checks
+	stages   *stages
+	joins    *joins
+	volumes  *volumes
+	addons   *addonSync
+	releases *releases
+	health   *health
+}
+
+// newRun gives each part what it reads. The survey fills found and lead, and the proposal fills p, before a later phase reads them.
+func newRun(cfg *Config) *run {
+	board, result := newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), newResult(*cfg)
+	board.adapt = cfg.Adapt
+	fleet, found, lead, p := newFleet(cfg, board), newFindings(cfg.Desired), &leadMaster{}, &plan.Plan{}
+	machines := fleet.machines
+	joins := &joins{Config: cfg, machines: machines, found: found, lead: lead, plan: p}
+	tasks := &tasks{Config: cfg, machines: machines, found: found, lead: lead, joins: joins, result: result}
+	releases := &releases{Config: cfg, lead: lead, plan: p, result: result}
+	return &run{
+		Config: cfg, board: board, result: result, plan: p, fleet: fleet, joins: joins, releases: releases,
+
+		lock:     &lock{Config: cfg, fleet: fleet},
+		survey:   &survey{Config: cfg, fleet: fleet, found: found, lead: lead},
+		proposal: &proposal{Config: cfg, found: found, plan: p, board: board, result: result},
+		checks:   &checks{Config: cfg, machines: machines, found: found, plan: p, board: board, result: result},
+		stages:   &stages{Config: cfg, machines: machines, found: found, lead: lead, plan: p, tasks: tasks, board: board, result: result},
+		volumes:  &volumes{Config: cfg, machines: machines, found: found, lead: lead, plan: p, result: result},
+		addons:   &addonSync{Config: cfg, found: found, lead: lead, plan: p, releases: releases, result: result},
+		health:   &health{Config: cfg, found: found, lead: lead, result: result},
+	}
+}
+
+// Config is what Run needs. All phases read it, and none changes it, except to render the charts of Addons.
 type Config struct {
 	plan.Desired
 	Host     func(config.Machine) remote.Runner
 	Identity []byte  // the key of Desired.Backup
-	Moment   *Moment // from which Desired.Backup was made; nil: it is an ordinary one
+	Moment   *Moment // from which Desired.Backup was made; nil: the backup is ordinary
 	Files    NamedFiles
 	Addons   Addons
 	DryRun   bool
@@ -39,7 +160,7 @@ type Config struct {
 	Caution steps.Confirm
 	// Kubeconfigs may lead to a cluster of this name. The caller is going to write the first.
 	Kubeconfigs []string
-	// Forget makes one of Desired.Contexts accept other keys.
+	// Forget makes a context of Desired.Contexts accept other keys.
 	Forget func(context string)
 	// Adapt makes the commands in a hint of Progress address this cluster; nil: they stay as they are.
 	Adapt    func(hint string) string
@@ -51,312 +172,59 @@ type Config struct {
 type Flags struct {
 	Preflight, Bootstrap, Join, Restore, Upgrade, Drain, Maintenance, Adopt, Addon []string
 	Ignore                                                                         []string // the names of pre-upgrade checks
-	ReleaseURL                                                                     string   // a mirror of Kubernetes' releases; empty: the official one
+	ReleaseURL                                                                     string   // a mirror of Kubernetes' releases; empty: the official server
 }
 
 // DefaultParallel is the default of Config.Parallel.
 const DefaultParallel = 32
 
-// run is Run in progress.
-type run struct {
-	Config
-	machines map[string]machine
-	copies   map[string]checksums // what each machine has of the Files
-	input    plan.Input
-	plan     *plan.Plan
-	board    *board
-	result   *Result
-	releases releases
+// withAddons reports whether the run deals with the user's add-ons. A restore brings back those of its backup, which
+// fit its data, and an adoption changes nothing in the cluster.
+func (c *Config) withAddons() bool { return c.Backup == nil && c.Adopt == "" }
 
-	rosterBefore roster.Roster // at the survey
-	masterToken  func() ([]byte, error)
-	roster       cached[roster.Roster] // for the joins, which follow the masters' upgrade
-	directions   cached[joining.Ticket]
+func (c *Config) isNode(m config.Machine) bool { return !m.Master || c.Cluster.MastersAreNodes() }
+
+// filesOf returns the files that a machine gets.
+func (c *Config) filesOf(name string) NamedFiles {
+	_, isMaster := c.Cluster.MasterByName(name)
+	n := c.Files.on(isMaster)
+	n.keepsOld = n.keepsOld || c.Backup != nil
+	return n
 }
 
-// Run applies the file. The Result is also valid with an error.
-func Run(ctx context.Context, cfg Config) (*Result, error) {
-	cfg.Parallel = cmp.Or(cfg.Parallel, DefaultParallel)
-	r := &run{
-		Config: cfg, machines: map[string]machine{}, input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
-		copies: map[string]checksums{}, board: newBoard(cfg.Progress, cfg.Cluster, cfg.Verbose), result: newResult(cfg),
-	}
-	r.board.adapt = cfg.Adapt
-	defer r.releases.close()
-	return r.result, r.result.fail(r.apply(ctx))
-}
-
-func (r *run) apply(ctx context.Context) (err error) {
-	listed := slices.DeleteFunc(r.Cluster.Machines(), func(m config.Machine) bool { return slices.Contains(r.Without, m.Name) })
-	masters := slices.DeleteFunc(slices.Clone(listed), func(m config.Machine) bool { return !m.Master })
-	if err := r.logIn(ctx, masters); err != nil {
-		return err
-	}
-	if !r.DryRun {
-		var unlock func()
-		if ctx, unlock, err = r.lock(ctx, masters); err != nil {
-			return err
+// uploadsFor returns the local files that the tasks need on their machine.
+func (c *Config) uploadsFor(tasks []plan.Task) (files []plan.File) {
+	for _, t := range tasks {
+		for _, p := range t.Packages {
+			files = append(files, p.File)
 		}
-		defer unlock()
-	}
-	if err := r.look(ctx, masters, listed[len(masters):]); err != nil {
-		return err
-	}
-	if err := r.findRunningCluster(ctx); err != nil {
-		return err
-	}
-	if r.plan, err = plan.Make(r.input); err != nil {
-		return err
-	}
-	if err := r.checkAddons(ctx); err != nil {
-		return err
-	}
-	r.result.planned(r.plan)
-	r.showFiles()
-	r.showSettings()
-	r.board.show(r.plan, r.DryRun)
-	r.result.setHealth(r.input.Lead(), r.input.Status)
-	if r.DryRun {
-		stop := r.board.live()
-		err = r.prepare(ctx)
-		r.board.prepared(err)
-		if err != nil {
-			r.result.Changed = false // the real run would be refused, too
-		}
-		stop()
-		err = errors.Join(err, r.predictRejoins())
-	} else if len(r.plan.Stages) > 0 {
-		err = r.change(ctx)
-	} else if r.result.Health == status.Down {
-		r.result.setHealth(r.leadName(), r.settle(ctx, r.input.Status))
-	}
-	if err != nil {
-		return err
-	}
-	r.result.MachinesDone = true
-	if err := r.protectVolumes(ctx); err != nil {
-		return err
-	}
-	if err := r.applyAddons(ctx); err != nil {
-		return err
-	}
-	if err := r.awaitWorkers(ctx); err != nil {
-		return err
-	}
-	return r.finish(ctx)
-}
-
-// look fills the Input.
-func (r *run) look(ctx context.Context, masters, others []config.Machine) error {
-	if err := r.survey(ctx, masters); err != nil {
-		return err
-	}
-	if r.Prune { // at an address that the file has, there is another machine now
-		departed := slices.DeleteFunc(r.input.Departed(), func(old config.Machine) bool {
-			return slices.ContainsFunc(r.Cluster.Machines(), func(m config.Machine) bool { return m.Address == old.Address })
-		})
-		others = slices.Concat(others, departed)
-	}
-	if err := r.survey(ctx, r.withoutRevoked(ctx, others)); err != nil {
-		return err
-	}
-	if r.input.Lead() == "" || r.Backup != nil {
-		return nil
-	}
-	var wg sync.WaitGroup
-	r.input.Claims = r.localClaims(ctx)
-	var report *status.Report // both calls read the Input, so it is only written afterwards
-	wg.Go(func() { report = r.status(ctx) })
-	out, _ := r.lead().quiet().hactl(ctx, "", "upgrade", "status", "-o", "json") // etcd may be what is to be repaired
-	wg.Wait()
-	r.input.Status = report
-	var upgrades control.Report
-	if json.Unmarshal(out, &upgrades) == nil {
-		r.input.Upgrade, r.input.AwaitsFinalize = upgrades.Upgrade, upgrades.AwaitsFinalize
-	}
-	return context.Cause(ctx)
-}
-
-// withoutRevoked leaves out the revoked workers, and records them as down: a login would give them sudo's password. The
-// cluster may not answer, since the run may be what repairs it; a join asks again.
-func (r *run) withoutRevoked(ctx context.Context, machines []config.Machine) []config.Machine {
-	if len(machines) == 0 || !r.input.Machines[r.input.Lead()].Running {
-		return machines
-	}
-	r.add(machines)
-	var err error
-	if r.rosterBefore, err = r.readRoster(ctx); err != nil {
-		r.lead().say("warning: going on without knowing which workers were revoked: %v", err)
-	}
-	return slices.DeleteFunc(slices.Clone(machines), func(m config.Machine) bool {
-		revoked := !m.Master && r.rosterBefore.Refuses(m.Name)
-		if revoked {
-			r.input.Machines[m.Name] = plan.Facts{Down: true, Revoked: true}
-		}
-		return revoked
-	})
-}
-
-func (r *run) add(machines []config.Machine) {
-	for _, m := range machines {
-		if _, known := r.machines[m.Name]; !known {
-			r.machines[m.Name] = machine{r.Files.behindProxy(r.Host(m)), r.board.of(m.Name)}
+		files = append(files, t.Images...)
+		if t.Action == plan.Restore {
+			files = append(files, c.Backup.File)
 		}
 	}
+	return files
 }
 
-func (r *run) survey(ctx context.Context, machines []config.Machine) error {
-	r.add(machines)
-	var mu sync.Mutex
-	return each(r.Parallel, machines, func(m config.Machine) error {
-		f, copies, err := r.machines[m.Name].survey(ctx, r.Cluster)
-		f.Current = f.Current && r.Files.on(m.Master).match(copies)
-		if errors.Is(err, remote.ErrUnreachable) {
-			r.machines[m.Name].say("%v", err)
-			f, err = plan.Facts{Down: true}, nil
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		r.input.Machines[m.Name], r.copies[m.Name] = f, copies
-		return fault(m.Name, err)
-	})
-}
-
-// leadName names the master that runs commands for the cluster.
-func (r *run) leadName() string {
-	if name := r.input.Lead(); name != "" {
-		return name
-	}
-	i := slices.IndexFunc(r.Cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(r.Without, m.Name) })
-	return r.Cluster.Masters[i].Name
-}
-
-func (r *run) lead() machine { return r.machines[r.leadName()] }
-
-// status returns nil if there is none.
-func (r *run) status(ctx context.Context) (report *status.Report) {
-	if out, _ := r.lead().quiet().hactl(ctx, "", "status", "-o", "json"); json.Unmarshal(out, &report) != nil { // it fails unless all is healthy
-		return nil
-	}
-	return report
-}
-
-// A cluster must seem down for downAfter before apply says so. Until then, it is asked every askAgain.
-const downAfter, askAgain = time.Minute, 3 * time.Second
-
-// settle returns the report, or a later one if it says that the cluster is down: a master that is busy for
-// a moment looks the same.
-func (r *run) settle(ctx context.Context, report *status.Report) *status.Report {
-	if report == nil || report.Verdict != status.Down {
-		return report
-	}
-	r.lead().say("the cluster does not serve: asking again for up to %v", downAfter)
-	fresh := true
-	steps.Wait{Every: askAgain, Patience: downAfter}.For(ctx, func(ctx context.Context) bool {
-		if !fresh {
-			report = cmp.Or(r.status(ctx), report)
-		}
-		fresh = false
-		return report.Verdict != status.Down
-	})
-	return report
-}
-
-func (r *run) change(ctx context.Context) error {
-	through, err := r.runStages(ctx)
-	if through && err != nil && ctx.Err() == nil { // one worker's failure must not cost the others their volumes
-		return errors.Join(err, r.protectVolumes(ctx))
-	}
-	return err
-}
-
-// runStages reports whether all stages have succeeded that are not optional.
-func (r *run) runStages(ctx context.Context) (through bool, _ error) {
-	if err := r.ask(); err != nil {
-		return false, err
-	}
-	defer r.board.live()() // only now: all questions have been asked
-	err := r.prepare(ctx)
-	r.board.prepared(err)
-	if err != nil {
-		return false, err
-	}
-	if err := r.withCopies(ctx, NamedFiles.bring); err != nil {
-		return false, err
-	}
-	var failed []error
-	for _, s := range r.plan.Stages {
-		err := r.runStage(ctx, s)
-		failed = append(failed, err)
-		if err != nil && !s.Optional {
-			return false, errors.Join(failed...)
+// joinFlags returns the flags for hactl join on a worker. Its checks run before the worker knows the cluster's settings for its kubelet.
+func (c *Config) joinFlags(name string) []string {
+	flags := slices.Concat(c.Flags.Join, c.Flags.Preflight)
+	for _, waived := range [][2]string{{"failSwapOn", "Swap"}, {"failCgroupV1", "Cgroups"}} {
+		if fails, set := c.Cluster.TuningOf(name).Kubelet[waived[0]].(bool); set && !fails {
+			flags = append(flags, "--ignore-preflight="+waived[1])
 		}
 	}
-	r.tidy(ctx)
-	failed = append(failed, r.withCopies(ctx, NamedFiles.removeOthers)) // only now, when no setting names them
-	r.result.setHealth("", nil)
-	if r.Adopt != plan.AdoptPlan && r.Adopt != plan.AdoptUndo { // else the cluster is kubeadm's
-		r.result.setHealth(r.leadName(), r.settle(ctx, r.status(ctx)))
-	}
-	return true, errors.Join(failed...)
+	return flags
 }
 
-// errOthersFailed ends the tasks that would wait for one that has failed.
-var errOthersFailed = errors.New("stopped, because another master has failed")
-
-func (r *run) runStage(ctx context.Context, s plan.Stage) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	defer r.board.stageEnded()
-	if err := r.admit(ctx, s); err != nil {
-		return err
-	}
-	if slices.ContainsFunc(s.Tasks, func(t plan.Task) bool { return t.Action == plan.Bootstrap || t.Action == plan.Restore }) {
-		for _, name := range r.plan.Reassigned { // not later, or they would keep an interrupted run from continuing
-			r.Forget(name)
-		}
-		if err := r.Moment.begin(r.input.Lead() == ""); err != nil {
-			return err
+// forUpgrade returns the flags for hactl upgrade. It leaves out the checks that only the other kind of upgrade has.
+func (f Flags) forUpgrade(ofHactl bool) []string {
+	args := slices.Clone(f.Upgrade)
+	for _, name := range f.Ignore {
+		among := func(names ...string) bool { return slices.Contains(names, strings.ToLower(name)) }
+		if among("all", "agents", "cluster", "backup") || among("etcd", "package") == ofHactl {
+			args = append(args, "--ignore", name)
 		}
 	}
-	parallel := r.Parallel
-	if s.Together {
-		parallel = len(s.Tasks)
-	}
-	err := each(parallel, s.Tasks, func(t plan.Task) error {
-		finish := r.result.begin(t)
-		r.machines[t.Machine].say("%s", t.About)
-		err := r.do(ctx, t)
-		r.board.finished(t, err, ctx.Err() != nil)
-		finish(err)
-		if errors.Is(err, errOthersFailed) {
-			return nil
-		} else if err != nil && s.Together && !errors.Is(err, remote.ErrUnreachable) { // else it goes on, and needs the others
-			cancel(errOthersFailed)
-		}
-		return fault(t.Machine, err)
-	})
-	if err == nil && len(s.Tasks) > 0 && s.Tasks[0].Action == plan.Restore { // the backup has an old join token
-		err = fault(r.leadName(), r.lead().quiet().do(ctx, "token", "rotate", "--yes", "--timeout", "2m")) // all pods are starting
-	}
-	return err
-}
-
-// each calls do for all items, so many side by side, and joins the errors in their order.
-func each[T any](parallel int, items []T, do func(T) error) error {
-	errs := make([]error, len(items))
-	var g errgroup.Group
-	g.SetLimit(parallel)
-	for i, item := range items {
-		g.Go(func() error { errs[i] = do(item); return nil })
-	}
-	_ = g.Wait()
-	return errors.Join(errs...)
-}
-
-func fault(machine string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return &plan.Fault{Machine: machine, Err: err}
+	return args
 }

@@ -47,7 +47,7 @@ func TestParallelSparesMastersThatWaitForEachOther(t *testing.T) {
 				stage.Tasks = append(stage.Tasks, plan.Task{Machine: name, Action: plan.Finalize})
 			}
 			r := planned(cfg, stage)
-			if err := r.runStage(t.Context(), stage); err != nil || all.most != want {
+			if err := r.stages.run(t.Context(), stage); err != nil || all.most != want {
 				t.Errorf("together %v: %d at once, want %d: %v", together, all.most, want, err)
 			}
 		})
@@ -86,8 +86,9 @@ func TestTheLastReportAsksAgainBeforeItSaysDown(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			m1 := &verdicts{next: c.says}
-			r := planned(configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m1))
-			if err := r.change(t.Context()); err != nil || r.result.Health != c.want || m1.asked != c.asked {
+			r := planned(configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m1), plan.Stage{})
+			err := r.takeFrom(t.Context(), "ask", "report optional failures")
+			if err != nil || r.result.Health != c.want || m1.asked != c.asked {
 				t.Errorf("%s: %q after %d questions, %v; want %q after %d", name, r.result.Health, m1.asked, err, c.want, c.asked)
 			}
 		})
@@ -104,7 +105,7 @@ func TestAFailedOptionalStageCostsNoVolumes(t *testing.T) {
 		cfg := configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m1)
 		cfg.Backup, cfg.Cluster.Addons.Storage.Backup.To = &plan.Backup{}, "dir:///share"
 		r := planned(cfg, plan.Stage{Optional: optional, Tasks: []plan.Task{{Machine: "m1", Action: "fails"}}})
-		if err := r.change(t.Context()); err == nil || restored != optional {
+		if err := r.takeFrom(t.Context(), "ask", "volumes"); err == nil || restored != optional {
 			t.Errorf("optional %v: restored %v, %v", optional, restored, err)
 		}
 	}

@@ -29,18 +29,19 @@ type board struct {
 	screen   *screen  // nil: w is no terminal
 	summary  *summary // nil: it is not live
 
-	adapt func(string) string // Config.Adapt
+	adapt      func(string) string // Config.Adapt
+	stopFrames func()
 }
 
 func newBoard(w io.Writer, c *config.Cluster, verbose bool) *board {
-	b := &board{w: w, machines: c.Machines(), screen: screenOf(w), verbose: verbose}
+	b := &board{w: w, machines: c.Machines(), screen: screenOf(w), verbose: verbose, stopFrames: func() {}}
 	for _, m := range b.machines {
 		b.width = max(b.width, len(m.Name))
 	}
 	return b
 }
 
-// show prints the plan: a line for each task if whole is set, or else one for all machines that do the same.
+// show prints the plan: a line for each task if whole is set, or else a line for all machines that do the same.
 func (b *board) show(p *plan.Plan, whole bool) {
 	type entry struct {
 		first, last int // stages
@@ -68,10 +69,10 @@ func (b *board) show(p *plan.Plan, whole bool) {
 	}
 }
 
-// live summarizes the machines' lines until stop is called. Meanwhile nothing else may use the terminal.
-func (b *board) live() (stop func()) {
+// live summarizes the machines' lines until endLive is called. Meanwhile nothing else may use the terminal.
+func (b *board) live() {
 	if b.verbose {
-		return func() {}
+		return
 	}
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -88,11 +89,13 @@ func (b *board) live() (stop func()) {
 			})
 		}
 	})
-	return func() {
-		cancel()
-		frames.Wait()
-		b.update(func(s *summary) { s.end(); b.flush(); b.summary = nil })
-	}
+	b.stopFrames = func() { cancel(); frames.Wait() }
+}
+
+// endLive does nothing unless the board is live.
+func (b *board) endLive() {
+	b.stopFrames()
+	b.update(func(s *summary) { s.end(); b.flush(); b.summary = nil })
 }
 
 // update calls f if the board is live.

@@ -17,7 +17,7 @@ const (
 	blank                   // ends a paragraph
 	omitted                 // of no use at the desk
 	warning                 // always shown
-	warningRest             // a further, indented line of it
+	warningRest             // a further, indented line of the warning
 	notice                  // like a warning, but all of its paragraph belongs to it
 	noticeRest
 )
@@ -35,6 +35,8 @@ var (
 func kindOf(line string, before kind) kind {
 	timed := elapsed.MatchString(line)
 	indented := !timed && strings.HasPrefix(line, " ")
+	inWarning := before == warning || before == warningRest
+	inNotice := before == notice || before == noticeRest
 	switch {
 	case strings.TrimSpace(line) == "":
 		return blank
@@ -44,9 +46,9 @@ func kindOf(line string, before kind) kind {
 		return notice
 	case warningLine.MatchString(line) && !strings.Contains(line, "  try: "):
 		return warning
-	case indented && (before == warning || before == warningRest):
+	case indented && inWarning:
 		return warningRest
-	case !timed && (before == notice || before == noticeRest):
+	case !timed && inNotice:
 		return noticeRest
 	}
 	return routine

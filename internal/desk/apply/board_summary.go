@@ -34,7 +34,7 @@ func newSummary(line func(machine, text string) string, now time.Time) *summary 
 	return &summary{line: line, tasks: map[string][]string{}, repeats: map[string]bool{}, began: now, printed: now, silence: minSilence}
 }
 
-// groups are machines that have said the same, in the order of the first ones.
+// groups are machines that have said the same, in the order of each group's first machine.
 type groups []*group
 
 type group struct {

@@ -31,15 +31,14 @@ func logOf(t *testing.T, verbose bool, command func(name string, stderr io.Write
 				p.Stages[i].Tasks = append(p.Stages[i].Tasks, plan.Task{Machine: name, Action: plan.Finalize, About: "join"})
 			}
 		}
-		r := &run{Config: cfg, machines: map[string]machine{}, board: newBoard(&log, cfg.Cluster, verbose), result: newResult(cfg)}
-		r.add(cfg.Cluster.Machines())
-		r.result.planned(p)
+		r := planned(cfg, p.Stages...)
+		r.board.w, r.board.verbose = &log, verbose
 		r.board.show(p, false)
-		stop := r.board.live()
+		r.board.live()
 		for _, s := range p.Stages {
-			_ = r.runStage(t.Context(), s) // the log shows it
+			_ = r.stages.run(t.Context(), s) // the log shows it
 		}
-		stop()
+		r.board.endLive()
 		text = log.String()
 	})
 	return text
@@ -52,7 +51,7 @@ func wantLog(t *testing.T, got string, want ...string) {
 	}
 }
 
-func joins(name string, w io.Writer) error {
+func joinOutput(name string, w io.Writer) error {
 	if name != "w1" {
 		time.Sleep(time.Second)
 	}
@@ -67,7 +66,7 @@ func TestThirtyWorkersFitOnAScreen(t *testing.T) {
 	for i := 1; i <= 30; i++ {
 		all = append(all, fmt.Sprint("w", i))
 	}
-	wantLog(t, logOf(t, false, joins, 28, 2),
+	wantLog(t, logOf(t, false, joinOutput, 28, 2),
 		"plan  1  w1, w2, w3 and 27 more  join (in 2 turns)",
 		"w1   warning Disk: w1 has 2 MB",
 		"w1     try: add some",
@@ -77,7 +76,7 @@ func TestThirtyWorkersFitOnAScreen(t *testing.T) {
 }
 
 func TestVerboseHasEveryLineButTheMachinesOwnAdvice(t *testing.T) {
-	wantLog(t, logOf(t, true, joins, 1),
+	wantLog(t, logOf(t, true, joinOutput, 1),
 		"plan  1  w1  join", "w1  join", "w1     0.1s  warning Disk: w1 has 2 MB", "w1             try: add some",
 		"w1     0.2s  waiting: for a pod", "w1    10.2s  ready: node w1 is ready")
 }

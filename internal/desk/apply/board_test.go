@@ -100,7 +100,7 @@ func TestEachMachineHasALiveLine(t *testing.T) {
 		b, v := onTerminal(t, 24, 10)
 		m1, m2 := b.of("m1"), b.of("m2")
 		io.WriteString(m1, "early\n") // while the user may be asked
-		stop := b.live()
+		b.live()
 		io.WriteString(m2, "a\x1b[2J\r\u009bb\n")
 		io.WriteString(m1, strings.Repeat("世", 30)+"\n")
 		v.want("m1  early", "m1  "+strings.Repeat("世", 10), "m2  a [2J  b")
@@ -119,7 +119,7 @@ func TestEachMachineHasALiveLine(t *testing.T) {
 		b.finished(plan.Task{Machine: "m2", About: "join"}, io.EOF, false)
 		b.finished(plan.Task{Machine: "m1", About: "join"}, nil, false)
 		b.stageEnded()
-		stop()
+		b.endLive()
 		io.WriteString(m1, "late\n")
 		v.want(append(stay, "m2  done: install (0s)", "m2  why", "m2  it failed", "m2  failed: join", "m1  done: join (0s)", "m1  late")...)
 	})
@@ -129,7 +129,7 @@ func TestMoreMachinesThanRows(t *testing.T) {
 	for _, rows := range []int{2, 24} {
 		synctest.Test(t, func(t *testing.T) {
 			b, v := onTerminal(t, 80, rows)
-			stop := b.live()
+			b.live()
 			io.WriteString(b.of("m1"), "slow\n")
 			for i := 1; i < 500; i++ {
 				io.WriteString(b.of(fmt.Sprint("w", i)), "joining\n")
@@ -142,7 +142,7 @@ func TestMoreMachinesThanRows(t *testing.T) {
 			}
 			v.want("m1  slow")
 			b.stageEnded()
-			stop()
+			b.endLive()
 			v.want("w1, w2, w3 and 496 more  done: join (0s)")
 		})
 	}
@@ -153,9 +153,9 @@ func TestAFailingUnitIsShownWithACommandForTheDesk(t *testing.T) {
 	cluster := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}], ssh: {user: me}")
 	var out strings.Builder
 	b := newBoard(&out, cluster, false)
-	stop := b.live()
+	b.live()
 	fmt.Fprintf(b.of("m1"), "   3.0s  warning: kubelet keeps failing: swap is on\n           try: %s\n   3.1s  hactl-lb is active\n", hint)
-	stop()
+	b.endLive()
 	if out.String() != "m1  warning: kubelet keeps failing: swap is on\nm1    "+want+"\n" {
 		t.Error(&out)
 	}

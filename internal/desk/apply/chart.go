@@ -30,7 +30,8 @@ var (
 	// constraint matches at least all that helm can look up in a repository or a registry.
 	constraint = regexp.MustCompile(`^` + operator + `*` + oneVersion + `(?:` + operator + `+` + oneVersion + `)*` + operator + `*$`)
 	// noChart matches Artifact Hub's pages, directories on GitHub and GitLab, and GitLab's chart repositories.
-	noChart = regexp.MustCompile(`^https?://(?:artifacthub\.io/packages/|github\.com/[^/]+/[^/]+/tree/|.*/-/tree/|.*/api/v4/projects/[^/]+/packages/helm/[^/]+/?$)`)
+	noChart = regexp.MustCompile(`^https?://(?:artifacthub\.io/packages/|github\.com/[^/]+/[^/]+/tree/|.*/-/tree/|` +
+		`.*/api/v4/projects/[^/]+/packages/helm/[^/]+/?$)`)
 )
 
 const (
@@ -105,19 +106,22 @@ func checkRemoteChart(field, chart, version string) error {
 	)
 	scheme, _, isURL := strings.Cut(chart, "://")
 	oci, archive := chartInRegistry.FindStringSubmatch(chart), chartArchive.FindStringSubmatch(chart)
-	switch web := scheme == "http" || scheme == "https"; {
+	web := scheme == "http" || scheme == "https"
+	namesVersion := version != "" && strings.Contains(chart, version)
+	looksUpVersion := oci != nil || !isURL // helm looks up no version for another URL
+	switch {
 	case scheme == "oci" && oci == nil, scheme == "file", !isURL && !chartInRepo.MatchString(chart):
 		return errors.New(field + ": helm would not find it: " + forms)
 	case oci != nil && oci[1] != "" && version != "" && oci[1] != version:
 		return fmt.Errorf(other, version, oci[1])
 	case web && archive != nil && exactVersion.MatchString(version) && !strings.HasPrefix(strings.TrimPrefix(version, "v"), archive[1]): // helm would ignore it
 		return fmt.Errorf(other, version, archive[1])
-	case oci != nil && (oci[2] != "" || versionOrRange.MatchString(oci[1])), isURL && archive != nil:
-	case noChart.MatchString(chart), web && !downloadURL.MatchString(chart) && (version == "" || !strings.Contains(chart, version)):
+	case oci != nil && oci[2] != "", oci != nil && versionOrRange.MatchString(oci[1]), isURL && archive != nil:
+	case noChart.MatchString(chart), web && !downloadURL.MatchString(chart) && !namesVersion:
 		return errors.New(field + ": this URL is that of a repository or a web page: " + forms)
 	case !versionOrRange.MatchString(version):
 		return errors.New("version: a chart that is downloaded needs its version, such as 1.2.3, so that every run gets the same one")
-	case (oci != nil || !isURL) && !constraint.MatchString(version): // helm looks up no version for another URL
+	case looksUpVersion && !constraint.MatchString(version):
 		return fmt.Errorf("version: helm cannot read %q: write a version such as 1.2.3, or a range such as ^1.2", version)
 	}
 	return nil

@@ -48,8 +48,7 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 	file := plan.File{Path: filepath.Join(t.TempDir(), "hactl.deb")}
 	must.Do(t, os.WriteFile(file.Path, nil, 0o600))
 	cfg := Config{Desired: plan.Desired{Cluster: c}, Parallel: 2, Host: func(m config.Machine) remote.Runner { return station{n, m.Name} }}
-	n.run = &run{Config: cfg, machines: map[string]machine{}, input: plan.Input{Machines: map[string]plan.Facts{}}, board: newBoard(io.Discard, c, true), result: newResult(cfg)}
-	n.add(c.Machines())
+	n.run = planned(cfg)
 	var tasks []plan.Task
 	for _, m := range c.Machines() {
 		role, join := plan.Worker, plan.JoinWorker
@@ -58,19 +57,20 @@ func newNetwork(t *testing.T, workers int, isNew func(name string) bool) *networ
 			tasks = append(tasks, plan.Task{Machine: m.Name, Action: plan.Reconfigure})
 		}
 		if !isNew(m.Name) {
-			n.input.Machines[m.Name] = plan.Facts{Role: role, Current: true}
+			n.survey.found.Machines[m.Name] = plan.Facts{Role: role, Current: true}
 			continue
 		}
-		tasks = append(tasks, plan.Task{Machine: m.Name, Action: plan.Install, Packages: []plan.Package{{Name: plan.Hactl, File: file}}}, plan.Task{Machine: m.Name, Action: join})
+		tasks = append(tasks, plan.Task{Machine: m.Name, Action: plan.Install, Packages: []plan.Package{{Name: plan.Hactl, File: file}}},
+			plan.Task{Machine: m.Name, Action: join})
 	}
-	n.plan = &plan.Plan{Check: c, Stages: []plan.Stage{{Tasks: tasks}}}
+	*n.plan = plan.Plan{Check: c, Stages: []plan.Stage{{Tasks: tasks}}}
 	return n
 }
 
 // check returns the errors of the checks, as the user reads them.
 func (n *network) check(t *testing.T) string {
 	t.Helper()
-	err := n.result.fail(n.prepare(t.Context()))
+	err := n.result.fail(n.checks.prepare(t.Context()))
 	if n.running > 0 {
 		t.Errorf("%d commands still run, and hold ports or directories", n.running)
 	}
@@ -157,7 +157,7 @@ func TestClosedPortsAreRefusedWithTheirRules(t *testing.T) {
 			t.Errorf("want %q, and nothing about m1, in:\n%s", want, said)
 		}
 	}
-	n.Flags.Preflight, n.result = []string{"--ignore-preflight=firewall"}, newResult(n.Config)
+	n.Flags.Preflight, n.result = []string{"--ignore-preflight=firewall"}, newResult(*n.Config)
 	if said := n.check(t); said != "" {
 		t.Errorf("ignored: %s", said)
 	}
@@ -184,7 +184,8 @@ func TestARunningClusterIsOnlyTriedAgainstNewMachines(t *testing.T) {
 	n = newNetwork(t, 3, func(name string) bool { return name == "w1" })
 	n.old, n.blocks = []string{"m1"}, func(p probe.Packet) bool { return p.To.Addr().String() != "10.0.1.1" }
 	said := n.check(t)
-	if !strings.Contains(said, "m2: Firewall: w1 cannot reach its 8472/udp (no answer)\n") || !strings.Contains(said, "w2: Firewall: w1 cannot") || strings.Contains(said, "m1: ") {
+	if !strings.Contains(said, "m2: Firewall: w1 cannot reach its 8472/udp (no answer)\n") ||
+		!strings.Contains(said, "w2: Firewall: w1 cannot") || strings.Contains(said, "m1: ") {
 		t.Error(said)
 	}
 	if !slices.Equal(n.listeners, []string{"w1"}) {
@@ -195,7 +196,8 @@ func TestARunningClusterIsOnlyTriedAgainstNewMachines(t *testing.T) {
 func TestADryRunOnlyWritesToTheWorkspace(t *testing.T) {
 	n := newNetwork(t, 1, everyMachine)
 	n.DryRun = true
-	if said := n.check(t); said != "" || len(n.written) != 8 || slices.ContainsFunc(n.written, func(path string) bool { return !strings.HasPrefix(path, "/workspace/") }) {
+	if said := n.check(t); said != "" || len(n.written) != 8 ||
+		slices.ContainsFunc(n.written, func(path string) bool { return !strings.HasPrefix(path, "/workspace/") }) {
 		t.Errorf("%v: %s", n.written, said)
 	}
 }
@@ -217,7 +219,8 @@ func TestResolve(t *testing.T) {
 	// The lists are empty until an update has got their lock, which somebody else holds at first.
 	const busy = `case "$*" in
 		*update*) [ -e "$0.tried" ] && exec touch "$0.lists"; touch "$0.tried"
-			printf 'E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)\nE: Unable to lock directory /var/lib/apt/lists/\n'; exit 100;;
+			printf 'E: Could not get lock /var/lib/apt/lists/lock. It is held by process 7 (apt-get)\n'
+			printf 'E: Unable to lock directory /var/lib/apt/lists/\n'; exit 100;;
 		*) [ -e "$0.lists" ] || { echo ' hactl-node : Depends: containerd but it is not installable'; exit 100; };;
 		esac`
 	const broken = `echo "E: Unmet dependencies. Try 'apt --fix-broken install' with no packages"; exit 100`
@@ -226,16 +229,18 @@ func TestResolve(t *testing.T) {
 		if [ -e "$0.key" ]; then echo Operation aborted.; else echo 'Error: Bad GPG signature'; fi; exit 1`
 	for name, c := range map[string]struct{ file, program, script, audit, want string }{
 		"apt's lists are locked": {"a.deb", "apt-get", busy, "", ""},
-		"apt lacks containerd":   {"a.deb", "apt-get", "echo ' a : Depends: containerd but it is not installable'; exit 100", "echo md5sums", "Depends: containerd"},
-		"dpkg is at work":        {"a.deb", "apt-get", broken, "echo unpacked but not yet configured", ""},
-		"packages are broken":    {"a.deb", "apt-get", broken, "", "Unmet dependencies"},
-		"dnf would install":      {"a.rpm", "dnf", "echo Operation aborted. >&2; exit 1", "", ""},
-		"dnf lacks a key":        {"a.rpm", "dnf", signed, "", ""},
-		"dnf lacks containerd":   {"a.rpm", "dnf", "echo '  - nothing provides containerd' >&2; exit 1", "", "nothing provides containerd"},
+		"apt lacks containerd": {
+			"a.deb", "apt-get", "echo ' a : Depends: containerd but it is not installable'; exit 100", "echo md5sums", "Depends: containerd",
+		},
+		"dpkg is at work":      {"a.deb", "apt-get", broken, "echo unpacked but not yet configured", ""},
+		"packages are broken":  {"a.deb", "apt-get", broken, "", "Unmet dependencies"},
+		"dnf would install":    {"a.rpm", "dnf", "echo Operation aborted. >&2; exit 1", "", ""},
+		"dnf lacks a key":      {"a.rpm", "dnf", signed, "", ""},
+		"dnf lacks containerd": {"a.rpm", "dnf", "echo '  - nothing provides containerd' >&2; exit 1", "", "nothing provides containerd"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			in := &inspection{machine: fakePrograms(t, map[string]string{c.program: c.script, "dpkg": c.audit, "sleep": ""}), dir: t.TempDir()}
-			err := (&run{}).resolve(t.Context(), in, []plan.File{{Path: c.file}})
+			err := (&checks{Config: &Config{}}).resolve(t.Context(), in, []plan.File{{Path: c.file}})
 			if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%v, want %q", err, c.want)
 			}

@@ -13,11 +13,9 @@ import (
 	"strings"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
-	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/proxy"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/config/layout"
-	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/kube/images"
 	"github.com/hactl/hactl/internal/master"
@@ -29,7 +27,7 @@ type NamedFiles struct {
 	copies map[string]master.Copy // by their paths on the machines
 	proxy  []string               // the variables for the proxy, with its password
 	// keepsOld means that the masters keep the copies of earlier runs. A cluster.yaml from a master names some of those,
-	// and so does the one that an undone restore brings back.
+	// and so does the file that an undone restore brings back.
 	keepsOld bool
 }
 
@@ -41,7 +39,8 @@ type checksums map[string]string
 func ReadNamedFiles(c *config.Cluster, dir string) (n NamedFiles, err error) {
 	n.keepsOld = slices.ContainsFunc(master.References(c, master.Archived{}), func(r master.Reference) bool { return isForMasters(r.Path) })
 	if n.copies, err = master.CopyNamed(c, dir); err != nil {
-		return n, exitcode.Errorf(exitcode.Usage, "%w", err).WithHint("name a file on this machine by its path from %s, or one on the masters by its absolute path", dir)
+		return n, exitcode.Errorf(exitcode.Usage, "%w", err).
+			WithHint("name a file on this machine by its path from %s, or one on the masters by its absolute path", dir)
 	}
 	via := c.ProxyConfig()
 	via.CredentialsFile = config.AtDesk(c.Proxy.CredentialsFile, dir)
@@ -144,35 +143,6 @@ func (n NamedFiles) putForCheck(ctx context.Context, m machine, has checksums, d
 		return err
 	}
 	return put("/cluster.yaml", text)
-}
-
-// filesOf returns the files that a machine gets.
-func (r *run) filesOf(name string) NamedFiles {
-	_, isMaster := r.Cluster.MasterByName(name)
-	n := r.Files.on(isMaster)
-	n.keepsOld = n.keepsOld || r.Backup != nil
-	return n
-}
-
-// withCopies calls do for each machine that has a task.
-func (r *run) withCopies(ctx context.Context, do func(NamedFiles, context.Context, machine, checksums) error) error {
-	return each(r.Parallel, slices.Sorted(maps.Keys(r.tasksByMachine())), func(name string) error {
-		return fault(name, do(r.filesOf(name), ctx, r.machines[name], r.copies[name]))
-	})
-}
-
-// showFiles prints which files the run copies.
-func (r *run) showFiles() {
-	machines := map[string][]string{} // by the file's path on this machine
-	for _, name := range slices.Sorted(maps.Keys(r.tasksByMachine())) {
-		for _, file := range r.filesOf(name).missing(r.copies[name]) {
-			source := r.Files.copies[file].Source
-			machines[source] = slices.Compact(append(machines[source], name))
-		}
-	}
-	for _, source := range slices.Sorted(maps.Keys(machines)) {
-		fmt.Fprintln(r.Progress, plain.Line(fmt.Sprintf("file  %s: copy to %s", source, plan.Summarize(machines[source]))))
-	}
 }
 
 // behindProxy returns h with the proxy in the environment of its commands, for apt, dnf and hactl's downloads.

@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hactl/hactl/internal/config"
@@ -41,21 +42,28 @@ func configOn(cluster *config.Cluster, host remote.Runner) Config {
 	return Config{Desired: plan.Desired{Cluster: cluster}, Parallel: 1, Progress: io.Discard, Host: func(config.Machine) remote.Runner { return host }}
 }
 
-// planned returns a run that is about to carry out the stages, and prints nothing.
+// planned returns a run that is about to carry out the stages. Its board prints nothing.
 func planned(cfg Config, stages ...plan.Stage) *run {
-	r := &run{
-		Config: cfg, machines: map[string]machine{}, plan: &plan.Plan{Stages: stages}, board: newBoard(io.Discard, cfg.Cluster, false), result: newResult(cfg),
-		input: plan.Input{Desired: cfg.Desired, Machines: map[string]plan.Facts{}},
-	}
-	r.add(cfg.Cluster.Machines())
+	r := newRun(&cfg)
+	r.board.w, r.board.screen, r.board.verbose, r.plan.Stages = io.Discard, nil, false, stages
+	r.fleet.add(cfg.Cluster.Machines())
+	r.survey.chooseLead()
 	r.result.planned(r.plan)
 	return r
+}
+
+// takeFrom takes the phases from first to last.
+func (r *run) takeFrom(ctx context.Context, first, last string) error {
+	all := r.phases()
+	index := func(name string) int { return slices.IndexFunc(all, func(p phase) bool { return p.name == name }) }
+	return r.take(ctx, all[index(first):index(last)+1])
 }
 
 // running returns a run on a cluster that exists, and whose machines need nothing.
 func running(cfg Config, verdict status.Verdict) *run {
 	r := planned(cfg)
-	r.plan.Kubernetes, r.input.Machines["m1"], r.input.Status = "v1.36.9", plan.Facts{Role: plan.Master}, &status.Report{Verdict: verdict}
+	found := r.survey.found
+	r.plan.Kubernetes, found.Machines["m1"], found.Status = "v1.36.9", plan.Facts{Role: plan.Master}, &status.Report{Verdict: verdict}
 	return r
 }
 

@@ -68,7 +68,8 @@ func (r renderedChart) template(ctx context.Context, path string) (out []byte, w
 
 const (
 	useHelm      = "for a real release, write helm: instead of chart:"
-	onlyRendered = " is only rendered: lookup finds nothing, the chart may see APIs that the cluster lacks, and install and upgrade hooks both run whenever they change; " + useHelm
+	onlyRendered = " is only rendered: lookup finds nothing, the chart may see APIs that the cluster lacks, " +
+		"and install and upgrade hooks both run whenever they change; " + useHelm
 )
 
 // limitsOfRendering pairs words of an error with what may be its cause.

@@ -61,7 +61,7 @@ func ReadImages(ctx context.Context, paths []string) (archives []plan.Archive, e
 	return archives, nil
 }
 
-// ReadBackup copies a backup from a file or a URL into dir, so that all masters get the same one, and
+// ReadBackup copies a backup from a file or a URL into dir, so that all masters get the same backup, and
 // checks that the key opens it. It also returns the key. at is nil unless a moment was chosen.
 func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string, at *Moment) (*plan.Backup, []byte, error) {
 	key, err := os.ReadFile(identity)
@@ -100,8 +100,8 @@ func ReadBackup(ctx context.Context, from, identity, clusterFile, dir string, at
 	}
 	m := r.Manifest
 	return &plan.Backup{
-		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes, CA: r.Files["etc/kubernetes/pki/ca.crt"],
-		Masters: slices.Sorted(maps.Keys(m.Addresses())), Nodes: nodesIn(r.Files),
+		File: f, ID: strings.TrimSuffix(m.Name(), ".tar.zst.age"), Cluster: m.Cluster, Kubernetes: m.Versions.Kubernetes,
+		CA: r.Files["etc/kubernetes/pki/ca.crt"], Masters: slices.Sorted(maps.Keys(m.Addresses())), Nodes: nodesIn(r.Files),
 	}, key, nil
 }
 

@@ -133,7 +133,8 @@ func (a *admission) run(t *testing.T) *run {
 	server := httptest.NewTLSServer(nil)
 	defer server.Close()
 	a.ca, a.valid = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), map[string]string{}
-	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]")}, Parallel: 1, Host: func(m config.Machine) remote.Runner { return admitted{a, m.Master} }}
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]")}, Parallel: 1}
+	cfg.Host = func(m config.Machine) remote.Runner { return admitted{a, m.Master} }
 	if a.rejoin {
 		cfg.Rejoin = []string{"w1"}
 	}
@@ -145,8 +146,8 @@ func (a *admission) run(t *testing.T) *run {
 	if !a.listed {
 		installed = clusterOf(t, oneMaster)
 	}
-	r.input.Machines["m1"] = plan.Facts{Role: plan.Master, Config: installed}
-	r.input.Machines["w1"], r.copies = plan.Facts{Role: a.role, Uncertified: a.uncertified}, map[string]checksums{}
+	r.survey.found.Machines["m1"] = plan.Facts{Role: plan.Master, Config: installed}
+	r.survey.found.Machines["w1"] = plan.Facts{Role: a.role, Uncertified: a.uncertified}
 	return r
 }
 
@@ -155,7 +156,7 @@ func (a *admission) join(t *testing.T) error {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	a.cancel = cancel
-	err := r.joinWorker(ctx, machine{r.machines["w1"].host, &a.said}, plan.Task{Machine: "w1"})
+	err := r.joins.joinWorker(ctx, machine{r.fleet.machines["w1"].host, &a.said}, plan.Task{Machine: "w1"})
 	if len(a.valid) > 0 {
 		t.Errorf("these tokens are left: %v", a.valid)
 	}
@@ -170,25 +171,27 @@ func TestTheClusterDecidesWhoGetsAToken(t *testing.T) {
 		*admission
 		admits, says string
 	}{
-		"a new machine":                       {&admission{}, "w1", ""},
-		"a node that was deleted":             {&admission{role: plan.Worker}, "w1", ""},
-		"a node that calls itself ill":        {&admission{hasNode: true, role: plan.Worker}, "nobody", ""},
-		"a node that calls itself empty":      {&admission{hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
-		"a reinstalled machine":               {&admission{hasNode: true, uncertified: true, rejoin: true}, "w1", ""},
-		"a node in a restore":                 {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
-		"an empty machine in a restore":       {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
-		"whose node still counts as ready":    {&admission{hasNode: true, uncertified: true, restore: true, stillReady: true}, "w1", "still counts as ready"},
-		"the same without a restore":          {&admission{hasNode: true, uncertified: true, rejoin: true, stillReady: true}, "w1", "which is ready"},
-		"a revoked node":                      {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
-		"a revoked node, by all means":        {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
-		"no answer":                           {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},
-		"no answer, and a node":               {&admission{silent: true, role: plan.Worker}, "nobody", ""},
-		"Ctrl-C during the join":              {&admission{interrupted: true}, "w1", ""},
-		"an old master, and a node":           {&admission{oldMaster: true, hasNode: true, role: plan.Worker}, "nobody", ""},
-		"an old master, an empty node":        {&admission{oldMaster: true, hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
-		"the oldest master, and a node":       {&admission{oldMaster: true, oldestMaster: true, role: plan.Worker}, "nobody", ""},
-		"the oldest master, a new one":        {&admission{oldMaster: true, oldestMaster: true, uncertified: true}, "anybody", "warning: its token"},
-		"an old master, a revoked node":       {&admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, "nobody", "may have been a node before"},
+		"a new machine":                    {&admission{}, "w1", ""},
+		"a node that was deleted":          {&admission{role: plan.Worker}, "w1", ""},
+		"a node that calls itself ill":     {&admission{hasNode: true, role: plan.Worker}, "nobody", ""},
+		"a node that calls itself empty":   {&admission{hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"a reinstalled machine":            {&admission{hasNode: true, uncertified: true, rejoin: true}, "w1", ""},
+		"a node in a restore":              {&admission{hasNode: true, role: plan.Worker, restore: true}, "nobody", ""},
+		"an empty machine in a restore":    {&admission{hasNode: true, uncertified: true, restore: true}, "w1", ""},
+		"whose node still counts as ready": {&admission{hasNode: true, uncertified: true, restore: true, stillReady: true}, "w1", "still counts as ready"},
+		"the same without a restore":       {&admission{hasNode: true, uncertified: true, rejoin: true, stillReady: true}, "w1", "which is ready"},
+		"a revoked node":                   {&admission{revoked: true, role: plan.Worker}, "", "was revoked"},
+		"a revoked node, by all means":     {&admission{revoked: true, rejoin: true, restore: true}, "", "was revoked"},
+		"no answer":                        {&admission{silent: true, uncertified: true}, "nobody", "ask m1 about the cluster's nodes"},
+		"no answer, and a node":            {&admission{silent: true, role: plan.Worker}, "nobody", ""},
+		"Ctrl-C during the join":           {&admission{interrupted: true}, "w1", ""},
+		"an old master, and a node":        {&admission{oldMaster: true, hasNode: true, role: plan.Worker}, "nobody", ""},
+		"an old master, an empty node":     {&admission{oldMaster: true, hasNode: true, uncertified: true}, "nobody", "--rejoin w1"},
+		"the oldest master, and a node":    {&admission{oldMaster: true, oldestMaster: true, role: plan.Worker}, "nobody", ""},
+		"the oldest master, a new one":     {&admission{oldMaster: true, oldestMaster: true, uncertified: true}, "anybody", "warning: its token"},
+		"an old master, a revoked node": {
+			&admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, "nobody", "may have been a node before",
+		},
 		"the oldest master, a node that lies": {&admission{oldMaster: true, oldestMaster: true, listed: true, uncertified: true}, "nobody", "--rejoin w1"},
 		"an old master, a new machine":        {&admission{oldMaster: true, uncertified: true}, "anybody", "warning: its token is valid for any node's name"},
 	} {
@@ -211,7 +214,9 @@ func TestTokenMutants(t *testing.T) {
 		"every worker is meant to rejoin":        {admission{hasNode: true}, func(a *admission) { a.rejoin = true }},
 		"no node is revoked":                     {admission{revoked: true}, func(a *admission) { a.revoked = false }},
 		"tokens have no name":                    {admission{uncertified: true}, func(a *admission) { a.oldMaster = true }},
-		"every worker is new in the file":        {admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, func(a *admission) { a.listed = false }},
+		"every worker is new in the file": {
+			admission{oldMaster: true, revoked: true, listed: true, uncertified: true}, func(a *admission) { a.listed = false },
+		},
 	} {
 		right, mutant := m.is, m.is
 		m.mislead(&mutant)
@@ -228,9 +233,8 @@ func TestApplyDoesNotLogInToARevokedWorker(t *testing.T) {
 	for _, revoked := range []bool{true, false} {
 		a := &admission{revoked: revoked}
 		r := a.run(t)
-		all := r.Cluster.Machines()
-		must.Do(t, r.look(t.Context(), all[:1], all[1:]))
-		if _, err := plan.Make(r.input); a.loggedIn == revoked || strings.Contains(fmt.Sprint(err), "w1: its node was revoked") != revoked {
+		must.Do(t, r.takeFrom(t.Context(), "survey the masters", "survey the cluster"))
+		if _, err := plan.Make(r.survey.found.Input); a.loggedIn == revoked || strings.Contains(fmt.Sprint(err), "w1: its node was revoked") != revoked {
 			t.Errorf("revoked %v: logged in %v: %v", revoked, a.loggedIn, err)
 		}
 	}
@@ -248,10 +252,9 @@ func TestADryRunForeseesWhoMustRejoin(t *testing.T) {
 		"a restore":               {&admission{hasNode: true, uncertified: true, restore: true}, false},
 	} {
 		r := c.run(t)
-		all := r.Cluster.Machines()
-		must.Do(t, r.look(t.Context(), all[:1], all[1:]))
+		must.Do(t, r.takeFrom(t.Context(), "survey the masters", "survey the cluster"))
 		r.plan.Stages = []plan.Stage{{Tasks: []plan.Task{{Machine: "w1", Action: plan.JoinWorker}}}}
-		foreseen, happens := r.predictRejoins(), c.join(t)
+		foreseen, happens := r.checks.predictRejoins(), c.join(t)
 		if (foreseen != nil) != c.refused || exitcode.HintOf(foreseen) != exitcode.HintOf(happens) {
 			t.Errorf("%s: the dry run says %v, and the join %v", name, foreseen, happens)
 		}
@@ -263,7 +266,8 @@ func TestTheSurveyJudgesTheKubeletsCertificate(t *testing.T) {
 	pair := func(lasts time.Duration) string {
 		cert := &x509.Certificate{NotAfter: time.Now().Add(lasts)}
 		der := must.Get(x509.CreateCertificate(rand.Reader, cert, cert, key.Public(), key))(t)
-		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) + string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key}))
+		return string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})) +
+			string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: key}))
 	}
 	for name, c := range map[string]struct {
 		kubeconfig, pair string
@@ -285,7 +289,8 @@ func TestTheSurveyJudgesTheKubeletsCertificate(t *testing.T) {
 		}
 		out, err := cmd.Output()
 		f, err2 := parseSurvey(append(out, "end\n"...))
-		if sent := decode(strings.TrimPrefix(string(out), "node-certificate ")); err != nil || err2 != nil || f.Uncertified != c.uncertified || bytes.Contains(sent, []byte("KEY-")) {
+		sent := decode(strings.TrimPrefix(string(out), "node-certificate "))
+		if err != nil || err2 != nil || f.Uncertified != c.uncertified || bytes.Contains(sent, []byte("KEY-")) {
 			t.Errorf("%s: uncertified: %v, %v, %v: %s", name, f.Uncertified, err, err2, sent)
 		}
 	}
@@ -307,10 +312,10 @@ func TestAWorkerJoinsBeforeItsNetworkPlugin(t *testing.T) {
 		})
 		task := plan.Task{Machine: "w1", Action: plan.JoinWorker, BeforeNetwork: true}
 		r := planned(configOn(clusterOf(t, oneMaster+"workers: [{name: w1, address: 10.0.0.21}]"), host), plan.Stage{Tasks: []plan.Task{task}})
-		r.roster.known, r.directions.known = true, true
-		r.roster.value = must.Get(roster.Ask(t.Context(), admitted{&admission{hasNode: true}, true}, ""))(t)
-		must.Do(t, r.do(t.Context(), task))
-		must.Do(t, r.awaitWorkers(t.Context()))
+		r.joins.roster.known, r.joins.directions.known = true, true
+		r.joins.roster.value = must.Get(roster.Ask(t.Context(), admitted{&admission{hasNode: true}, true}, ""))(t)
+		must.Do(t, r.stages.tasks.do(t.Context(), task))
+		must.Do(t, r.joins.awaitWorkers(t.Context()))
 		if got := strings.Join(joins, ", "); got != want {
 			t.Errorf("with an old hactl: %t: the joins waited until the node was %s", isOld, got)
 		}

@@ -64,10 +64,9 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 		"a password":           {diary{help: "--kubelet"}, "https://ada:secret@mirror.example.com", "install hactl.deb", true},
 	} {
 		m := machine{host: &c.diary, progress: io.Discard}
-		r := &run{machines: map[string]machine{"m1": m}}
-		r.Cluster, r.Flags.ReleaseURL = &config.Cluster{Masters: []config.Master{{Name: "m1"}}}, c.url
-		r.input.Desired, r.Flags.Maintenance = r.Desired, []string{"--timeout=1h"}
-		err := r.upgradeNode(t.Context(), m, plan.Task{
+		r := planned(configOn(&config.Cluster{Masters: []config.Master{{Name: "m1"}}}, m.host))
+		r.Flags.ReleaseURL, r.Flags.Maintenance = c.url, []string{"--timeout=1h"}
+		err := r.stages.tasks.upgradeNode(t.Context(), m, plan.Task{
 			Machine: "w1", Action: plan.UpgradeNode, Kubelet: "v1.37.4", Download: true,
 			Packages: []plan.Package{{Name: plan.Hactl, File: plan.File{Path: "hactl.deb"}}, {Name: plan.Node, File: plan.File{Path: "node.deb"}}},
 		})
@@ -78,7 +77,8 @@ func TestANodeIsDrainedAfterTheDownloadAndBeforeTheSwitch(t *testing.T) {
 }
 
 func TestASurveyFindsKubeletsAndTheRuntime(t *testing.T) {
-	const said = "kubelet\npackaged-kubelet Kubernetes v1.37.3\ndownloaded-kubelet v1.37.4\ncontainerd containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1+b1\n"
+	const said = "kubelet\npackaged-kubelet Kubernetes v1.37.3\ndownloaded-kubelet v1.37.4\n" +
+		"containerd containerd github.com/containerd/containerd 1.6.20~ds1 1.6.20~ds1-1+b1\n"
 	f, err := parseSurvey([]byte(said + "end\n"))
 	if want := (plan.Kubelets{Packaged: "v1.37.3", Downloaded: "v1.37.4"}); err != nil || f.Kubelets != want || f.Runtime != "containerd://1.6.20~ds1" {
 		t.Errorf("%+v, %v", f, err)

@@ -58,7 +58,8 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 		have []string
 		join remote.Command
 	)
-	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2, Host: func(m config.Machine) remote.Runner {
+	cfg := Config{Desired: plan.Desired{Cluster: clusterOf(t, "masters: [{name: m2, address: 10.0.0.12}]")}, Parallel: 2}
+	cfg.Host = func(m config.Machine) remote.Runner {
 		return answers(func(c remote.Command) string {
 			mu.Lock()
 			defer mu.Unlock()
@@ -69,12 +70,13 @@ func TestASuccessorJoinsAfterAllMastersHaveItsFile(t *testing.T) {
 			}
 			return ""
 		})
-	}}
+	}
 	both := clusterOf(t, "masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}]")
 	stage := plan.Stage{Share: []string{"m1"}, Tasks: []plan.Task{{Machine: "m2", Action: plan.JoinMaster, Config: both}}}
 	r := planned(cfg, stage)
-	r.add(both.Machines())
-	if err := r.runStage(t.Context(), stage); err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || !join.Outlives {
+	r.fleet.add(both.Machines())
+	err := r.stages.run(t.Context(), stage)
+	if err != nil || !slices.Equal(have, stage.Share) || !slices.Contains(join.Args, "--allow-even") || !join.Outlives {
 		t.Errorf("%v got the file before %+v: %v", have, join, err)
 	}
 }
@@ -89,11 +91,11 @@ func TestAContextIsReassignedOnlyWhenTheNewClusterBegins(t *testing.T) {
 		p.Stages = append(p.Stages, plan.Stage{Tasks: []plan.Task{{Machine: "m1", Action: action, Config: cluster}}})
 	}
 	r := planned(cfg, p.Stages...)
-	r.plan = p
-	if err := r.runStage(t.Context(), p.Stages[0]); err != nil || forgotten != nil {
+	*r.plan = *p
+	if err := r.stages.run(t.Context(), p.Stages[0]); err != nil || forgotten != nil {
 		t.Errorf("after the packages: %v, %v", forgotten, err)
 	}
-	if err := r.runStage(t.Context(), p.Stages[1]); err == nil || !slices.Equal(forgotten, p.Reassigned) {
+	if err := r.stages.run(t.Context(), p.Stages[1]); err == nil || !slices.Equal(forgotten, p.Reassigned) {
 		t.Errorf("after a bootstrap that fails: %v, %v", forgotten, err)
 	}
 }

@@ -6,16 +6,74 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/base/sleep"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/remote"
 )
+
+// fleet has a way to each machine that the run has come to know.
+type fleet struct {
+	*Config
+	board *board
+
+	masters, workers []config.Machine // those of the file, less Without
+	machines         map[string]machine
+}
+
+func newFleet(cfg *Config, board *board) *fleet {
+	listed := slices.DeleteFunc(cfg.Cluster.Machines(), func(m config.Machine) bool { return slices.Contains(cfg.Without, m.Name) })
+	masters := slices.DeleteFunc(slices.Clone(listed), func(m config.Machine) bool { return !m.Master })
+	return &fleet{Config: cfg, board: board, masters: masters, workers: listed[len(masters):], machines: map[string]machine{}}
+}
+
+func (f *fleet) add(machines []config.Machine) {
+	for _, m := range machines {
+		if _, known := f.machines[m.Name]; !known {
+			f.machines[m.Name] = machine{f.Files.behindProxy(f.Host(m)), f.board.of(m.Name)}
+		}
+	}
+}
+
+// logIn logs in to all masters at once, and reports all that fail.
+func (f *fleet) logIn(ctx context.Context) error {
+	f.add(f.masters)
+	return each(f.Parallel, f.masters, func(m config.Machine) error {
+		_, err := f.machines[m.Name].output(ctx, "true")
+		if e := (*exitcode.Error)(nil); errors.Is(err, remote.ErrUnreachable) && errors.As(err, &e) {
+			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("%s; if it is down, go on without it: --without %s", e.Hint, m.Name)
+		}
+		return fault(m.Name, err)
+	})
+}
+
+// each calls do for all items, so many side by side, and joins the errors in their order.
+func each[T any](parallel int, items []T, do func(T) error) error {
+	errs := make([]error, len(items))
+	var g errgroup.Group
+	g.SetLimit(parallel)
+	for i, item := range items {
+		g.Go(func() error { errs[i] = do(item); return nil })
+	}
+	_ = g.Wait()
+	return errors.Join(errs...)
+}
+
+func fault(machine string, err error) error {
+	if err == nil {
+		return nil
+	}
+	return &plan.Fault{Machine: machine, Err: err}
+}
 
 // heartbeat is well below the minute after which a machine takes a silent administrator for gone.
 const heartbeat = 10 * time.Second
@@ -24,42 +82,43 @@ const heartbeat = 10 * time.Second
 // heartbeat may be older than the command's, and the command needs time to stop.
 const commandLease = 40 * time.Second
 
-// logIn does so on all masters at once, and reports all that fail.
-func (r *run) logIn(ctx context.Context, masters []config.Machine) error {
-	r.add(masters)
-	return each(r.Parallel, masters, func(m config.Machine) error {
-		_, err := r.machines[m.Name].output(ctx, "true")
-		if e := (*exitcode.Error)(nil); errors.Is(err, remote.ErrUnreachable) && errors.As(err, &e) {
-			err = exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("%s; if it is down, go on without it: --without %s", e.Hint, m.Name)
-		}
-		return fault(m.Name, err)
-	})
+// lock is the lock of all masters, which keeps other administrators out.
+type lock struct {
+	*Config
+	fleet *fleet
+
+	held    context.Context // ends if a master's lock is lost; nil: no lock was taken
+	cancel  context.CancelCauseFunc
+	holders sync.WaitGroup
 }
 
-// lock takes the lock of each master, in order, so that one of two administrators gets all. The returned
-// context ends if one is lost. No command of an earlier run is at work on those masters afterwards.
-func (r *run) lock(ctx context.Context, masters []config.Machine) (locked context.Context, unlock func(), err error) {
-	locked, cancel := context.WithCancelCause(ctx)
-	var holders sync.WaitGroup
-	unlock = func() { cancel(nil); holders.Wait() }
+// take takes the lock of each master, in order, so that one of two administrators gets all. No command of an
+// earlier run is at work on those masters afterwards. The caller must call release, also after an error.
+func (l *lock) take(ctx context.Context) error {
+	l.held, l.cancel = context.WithCancelCause(ctx)
 	var survivors []survivor
-	for _, m := range masters {
+	for _, m := range l.fleet.masters {
 		got := make(chan error, 1)
 		found := func(goal string) { survivors = append(survivors, survivor{m.Name, goal}) }
-		holders.Go(func() { cancel(fault(m.Name, r.machines[m.Name].hold(locked, r.By, r.goal(), found, got))) })
+		l.holders.Go(func() { l.cancel(fault(m.Name, l.fleet.machines[m.Name].hold(l.held, l.By, l.goal(), found, got))) })
 		if err := <-got; err != nil {
-			unlock()
-			return nil, nil, fault(m.Name, err)
+			return fault(m.Name, err)
 		}
 	}
-	if err := r.succeed(locked, survivors); err != nil {
-		unlock()
-		return nil, nil, err
-	}
-	return locked, unlock, nil
+	return l.succeed(l.held, survivors)
 }
 
-// hold takes the lock, sends the outcome to got, and keeps the lock until ctx ends or it is lost. If a command of an
+// guard returns the context that ends with the lock, or ctx if no lock was taken.
+func (l *lock) guard(ctx context.Context) context.Context { return cmp.Or(l.held, ctx) }
+
+func (l *lock) release() {
+	if l.held != nil {
+		l.cancel(nil)
+		l.holders.Wait()
+	}
+}
+
+// hold takes the lock, sends the outcome to got, and keeps the lock until ctx ends or the lock is lost. If a command of an
 // earlier run is still at work, it first calls found with that run's goal.
 func (m machine) hold(ctx context.Context, by, goal string, found func(goal string), got chan<- error) error {
 	input, beats := io.Pipe()
@@ -88,7 +147,9 @@ func (m machine) hold(ctx context.Context, by, goal string, found func(goal stri
 		return exitcode.Errorf(exitcode.Unreachable, "its lock was lost: %w", cmp.Or(<-ended, io.EOF)).WithHint("the same command continues")
 	}
 	err := <-ended
-	if exit := (*remote.ExitError)(nil); err == nil || errors.As(err, &exit) && exit.Code == exitcode.Refused {
+	exit, exited := errors.AsType[*remote.ExitError](err)
+	refused := exited && exit.Code == exitcode.Refused
+	if err == nil || refused {
 		err = exitcode.Errorf(exitcode.Refused, "another hactl apply is at work: %s", plain.Text(strings.TrimSpace(line))).
 			WithHint("wait for it; a lock ends at most a minute after its connection")
 	}

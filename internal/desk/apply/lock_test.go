@@ -90,7 +90,7 @@ func TestALostConnectionInterruptsNoOtherMaster(t *testing.T) {
 			}
 			locked, lose := context.WithCancelCause(t.Context())
 			ended := make(chan error)
-			go func() { ended <- planned(cfg, stage).runStage(locked, stage) }()
+			go func() { ended <- planned(cfg, stage).stages.run(locked, stage) }()
 			synctest.Wait()
 			lose(io.EOF)
 			if err := <-ended; !slices.Equal(host.causes, []error{io.EOF, io.EOF}) {
@@ -109,9 +109,9 @@ func TestAJoinAndALeaveOutliveTheirConnection(t *testing.T) {
 		return nil
 	}))
 	r := planned(cfg)
-	r.masterToken = func() ([]byte, error) { return nil, nil }
+	r.stages.tasks.masterToken = func() ([]byte, error) { return nil, nil }
 	for _, action := range []plan.Action{plan.JoinMaster, plan.Remove} {
-		must.Do(t, r.do(t.Context(), plan.Task{Machine: "m1", Action: action, Config: cfg.Cluster}))
+		must.Do(t, r.stages.tasks.do(t.Context(), plan.Task{Machine: "m1", Action: action, Config: cfg.Cluster}))
 	}
 	if !slices.Equal(outliving, []string{"join", "leave"}) {
 		t.Errorf("only these do: %q", outliving)

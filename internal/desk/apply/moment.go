@@ -79,23 +79,26 @@ func (m *Moment) choose(ctx context.Context, finder backups.Finder, from string)
 	lived := slices.ContainsFunc(all.Backups, func(b backups.Stored) bool {
 		return b.ID != was.ID && b.Revision > was.Revision && b.Made.After(was.Began.Add(-time.Hour)) // the clocks may differ
 	})
-	// The old cluster's latest change is still the same one, unless that cluster has been brought back.
-	if lived && m.Again || !lived && moment == (chain.Moment{}) {
+	restoresAnew := lived && m.Again
+	latestIsUnchanged := !lived && moment == (chain.Moment{}) // unless the old cluster has been brought back
+	if restoresAnew || latestIsUnchanged {
 		return moment, nil
 	}
 	m.chosen, m.hasLived = was, lived
-	fmt.Fprintf(m.Progress, "the same command has begun to restore revision %d, and goes on with it; for another moment, give a time or a revision\n", was.Revision)
+	fmt.Fprintf(m.Progress, "the same command has begun to restore revision %d, and goes on with it; for another moment, give a time or a revision\n",
+		was.Revision)
 	return chain.Moment{Revision: was.Revision}, nil
 }
 
 // begin remembers the revision, before the first master is changed. It refuses to repeat an earlier restore on
-// empty masters if its cluster has run since: that one has been lost, too. m may be nil.
+// empty masters if its cluster has run since: that cluster has been lost, too. m may be nil.
 func (m *Moment) begin(empty bool) error {
 	if m == nil {
 		return nil
 	}
 	if empty && m.hasLived {
-		return exitcode.Errorf(exitcode.Refused, "the same command has already restored revision %d, and that cluster has made newer backups since", m.chosen.Revision).
+		return exitcode.Errorf(exitcode.Refused, "the same command has already restored revision %d, and that cluster has made newer backups since",
+			m.chosen.Revision).
 			WithHint("--to latest --again restores what that cluster had; --to %d repeats the earlier restore", m.chosen.Revision)
 	}
 	return jsonfile.Compact.MkdirWrite(m.Memory, m.chosen)

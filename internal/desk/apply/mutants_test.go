@@ -7,8 +7,10 @@ import (
 )
 
 var mutants = mutant.Set{
-	"a worker gets the masters' files": mutant.New("desk/apply/files.go", "isForMasters(file) && !isMaster", "false", "desk/apply", "TestOnlyMastersGetTheirFiles"),
-	"copies in use are removed":        mutant.New("desk/apply/files.go", "n.keepsOld && isForMasters(file)", "false", "desk/apply", "TestOnlyMastersGetTheirFiles"),
+	"a worker gets the masters' files": mutant.New("desk/apply/files.go", "isForMasters(file) && !isMaster", "false",
+		"desk/apply", "TestOnlyMastersGetTheirFiles"),
+	"copies in use are removed": mutant.New("desk/apply/files.go", "n.keepsOld && isForMasters(file)", "false",
+		"desk/apply", "TestOnlyMastersGetTheirFiles"),
 	"an absolute path is read at the desk": mutant.New("master/copies.go", "if filepath.IsAbs(path) {", "if false {",
 		"master", "TestTheMastersOwnFilesAreNotRead"),
 	"a changed file keeps its path": mutant.New("master/copies.go", "string(content)", "source", "master", "TestAMasterGetsAllThatItsConfigurationNames"),

@@ -29,18 +29,24 @@ type portTrial struct {
 }
 
 // newPortTrial chooses the hubs. A restore only concerns the masters, and an adoption changes no node.
-func (r *run) newPortTrial(all []*inspection) *portTrial {
-	p := &portTrial{cluster: r.Cluster, closed: map[*inspection]map[string][]string{}}
-	if r.Adopt != "" || r.ignores(preflight.CheckFirewall) || !slices.ContainsFunc(all, func(in *inspection) bool { return in.isNew }) {
+func (c *checks) newPortTrial(all []*inspection) *portTrial {
+	p := &portTrial{cluster: c.Cluster, closed: map[*inspection]map[string][]string{}}
+	if c.Adopt != "" || c.ignores(preflight.CheckFirewall) || !slices.ContainsFunc(all, func(in *inspection) bool { return in.isNew }) {
 		return p
 	}
 	var worker *inspection
 	for _, in := range all {
-		switch f := r.input.Machines[in.of.Name]; {
+		f := c.found.Machines[in.of.Name]
+		runs := f.Role == plan.Worker && f.Current
+		switch {
 		case in.of.Master:
 			p.hubs = append(p.hubs, in)
-		case r.Backup != nil:
-		case worker == nil && in.isNew, f.Role == plan.Worker && f.Current && (worker == nil || worker.isNew): // better one that runs
+		case c.Backup != nil:
+		case worker == nil:
+			if in.isNew || runs {
+				worker = in
+			}
+		case worker.isNew && runs: // a worker that runs is the better hub
 			worker = in
 		}
 	}
@@ -50,7 +56,7 @@ func (r *run) newPortTrial(all []*inspection) *portTrial {
 	return p
 }
 
-// connect starts a machine's end. It only listens on a new one: on the others, the ports are their services'.
+// connect starts a machine's end. It only listens on a new machine: on the others, the ports are their services'.
 func (p *portTrial) connect(ctx context.Context, in *inspection) {
 	if !in.usable {
 		return
@@ -81,7 +87,9 @@ func (p *portTrial) try(ctx context.Context, in *inspection, others []*inspectio
 	var attempts []attempt
 	for _, other := range others {
 		for _, pair := range [][2]*inspection{{in, other}, {other, in}} {
-			if from, to := pair[0], pair[1]; (from.isNew || to.isNew) && from.prober != nil && to.usable {
+			from, to := pair[0], pair[1]
+			eitherIsNew := from.isNew || to.isNew
+			if eitherIsNew && from.prober != nil && to.usable {
 				for _, f := range preflight.Flows(p.cluster, from.of, to.of) {
 					attempts = append(attempts, attempt{from, to, f})
 				}

@@ -1,7 +1,6 @@
 package apply
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -16,59 +15,65 @@ import (
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
+	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/desk/helm"
 	"github.com/hactl/hactl/internal/desk/kubeconfig"
-	"github.com/hactl/hactl/internal/desk/remote"
 	"github.com/hactl/hactl/internal/ops/addon"
 	"github.com/hactl/hactl/internal/ops/steps"
 	"github.com/hactl/hactl/internal/status"
 )
 
-// releases is what a run needs for its Helm releases. Each part is made when it is first used.
+// releases installs, upgrades and uninstalls the add-ons that are Helm releases.
 type releases struct {
+	*Config
+	lead   *leadMaster
+	plan   *plan.Plan
+	result *Result
+
+	// Each of these is made when it is first used.
 	client     *helm.Client
 	dir        string // has the charts, and helm's kubeconfig
 	disconnect func()
 }
 
-func (s *releases) makeDir() (err error) {
-	if s.dir == "" {
-		s.dir, err = os.MkdirTemp("", "hactl-helm-")
+func (r *releases) makeDir() (err error) {
+	if r.dir == "" {
+		r.dir, err = os.MkdirTemp("", "hactl-helm-")
 	}
 	return err
 }
 
-func (s *releases) close() {
-	if s.disconnect != nil {
-		s.disconnect()
+func (r *releases) close() {
+	if r.disconnect != nil {
+		r.disconnect()
 	}
-	os.RemoveAll(s.dir)
+	os.RemoveAll(r.dir)
 }
 
-func (r *run) helm(ctx context.Context) *helm.Client {
-	if r.releases.client == nil {
-		r.releases.client = &helm.Client{
-			Kubectl: r.kubectlWith, Timeout: r.Addons.Timeout, UsersKubeconfig: cmp.Or(r.Kubeconfigs...), Kubernetes: r.plan.Kubernetes,
+func (r *releases) helm(ctx context.Context) *helm.Client {
+	if r.client == nil {
+		r.client = &helm.Client{
+			Kubectl: r.lead.kubectlWith, Timeout: r.Addons.Timeout, UsersKubeconfig: cmp.Or(r.Kubeconfigs...), Kubernetes: r.plan.Kubernetes,
 			Kubeconfig: sync.OnceValues(func() (string, error) { return r.connectHelm(ctx) }),
 			Warn: func(text string) {
 				if !slices.Contains(r.result.Notes, plain.Text(text)) {
-					r.note("%s", text)
+					r.result.note("%s", text)
 				}
 			},
 		}
 	}
-	return r.releases.client
+	return r.client
 }
 
 // connectHelm returns a kubeconfig for this run alone: the user's may not exist yet, or have another context.
-func (r *run) connectHelm(ctx context.Context) (path string, err error) {
+func (r *releases) connectHelm(ctx context.Context) (path string, err error) {
 	o := kubeconfig.Options{Cluster: r.Cluster, ClusterFile: filepath.Join(r.Addons.dir, "cluster.yaml")}
-	o.Admin, err = r.lead().output(ctx, "hactl", "kubeconfig")
+	o.Admin, err = r.lead.output(ctx, "hactl", "kubeconfig")
 	if err == nil {
-		err = r.releases.makeDir()
+		err = r.makeDir()
 	}
 	if err == nil {
-		path, r.releases.disconnect, err = kubeconfig.Temporary(ctx, o, r.releases.dir)
+		path, r.disconnect, err = kubeconfig.Temporary(ctx, o, r.dir)
 	}
 	if err != nil {
 		return "", fmt.Errorf("connect helm to the cluster: %w", err)
@@ -76,27 +81,15 @@ func (r *run) connectHelm(ctx context.Context) (path string, err error) {
 	return path, nil
 }
 
-func (r *run) kubectlWith(ctx context.Context, stdin []byte, args ...string) ([]byte, error) {
-	c := remote.Command{Args: r.kubectlCommand(args...)}
-	if stdin != nil {
-		c.Stdin = bytes.NewReader(stdin)
-	}
-	out, err := remote.Output(ctx, r.lead().host, c)
-	if err != nil {
-		return out, fmt.Errorf("kubectl %s on %s: %w", args[0], r.leadName(), err)
-	}
-	return out, nil
-}
-
 // fetchCharts gets the charts of the releases among the add-ons.
-func (r *run) fetchCharts(ctx context.Context, all ...*ownAddon) error {
+func (r *releases) fetchCharts(ctx context.Context, all ...*ownAddon) error {
 	for _, o := range all {
 		if o.release == nil {
 			continue
 		}
-		err := r.releases.makeDir()
+		err := r.makeDir()
 		if err == nil {
-			err = o.release.Fetch(ctx, r.releases.dir)
+			err = o.release.Fetch(ctx, r.dir)
 		}
 		if err != nil {
 			return fmt.Errorf("addons.%s: %w", o.Name, err)
@@ -105,13 +98,9 @@ func (r *run) fetchCharts(ctx context.Context, all ...*ownAddon) error {
 	return nil
 }
 
-// applyRelease installs or upgrades a release, once the earlier add-ons are ready: its hooks and lookups may need them.
-func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) error {
-	err := r.waitForAddons(ctx, earlier)
-	if err == nil {
-		err = r.fetchCharts(ctx, o)
-	}
-	if err != nil {
+// apply installs or upgrades a release.
+func (r *releases) apply(ctx context.Context, o *ownAddon) error {
+	if err := r.fetchCharts(ctx, o); err != nil {
 		return err
 	}
 	r.awaitBuiltInAPIs(ctx)
@@ -125,32 +114,24 @@ func (r *run) applyRelease(ctx context.Context, o *ownAddon, earlier []string) e
 	}
 	switch {
 	case err != nil && r.DryRun && r.result.Changed && exitcode.Of(err) != exitcode.Refused && ctx.Err() == nil:
-		r.note("release %s may depend on the changes before it; without them: %v", o.release.ID, err)
+		r.result.note("release %s may depend on the changes before it; without them: %v", o.release.ID, err)
 		return nil
 	case err != nil:
 		return fmt.Errorf("addons.%s: %w", o.Name, err)
 	case found.Plan != nil:
-		return r.changeRelease(ctx, found.Plan, replaces, agreed)
+		return r.change(ctx, found.Plan, replaces, agreed)
 	}
 	for _, flaw := range found.Flaws {
-		r.note("%s", flaw)
+		r.result.note("%s", flaw)
 		r.result.Unready++
 	}
 	return nil
 }
 
-// joinAddons makes one entry of the change of a chart's CRDs, which has the given index, and that of its release.
-func (r *Result) joinAddons(first int) {
-	if both := r.Addons[first:]; len(both) == 2 {
-		both[1].Changes = slices.Concat(both[0].Changes, both[1].Changes)
-		r.Addons = slices.Delete(r.Addons, first, first+1)
-	}
-}
-
 // changeCRDs shows the change of a chart's CRDs, and carries it out. It first asks if objects would lose fields, and
 // about the release's risks, and returns the change of the release to which the user has agreed.
-func (r *run) changeCRDs(ctx context.Context, name string, found helm.Findings) (agreed addon.Result, err error) {
-	r.show(&addon.Reply{Result: addon.Result{Name: name, DryRun: true, Changes: found.CRDs.Changes}, Differs: true})
+func (r *releases) changeCRDs(ctx context.Context, name string, found helm.Findings) (agreed addon.Result, err error) {
+	r.result.show(r.Config, &addon.Reply{Result: addon.Result{Name: name, DryRun: true, Changes: found.CRDs.Changes}, Differs: true})
 	if r.DryRun {
 		return agreed, nil
 	}
@@ -161,8 +142,8 @@ func (r *run) changeCRDs(ctx context.Context, name string, found helm.Findings) 
 		}
 	}
 	if p := found.Plan; p != nil && len(p.Release.Risks) > 0 {
-		r.showRelease(p)
-		if err := r.confirmRelease(p); err != nil {
+		r.show(p)
+		if err := r.confirm(p); err != nil {
 			return agreed, err
 		}
 		agreed, r.result.Addons = p.Result, r.result.Addons[:len(r.result.Addons)-1] // the next plan takes its place
@@ -172,12 +153,12 @@ func (r *run) changeCRDs(ctx context.Context, name string, found helm.Findings) 
 }
 
 // awaitBuiltInAPIs lets a chart see the CRDs of built-in add-ons that this run has enabled. Their pods may need the release.
-func (r *run) awaitBuiltInAPIs(ctx context.Context) {
+func (r *releases) awaitBuiltInAPIs(ctx context.Context) {
 	if r.DryRun || len(r.plan.Stages) == 0 || len(r.Addons.builtIn) == 0 {
 		return
 	}
 	steps.Wait{Every: askAgain, Patience: time.Minute}.For(ctx, func(ctx context.Context) bool { // hactl addon disable may keep them away
-		served, _ := r.servedAPIs(ctx)
+		served, _ := r.lead.servedAPIs(ctx)
 		return !slices.ContainsFunc(r.Addons.builtIn, func(api string) bool { // a kind is only listed in one of its versions
 			return strings.Count(api, "/") == 1 && !slices.Contains(served, api)
 		})
@@ -185,8 +166,8 @@ func (r *run) awaitBuiltInAPIs(ctx context.Context) {
 }
 
 // planRelease also reports whether the release replaces an add-on that the masters keep applied.
-func (r *run) planRelease(ctx context.Context, o *ownAddon) (found helm.Findings, replaces bool, err error) {
-	existing, err := r.listAddons(ctx)
+func (r *releases) planRelease(ctx context.Context, o *ownAddon) (found helm.Findings, replaces bool, err error) {
+	existing, err := r.lead.listAddons(ctx)
 	if err != nil {
 		return found, false, err
 	}
@@ -205,7 +186,7 @@ func (r *run) planRelease(ctx context.Context, o *ownAddon) (found helm.Findings
 	return found, replaces, err
 }
 
-func (r *run) confirmRelease(p *helm.Plan) error {
+func (r *releases) confirm(p *helm.Plan) error {
 	change := fmt.Sprintf("the %s of release %s/%s", p.Release.Action, p.Release.Namespace, p.Release.Name)
 	yes, err := r.Confirm("Go on with " + change + "?")
 	if err == nil && !yes {
@@ -214,21 +195,21 @@ func (r *run) confirmRelease(p *helm.Plan) error {
 	return err
 }
 
-// changeRelease shows a plan, asks about its risks unless the user has agreed to the same change, and carries it out.
-func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon bool, agreed addon.Result) error {
-	r.showRelease(p)
+// change shows a plan, asks about its risks unless the user has agreed to the same change, and carries it out.
+func (r *releases) change(ctx context.Context, p *helm.Plan, replacesAddon bool, agreed addon.Result) error {
+	r.show(p)
 	if r.DryRun {
 		return nil
 	}
 	id := helm.ID{Namespace: p.Release.Namespace, Name: p.Release.Name}
 	if len(p.Release.Risks) > 0 && !reflect.DeepEqual(p.Result, agreed) {
-		if err := r.confirmRelease(p); err != nil {
+		if err := r.confirm(p); err != nil {
 			return err
 		}
 	}
 	r.result.Changed, r.result.Addons[len(r.result.Addons)-1].DryRun = true, false
 	if replacesAddon {
-		err := r.lead().quiet().do(ctx, slices.Concat([]string{"addon", "rm", "--prune=none", "--yes"}, r.Flags.Addon, []string{p.Name})...)
+		err := r.lead.quiet().do(ctx, slices.Concat([]string{"addon", "rm", "--prune=none", "--yes"}, r.Flags.Addon, []string{p.Name})...)
 		if err != nil {
 			return fmt.Errorf("hand the objects of add-on %s over to Helm: %w", p.Name, err)
 		}
@@ -247,10 +228,10 @@ func (r *run) changeRelease(ctx context.Context, p *helm.Plan, replacesAddon boo
 	return err
 }
 
-func (r *run) showRelease(p *helm.Plan) {
+func (r *releases) show(p *helm.Plan) {
 	say := func(text string) { fmt.Fprintf(r.Progress, "add-on %s  %s\n", p.Name, plain.Text(text)) }
 	say(strings.TrimSuffix(fmt.Sprintf("%s release %s/%s: %s", p.Release.Action, p.Release.Namespace, p.Release.Name, p.Release.Chart), ": "))
-	r.show(&addon.Reply{Result: p.Result, Differs: true})
+	r.result.show(r.Config, &addon.Reply{Result: p.Result, Differs: true})
 	for _, remark := range p.Remarks {
 		say(remark)
 	}
@@ -259,9 +240,10 @@ func (r *run) showRelease(p *helm.Plan) {
 	}
 }
 
-// pruneReleases uninstalls hactl's releases that the file no longer has, or only names them.
-func (r *run) pruneReleases(ctx context.Context) error {
-	if r.result.Health == status.Down || r.Addons.Incomplete && !r.Prune {
+// prune uninstalls hactl's releases that the file no longer has, or only names them.
+func (r *releases) prune(ctx context.Context) error {
+	nothingToSay := r.Addons.Incomplete && !r.Prune
+	if r.result.Health == status.Down || nothingToSay {
 		return nil
 	}
 	var listed []helm.ID
@@ -272,20 +254,20 @@ func (r *run) pruneReleases(ctx context.Context) error {
 	}
 	departed, err := r.helm(ctx).List(ctx, listed)
 	if err != nil && r.Prune {
-		r.note("no release was uninstalled: %v", err)
+		r.result.note("no release was uninstalled: %v", err)
 	}
 	for _, id := range departed {
 		switch {
 		case !r.withAddons():
-			r.note("release %s is not in the file: add it before you use --prune", id)
+			r.result.note("release %s is not in the file: add it before you use --prune", id)
 		case r.Addons.Incomplete:
-			r.note("release %s stays, because this file is a copy without your own add-ons", id)
+			r.result.note("release %s stays, because this file is a copy without your own add-ons", id)
 		case !r.Prune:
-			r.note("release %s is no longer in the file, and stays until --prune", id)
+			r.result.note("release %s is no longer in the file, and stays until --prune", id)
 		default:
 			p, err := r.helm(ctx).PlanUninstall(ctx, id)
 			if err == nil {
-				err = r.changeRelease(ctx, p, false, addon.Result{})
+				err = r.change(ctx, p, false, addon.Result{})
 			}
 			if err != nil {
 				return fmt.Errorf("prune release %s: %w", id, err)

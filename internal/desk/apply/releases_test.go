@@ -20,8 +20,8 @@ func TestAReleaseAndItsCRDsAreOneEntry(t *testing.T) {
 }
 
 func TestTheReleasesQuestionPrecedesItsCRDs(t *testing.T) {
-	r := &run{Config: Config{Progress: io.Discard, Confirm: func(string) (bool, error) { return false, nil }}, result: &Result{}}
-	r.releases.client = &helm.Client{}
+	r := &releases{Config: &Config{Progress: io.Discard, Confirm: func(string) (bool, error) { return false, nil }}, result: &Result{}}
+	r.client = &helm.Client{}
 	p := &helm.Plan{Result: addon.Result{Release: &addon.Release{Risks: []string{"a claim is deleted"}}}}
 	if _, err := r.changeCRDs(t.Context(), "db", helm.Findings{CRDs: &helm.CRDs{}, Plan: p}); exitcode.Of(err) != exitcode.Refused || r.result.Changed {
 		t.Errorf("%v; changed: %v", err, r.result.Changed)

@@ -1,12 +1,14 @@
 package apply
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
+	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/desk/apply/plan"
 	"github.com/hactl/hactl/internal/ops/addon"
@@ -57,7 +59,10 @@ type Failure struct {
 const pending = "pending"
 
 func newResult(cfg Config) *Result {
-	return &Result{machines: cfg.Cluster.Machines(), Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun, Tasks: []Outcome{}, Settings: []plan.Change{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{}}
+	return &Result{
+		machines: cfg.Cluster.Machines(), Cluster: cfg.Cluster.Name, DryRun: cfg.DryRun,
+		Tasks: []Outcome{}, Settings: []plan.Change{}, Skipped: map[string]string{}, Errors: []Failure{}, Notes: []string{},
+	}
 }
 
 func (r *Result) planned(p *plan.Plan) {
@@ -73,6 +78,18 @@ func (r *Result) setHealth(lead string, report *status.Report) {
 	r.Lead, r.Health = lead, ""
 	if report != nil {
 		r.Health = report.Verdict
+	}
+}
+
+func (r *Result) note(format string, args ...any) {
+	r.Notes = append(r.Notes, plain.Text(fmt.Sprintf(format, args...)))
+}
+
+// joinAddons makes one entry of the change of a chart's CRDs, which has the given index, and that of its release.
+func (r *Result) joinAddons(first int) {
+	if both := r.Addons[first:]; len(both) == 2 {
+		both[1].Changes = slices.Concat(both[0].Changes, both[1].Changes)
+		r.Addons = slices.Delete(r.Addons, first, first+1)
 	}
 }
 

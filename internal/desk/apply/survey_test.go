@@ -75,12 +75,14 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 		outdated bool // the records are older than hactl
 		want     string
 	}{
-		"empty":            {nil, false, " /"},
-		"master":           {files{intent: member, journal: "{}", file: cluster}, false, "master prod/m1 current"},
-		"outdated master":  {files{intent: member, journal: "{}", file: cluster}, true, "master prod/m1"},
-		"stopped master":   {files{intent: member, journal: "{}", "bin/systemctl": "#!/bin/sh\nexit 3"}, false, "master prod/m1"},
-		"pending restart":  {files{intent: member, journal: `{"restart": ["hactl-lb"]}`}, false, "master prod/m1"},
-		"master and node":  {files{intent: member, node: joined, file + ".d/a.yaml": "", "var/lib/hactl-adopt/before.json": ""}, false, "master prod/m1 current"},
+		"empty":           {nil, false, " /"},
+		"master":          {files{intent: member, journal: "{}", file: cluster}, false, "master prod/m1 current"},
+		"outdated master": {files{intent: member, journal: "{}", file: cluster}, true, "master prod/m1"},
+		"stopped master":  {files{intent: member, journal: "{}", "bin/systemctl": "#!/bin/sh\nexit 3"}, false, "master prod/m1"},
+		"pending restart": {files{intent: member, journal: `{"restart": ["hactl-lb"]}`}, false, "master prod/m1"},
+		"master and node": {
+			files{intent: member, node: joined, file + ".d/a.yaml": "", "var/lib/hactl-adopt/before.json": ""}, false, "master prod/m1 current",
+		},
 		"spare":            {files{journal: `{"master": "m4", "spare": {}}`, file: cluster}, false, "spare prod/m4 current"},
 		"worker":           {files{node: joined, file: joining.Mark, kubelet: ready}, false, "worker prod/w1 current"},
 		"outdated worker":  {files{node: joined, file: joining.Mark, kubelet: ready}, true, "worker prod/w1"},
@@ -96,7 +98,8 @@ func TestAMachineSaysWhatTheScriptWouldFind(t *testing.T) {
 				must.Do(t, atomicfile.MkdirWrite(l.Under(name), []byte(text), 0o700, 0o700))
 			}
 			write("bin/systemctl", "#!/bin/sh")
-			write("bin/hactl", fmt.Sprintf("#!/bin/sh\ncase $1 in facts) cat '%s';; kube) echo --kubelet;; *) [ -f '%s' ];; esac", l.Under("facts"), l.Under(kubelet)))
+			write("bin/hactl", fmt.Sprintf("#!/bin/sh\ncase $1 in facts) cat '%s';; kube) echo --kubelet;; *) [ -f '%s' ];; esac",
+				l.Under("facts"), l.Under(kubelet)))
 			for name, text := range c.files {
 				write(name, text)
 			}

@@ -16,51 +16,52 @@ type survivor struct{ master, goal string }
 // survivorSeconds is how long a run waits for survivors. They may be waiting for masters whose commands have ended.
 const survivorSeconds = "60"
 
-// goal is equal for two runs if the later one does what the earlier one has left undone. --without is no part of it,
+// goal is equal for two runs if the later run does what the earlier run has left undone. --without is no part of the goal,
 // because a run may have to continue without a master.
-func (r *run) goal() string {
-	file, _ := json.Marshal(r.Cluster) // it is plain data
+func (l *lock) goal() string {
+	file, _ := json.Marshal(l.Cluster) // it is plain data
 	backup := "none"
-	if r.Backup != nil {
-		backup = "of " + r.Backup.ID
+	if l.Backup != nil {
+		backup = "of " + l.Backup.ID
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(file, " %s %s %t", backup, r.Adopt, r.Prune)))
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(file, " %s %s %t", backup, l.Adopt, l.Prune)))
 }
 
 // succeed waits for the survivors. It ends those that go on only if this run continues their work, since they may
 // have stopped the cluster.
-func (r *run) succeed(ctx context.Context, survivors []survivor) error {
+func (l *lock) succeed(ctx context.Context, survivors []survivor) error {
 	running := make(chan string, len(survivors))
-	err := each(r.Parallel, survivors, func(s survivor) error {
-		fmt.Fprintf(r.Progress, "%s: waiting up to %s s for a command of an interrupted hactl apply\n", s.master, survivorSeconds)
-		out, err := r.machines[s.master].call(ctx, nil, "await_survivor", survivorSeconds)
+	err := each(l.Parallel, survivors, func(s survivor) error {
+		fmt.Fprintf(l.Progress, "%s: waiting up to %s s for a command of an interrupted hactl apply\n", s.master, survivorSeconds)
+		out, err := l.fleet.machines[s.master].call(ctx, nil, "await_survivor", survivorSeconds)
 		if err != nil || len(out) == 0 {
 			return fault(s.master, err)
 		}
-		if s.goal != r.goal() {
-			return fault(s.master, exitcode.Errorf(exitcode.Refused, "a command of an interrupted hactl apply, with another file or other flags, is still at work").
+		if s.goal != l.goal() {
+			const problem = "a command of an interrupted hactl apply, with another file or other flags, is still at work"
+			return fault(s.master, exitcode.Errorf(exitcode.Refused, problem).
 				WithHint("wait for it, or repeat that hactl apply; to end it, which may leave the master stopped: kill its hactl there"))
 		}
 		running <- s.master
 		return nil
 	})
 	if err == nil && len(running) > 0 {
-		err = r.askToTakeOver(<-running)
+		err = l.askToTakeOver(<-running)
 	}
 	if err != nil {
 		return err
 	}
-	return each(r.Parallel, survivors, func(s survivor) error {
-		_, err := r.machines[s.master].call(ctx, strings.NewReader(""), "take_over", r.goal())
+	return each(l.Parallel, survivors, func(s survivor) error {
+		_, err := l.fleet.machines[s.master].call(ctx, strings.NewReader(""), "take_over", l.goal())
 		return fault(s.master, err)
 	})
 }
 
-// askToTakeOver needs an answer before a restore, as the plan will, so that a script without --yes does not end one.
-func (r *run) askToTakeOver(master string) error {
-	ask := r.Caution
-	if r.Backup != nil {
-		ask = r.Confirm
+// askToTakeOver needs an answer before a restore, as the plan will, so that a script without --yes does not end a restore.
+func (l *lock) askToTakeOver(master string) error {
+	ask := l.Caution
+	if l.Backup != nil {
+		ask = l.Confirm
 	}
 	yes, err := ask.Ask("The interrupted run is still at work, as on %s. End its commands, and do what is left?", master)
 	if err == nil && !yes {

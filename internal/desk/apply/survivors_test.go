@@ -58,12 +58,12 @@ func TestOnlyTheSameCommandEndsASurvivingRestore(t *testing.T) {
 			host := &scripted{dir: filepath.Join(t.TempDir(), "scratch")}
 			cfg := configOn(clusterOf(t, oneMaster), host)
 			cfg.Backup, cfg.Progress = &plan.Backup{ID: "a"}, &said
-			_, lose, err := planned(cfg).lock(t.Context(), cfg.Cluster.Machines())
-			must.Do(t, err)
+			first := planned(cfg).lock
+			must.Do(t, first.take(t.Context()))
 			key := filepath.Join(host.dir, "recovery.key")
 			must.WriteFile(t, key, "")
 			restore, _ := started(t, "exec 4<"+host.dir+"; flock 4; echo; while [ -e "+key+" ]; do sleep 0.05 4<&-; done")
-			lose()
+			first.release()
 			host.waits = func() string {
 				if !c.finishes {
 					return "0"
@@ -73,8 +73,9 @@ func TestOnlyTheSameCommandEndsASurvivingRestore(t *testing.T) {
 			}
 
 			c.change(&cfg)
-			next := planned(cfg)
-			_, unlock, err := next.lock(t.Context(), cfg.Cluster.Machines())
+			next := planned(cfg).lock
+			defer next.release()
+			err := next.take(t.Context())
 			if refused := exitcode.Of(err) == exitcode.Refused; refused != c.refused || ondisk.Exists(key) != c.refused {
 				t.Fatalf("%v; the restore has its files: %t", err, ondisk.Exists(key))
 			}
@@ -84,7 +85,6 @@ func TestOnlyTheSameCommandEndsASurvivingRestore(t *testing.T) {
 			if !c.refused {
 				must.Do(t, err)
 				must.Do(t, exec.Command("grep", "-qx", next.goal(), filepath.Join(host.dir, "goal")).Run())
-				unlock()
 			}
 		})
 	}

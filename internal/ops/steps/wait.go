@@ -14,6 +14,7 @@ type Wait struct {
 	Every    time.Duration // the pause between two attempts
 	Adaptive bool          // the pauses grow on a slow machine, as those of a sleep.Poller
 	Limit    time.Duration // for each attempt; 0: none
+	Delayed  bool          // the first attempt also follows a pause, because the caller has just asked
 
 	// Patience ends the wait like the end of ctx, but cuts no attempt short; 0: none.
 	Patience time.Duration
@@ -31,6 +32,9 @@ type Wait struct {
 // of ctx has cut short does not replace an earlier reason, because everything seems to be down then.
 func (w Wait) Until(ctx context.Context, try func(context.Context) (waits string, err error)) error {
 	began, reason, poller := time.Now(), w.Unanswered, sleep.Poller{Every: w.Every}
+	if w.Delayed && !sleep.For(ctx, w.Every) {
+		return context.Cause(ctx)
+	}
 	for {
 		waits, err := w.attempt(ctx, try)
 		switch {

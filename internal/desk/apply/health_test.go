@@ -38,7 +38,7 @@ func TestARunWithoutChangesWaitsForTheAddons(t *testing.T) {
 	} {
 		r := running(configOn(clusterOf(t, oneMaster), c.reply), status.Healthy)
 		r.DryRun = c.dryRun
-		err := r.finish(t.Context())
+		err := r.takeFrom(t.Context(), "await the add-ons", "await the add-ons")
 		if got := fmt.Sprint(exitcode.Of(err), r.result.Unready, r.result.Notes); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%+v: %s", c, got)
 		}
