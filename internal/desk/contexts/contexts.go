@@ -99,7 +99,8 @@ func Get(getenv func(string) string, name string) (Context, error) {
 	case f.has(f.Current) == nil:
 		return f.context(f.Current), nil
 	case f.Current != "":
-		return Context{}, exitcode.Errorf(exitcode.Usage, "%s: current is %q, but there is no such context", Path(getenv), f.Current).WithHint("hactl context use NAME")
+		return Context{}, exitcode.Errorf(exitcode.Usage, "%s: current is %q, but there is no such context", Path(getenv), f.Current).
+			WithHint("hactl context use NAME")
 	case len(f.Contexts) == 0:
 		return Context{}, exitcode.Errorf(exitcode.Usage, "%w", ErrNone).WithHint("hactl context add FILE, with the cluster's cluster.yaml")
 	}

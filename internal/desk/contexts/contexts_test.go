@@ -133,7 +133,8 @@ func TestNoSimultaneousChangeIsLost(t *testing.T) {
 
 func TestAFileThatAPersonWrote(t *testing.T) {
 	env := home(t)
-	file := must.WriteFile(t, env("HOME")+"/[prod]/cluster.yaml", "apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\n")
+	file := must.WriteFile(t, env("HOME")+"/[prod]/cluster.yaml",
+		"apiVersion: hactl/v1\nkind: Cluster\nname: prod\nmasters: [{name: m1, address: 192.0.2.1}]\n")
 	must.WriteFile(t, file+".d/ssh.yaml", "ssh: {user: ada}\n")
 	const known = "contexts: {prod: '~/[prod]/cluster.yaml'}\n"
 	must.WriteFile(t, Path(env), "---\ncurrent: prod\n"+known+"---\n")

@@ -102,7 +102,7 @@ func update(getenv func(string) string, change func(*file) error) error {
 		return exitcode.Errorf(exitcode.Usage, "there is no directory for the contexts: HOME is not set").WithHint("HACTL_CONTEXTS=FILE")
 	}
 	target := path
-	if resolved, err := filepath.EvalSymlinks(path); err == nil { // a link into a repository of dotfiles stays one
+	if resolved, err := filepath.EvalSymlinks(path); err == nil { // a link into a repository of dotfiles stays a link
 		target = resolved
 	}
 	if err := os.MkdirAll(filepath.Dir(target), 0o700); err != nil {
@@ -121,8 +121,11 @@ func update(getenv func(string) string, change func(*file) error) error {
 		return err
 	}
 	current, before := f.Current, maps.Clone(f.Contexts)
-	if err := change(f); err != nil || current == f.Current && maps.Equal(before, f.Contexts) {
+	if err := change(f); err != nil {
 		return err
+	}
+	if current == f.Current && maps.Equal(before, f.Contexts) {
+		return nil
 	}
 	var text bytes.Buffer
 	enc := yaml.NewEncoder(&text)

@@ -178,7 +178,7 @@ func isCiphertext(doc map[string]any) bool {
 	return manifest.Encrypted(doc) && !strings.Contains(api, ".")
 }
 
-// ReadValues returns the documents in a file of values. It refuses one that helm could not read, or would misread.
+// ReadValues returns the documents in a file of values. It refuses a file that helm could not read, or would misread.
 func ReadValues(file string) ([]map[string]any, error) {
 	text, err := os.ReadFile(file)
 	if err != nil {

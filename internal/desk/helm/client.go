@@ -60,7 +60,8 @@ func (c Client) failure(p *Plan, err error) error {
 	ways := []string{c.command("kubectl events", p.id), "correct the cause, and apply again"}
 	switch {
 	case p.Release.Action == Upgrade && fieldConflict.MatchString(said): // a rollback could meet it, too
-		return failure.WithHint("put the current values of those fields into your files, and apply again; or, to overwrite them, apply with --take-over %s", p.Name)
+		return failure.WithHint("put the current values of those fields into your files, and apply again; or, to overwrite them, apply with --take-over %s",
+			p.Name)
 	case code == exitcode.TimedOut && !inHook.MatchString(said):
 		ways = append(ways, p.withoutWaiting)
 	case immutable.MatchString(said):
@@ -72,14 +73,15 @@ func (c Client) failure(p *Plan, err error) error {
 	return failure.WithHint("%s", strings.Join(ways, "; "))
 }
 
-// command completes one that the user is to type.
+// command completes a command that the user is to type.
 func (c Client) command(words string, id ID) string {
 	return fmt.Sprintf("%s -n %s --kubeconfig %s", words, id.Namespace, plain.Word(c.UsersKubeconfig))
 }
 
 func (c Client) helm(ctx context.Context, id ID, args ...string) ([]byte, error) {
 	if driver := os.Getenv("HELM_DRIVER"); !slices.Contains([]string{"", "secret", "secrets"}, driver) {
-		return nil, exitcode.Errorf(exitcode.Refused, "HELM_DRIVER is %s, but hactl only knows releases that are stored in Secrets", plain.Word(driver)).WithHint("unset HELM_DRIVER")
+		return nil, exitcode.Errorf(exitcode.Refused, "HELM_DRIVER is %s, but hactl only knows releases that are stored in Secrets", plain.Word(driver)).
+			WithHint("unset HELM_DRIVER")
 	}
 	file, err := c.Kubeconfig()
 	if err != nil {
@@ -141,7 +143,8 @@ func Run(ctx context.Context, env []string, args ...string) (out []byte, warning
 	case errors.Is(err, exec.ErrNotFound):
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "a chart needs helm on this machine").WithHint("install Helm 3 or 4, so that helm is in PATH")
 	case failed && bytes.Contains(stderr.Bytes(), []byte("Error: unknown flag")):
-		return nil, nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).WithHint("install Helm 3.19 or later")
+		return nil, nil, exitcode.Errorf(exitcode.Usage, "this machine's helm is too old: %s", bytes.TrimSpace(stderr.Bytes())).
+			WithHint("install Helm 3.19 or later")
 	case failed:
 		said := withoutValues(strings.TrimSpace(stderr.String()))
 		return nil, nil, exitcode.Errorf(exitcode.Usage, "helm %s has failed:\n%s", args[0], cmp.Or(said, exit.Error()))

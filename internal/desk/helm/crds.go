@@ -62,7 +62,8 @@ func (c Client) planCRDs(ctx context.Context, s *Spec) (*CRDs, error) {
 		return p, nil
 	}
 	// Helm knows which subcharts the values turn off.
-	out, _, err := Run(ctx, nil, append([]string{"template", s.Name, s.onlyCRDs, "--include-crds", "--kube-version=" + c.Kubernetes}, ValuesFlags(s.Values)...)...)
+	args := []string{"template", s.Name, s.onlyCRDs, "--include-crds", "--kube-version=" + c.Kubernetes}
+	out, _, err := Run(ctx, nil, append(args, ValuesFlags(s.Values)...)...)
 	if err != nil {
 		return p, err
 	}
@@ -133,7 +134,7 @@ func (p *CRDs) warnings(release objects) (used, unused []string) {
 
 // WriteCRDs carries out their change, and waits until the API server serves them.
 func (c Client) WriteCRDs(ctx context.Context, p *CRDs) error {
-	err := c.write(ctx, p.id, p.create, "create") // it fails rather than overwrite one that has appeared since
+	err := c.write(ctx, p.id, p.create, "create") // it fails rather than overwrite a CRD that has appeared since
 	if err == nil {
 		err = c.write(ctx, p.id, p.update, "apply", "--server-side", "--force-conflicts", "--field-manager=helm")
 	}

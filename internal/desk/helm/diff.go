@@ -106,13 +106,13 @@ func masked(o *unstructured.Unstructured, changed []string) string {
 	return string(text)
 }
 
-// shaped returns a live object with only the fields that the wanted one has.
+// shaped returns a live object with only the fields that the wanted object has.
 func shaped(live, wanted *unstructured.Unstructured) *unstructured.Unstructured {
 	fields, _ := within(live.Object, wanted.Object).(map[string]any)
 	return &unstructured.Unstructured{Object: fields}
 }
 
-// within returns a live value without the fields that the wanted one lacks, such as defaults.
+// within returns a live value without the fields that the wanted value lacks, such as defaults.
 func within(live, wanted any) any {
 	switch have := live.(type) {
 	case map[string]any:

@@ -65,7 +65,7 @@ func isEmpty(value any) bool {
 	return value == nil || reflect.ValueOf(value).IsZero()
 }
 
-// quantity leaves out exponents: a large one takes very long to parse, and is rather part of a checksum.
+// quantity leaves out exponents: a large exponent takes very long to parse, and is rather part of a checksum.
 var quantity = regexp.MustCompile(`^[\d.]+[a-zA-Z]{0,2}$`)
 
 // same compares leaves as the API server stores them: without empty values, and with its own form of a quantity.
@@ -92,7 +92,7 @@ func covers(live, given any) bool {
 	return !isEmpty(given) || isEmpty(live)
 }
 
-// edited returns the paths at which the wanted value replaces a live one that none of the known manifests has set.
+// edited returns the paths at which the wanted value replaces a live value that none of the known manifests has set.
 func edited(live, wanted any, known []any) []string {
 	have, want := leaves(live), leaves(wanted)
 	maps.DeleteFunc(want, func(path string, value any) bool {

@@ -10,7 +10,7 @@ import (
 	"github.com/hactl/hactl/internal/addons/applier"
 )
 
-// hook is one as helm prints it.
+// hook is a chart's hook, as helm prints it.
 type hook struct {
 	Kind, Name, Manifest string
 	Events               []string

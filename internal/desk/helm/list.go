@@ -13,7 +13,7 @@ import (
 // The labels of a revision. Helm passes them on to those that the user makes with helm upgrade or helm rollback.
 const (
 	digestLabel   = "hactl.dev/digest"
-	revisionLabel = "hactl.dev/revision" // the one that hactl has made
+	revisionLabel = "hactl.dev/revision" // the revision that hactl has made
 )
 
 const (

@@ -110,7 +110,7 @@ func (c Client) served(ctx context.Context, all objects) (objects, error) {
 	return served, nil
 }
 
-// claimOwners returns a claim for each object with which the garbage collector would delete one. A pod's claims do
+// claimOwners returns a claim for each object with which the garbage collector would delete a claim. A pod's claims do
 // not count: they are its ephemeral volumes.
 func (c Client) claimOwners(ctx context.Context, id ID) (map[types.UID]string, error) {
 	claims := map[types.UID]string{}

@@ -267,7 +267,7 @@ func (c Client) install(ctx context.Context, p *Plan, s *Spec, r *review) error 
 	return p.overwriteFields(ctx)
 }
 
-// addNamespace has the release's namespace created. With --create-namespace, Helm 4 would strip one that has appeared
+// addNamespace has the release's namespace created. With --create-namespace, Helm 4 would strip a namespace that has appeared
 // meanwhile, and Helm 3 would fail if the chart has it, too.
 func (c Client) addNamespace(p *Plan, r *review) {
 	ref, created := namespaceRef(p.id), objects{}

@@ -46,7 +46,8 @@ func (c Client) look(ctx context.Context, id ID, r *review) (err error) {
 	}
 	maps.Copy(all, r.next.objects)
 	r.live, err = c.live(ctx, id, all)
-	mayDelete := len(r.hooks) > 0 || slices.ContainsFunc(r.live.refs(), func(ref addons.Ref) bool { return r.next.objects[ref] == nil && ref != namespaceRef(id) })
+	isDropped := func(ref addons.Ref) bool { return r.next.objects[ref] == nil && ref != namespaceRef(id) }
+	mayDelete := len(r.hooks) > 0 || slices.ContainsFunc(r.live.refs(), isDropped)
 	if err == nil && mayDelete {
 		r.claims, err = c.claimOwners(ctx, id)
 	}
@@ -127,7 +128,7 @@ func dropsClaims(live, wanted *unstructured.Unstructured) bool {
 	return policy == "Delete" && isSet && want < have
 }
 
-// addDeletions adds the objects that helm deletes. It refuses one that has a new owner, which helm does not check.
+// addDeletions adds the objects that helm deletes. It refuses an object that has a new owner, which helm does not check.
 func (c Client) addDeletions(p *Plan, r *review) error {
 	for _, ref := range r.current.objects.refs() {
 		live := r.live[ref]

@@ -131,8 +131,10 @@ func TestWhatHooksReplace(t *testing.T) {
 		"a controller's key": {upgrade(secret(early, "key: tea"), secret(early, "")), []string{"risks: [Secret login loses key]"}},
 		"the same password":  {upgrade(secret(early, "word: tea"), secret(early, "word: tea")), []string{"recreate Secret login", noRisk}},
 		"its last Job":       {upgrade(job, job), []string{"recreate Job migrate", "run the hook Job migrate", noRisk}},
-		"a stranger's Job":   {upgrade(object("Job", "migrate", "", ""), job), []string{"risks: [a hook replaces Job migrate, which the release has not made]"}},
-		"another event":      {upgrade(claim(""), claim("helm.sh/hook: pre-install")), []string{noRisk, "!recreate"}},
+		"a stranger's Job": {
+			upgrade(object("Job", "migrate", "", ""), job), []string{"risks: [a hook replaces Job migrate, which the release has not made]"},
+		},
+		"another event": {upgrade(claim(""), claim("helm.sh/hook: pre-install")), []string{noRisk, "!recreate"}},
 		"an installation": {
 			world{next: object("Namespace", "shop", "helm.sh/hook: pre-install", "")}, []string{"risks: [Namespace shop is deleted, with its data"},
 		},
@@ -179,8 +181,12 @@ func TestWhatAFailureHasLeft(t *testing.T) {
 			world{revisions: changed, live: pod(", {name: B}, {name: C}"), next: pod("")},
 			[]string{"undoes a failed revision", "-- name: B", "kubectl replace", `"env":[{"name":"A"},{"name":"C"}]`, "helm upgrade"},
 		},
-		"with server-side apply":  {world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true}, []string{"-- name: B", "!kubectl replace"}},
-		"which Helm 3 lacks":      {world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true, helm3: true}, []string{"kubectl replace"}},
+		"with server-side apply": {
+			world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true}, []string{"-- name: B", "!kubectl replace"},
+		},
+		"which Helm 3 lacks": {
+			world{revisions: changed, live: pod(", {name: B}"), next: pod(""), serverSide: true, helm3: true}, []string{"kubectl replace"},
+		},
 		"a field that never came": {world{revisions: changed, live: pod(""), next: pod("")}, []string{"!undoes", "!kubectl replace"}},
 	}.run(t)
 }
@@ -276,10 +282,13 @@ func TestAChartsCRDs(t *testing.T) {
 		"an older template": {
 			world{revisions: deployed(newer), live: newer + route, next: older}, []string{"risks: [the objects of", "routes lose v1.host]"},
 		},
-		"an older hook":             {world{revisions: deployed(), live: crd(early, host) + route, next: crd(early, "")}, []string{"routes lose v1.host]"}},
-		"a field that nothing sets": {world{revisions: deployed(newer), live: newer + strings.Replace(route, ", host: a", "", 1), next: older}, []string{noRisk}},
+		"an older hook": {world{revisions: deployed(), live: crd(early, host) + route, next: crd(early, "")}, []string{"routes lose v1.host]"}},
+		"a field that nothing sets": {
+			world{revisions: deployed(newer), live: newer + strings.Replace(route, ", host: a", "", 1), next: older}, []string{noRisk},
+		},
 		"deleted": {
-			world{crds: newer, revisions: deployed(), spec: Spec{digest: "old"}}, []string{"lacks CustomResourceDefinition routes;", "!create Custom", "!kubectl"},
+			world{crds: newer, revisions: deployed(), spec: Spec{digest: "old"}},
+			[]string{"lacks CustomResourceDefinition routes;", "!create Custom", "!kubectl"},
 		},
 		"deleted, and repaired": {world{crds: newer, revisions: deployed(), spec: Spec{digest: "old", Recreate: true}}, []string{"kubectl create"}},
 		"updated beside its versions": {
@@ -287,10 +296,13 @@ func TestAChartsCRDs(t *testing.T) {
 			[]string{"+    a: new", "-    - rt", "kubectl apply"},
 		},
 		"a generator's status": {
-			world{crds: strings.Replace(newer, "spec:", "status: {a: ''}, spec:", 1), live: strings.Replace(newer, "spec:", "status: {a: b}, spec:", 1), spec: update},
+			world{crds: strings.Replace(newer, "spec:", "status: {a: ''}, spec:", 1),
+				live: strings.Replace(newer, "spec:", "status: {a: b}, spec:", 1), spec: update},
 			[]string{"!routes"},
 		},
-		"updated before a dry run": {world{crds: newer, live: older, spec: update, fails: "no matches for kind"}, []string{"risks: [the CRDs are updated first"}},
+		"updated before a dry run": {
+			world{crds: newer, live: older, spec: update, fails: "no matches for kind"}, []string{"risks: [the CRDs are updated first"},
+		},
 	}.run(t)
 }
 
@@ -322,7 +334,9 @@ func TestAFailureNamesTheWayOn(t *testing.T) {
 	const timeout, conflict = "context deadline exceeded", `Apply failed with 1 conflict: conflict with "kubectl" using apps/v1: .spec.replicas`
 	job := object("Job", "migrate", "helm.sh/hook: post-install", "")
 	cases{
-		"the wait": {world{next: job, fails: timeout}, []string{"--wait", "exit 6", "set wait: false in addons.entry, because the hook Job migrate has not run"}},
+		"the wait": {
+			world{next: job, fails: timeout}, []string{"--wait", "exit 6", "set wait: false in addons.entry, because the hook Job migrate has not run"},
+		},
 		"a warning with a password": {
 			world{fails: "warning: cannot overwrite table with non table for auth (map[word:tea\npot])\nError: a is immutable (b)"},
 			[]string{"for auth\nError: a is immutable (b)", "!tea", "!pot"},

@@ -57,7 +57,9 @@ func (w world) release(t *testing.T, objects string) string {
 	for _, doc := range lines(t, objects) {
 		text, at := string(must.Get(json.Marshal(doc))(t)), leaves(doc)
 		if events, ok := at[".metadata.annotations.helm.sh/hook"].(string); ok {
-			r.Hooks = append(r.Hooks, hook{Kind: fmt.Sprint(doc["kind"]), Name: fmt.Sprint(at[".metadata.name"]), Manifest: text, Events: strings.Fields(events)})
+			r.Hooks = append(r.Hooks, hook{
+				Kind: fmt.Sprint(doc["kind"]), Name: fmt.Sprint(at[".metadata.name"]), Manifest: text, Events: strings.Fields(events),
+			})
 		} else {
 			r.Manifest += "---\n" + text + "\n"
 		}

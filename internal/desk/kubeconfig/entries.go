@@ -55,7 +55,7 @@ func update(f *api.Config, old settings, o Options, k pki.Kubeconfig) ([]byte, e
 		}
 	case len(s.Masters) == 0:
 		put(s.Cluster, k.Server, s.certificateUser())
-	case o.Path == "" || len(s.Masters) == 1 && !s.hasSSH():
+	case o.Path == "", len(s.Masters) == 1 && !s.hasSSH():
 		put(s.Cluster, "https://"+s.Masters[0].Address, s.certificateUser())
 	default:
 		forwarded(s.Cluster)
@@ -99,10 +99,13 @@ func (s settings) foreignEntry(f *api.Config) string {
 	}
 	foreign := func(cluster string) bool {
 		c := f.Clusters[cluster]
-		return c != nil && !bytes.Equal(c.CertificateAuthorityData, own.CertificateAuthorityData) && !shareCA(c.CertificateAuthorityData, own.CertificateAuthorityData)
+		ownCA := own.CertificateAuthorityData
+		return c != nil && !bytes.Equal(c.CertificateAuthorityData, ownCA) && !shareCA(c.CertificateAuthorityData, ownCA)
 	}
 	for _, name := range names {
-		if context := f.Contexts[name]; foreign(name) || context != nil && foreign(context.Cluster) {
+		context := f.Contexts[name]
+		foreignContext := context != nil && foreign(context.Cluster)
+		if foreign(name) || foreignContext {
 			return name
 		}
 	}

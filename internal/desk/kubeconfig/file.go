@@ -153,10 +153,11 @@ func (o Options) complete() (_ Options, err error) {
 	return o, err
 }
 
-// loadOwn reads the file that Write is about to replace. A missing or empty one has no entries.
+// loadOwn reads the file that Write is about to replace. A missing or empty file has no entries.
 func loadOwn(path, cluster string) (*api.Config, settings, error) {
 	data, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && len(bytes.TrimSpace(data)) == 0 && isRegular(path) {
+	empty := err == nil && len(bytes.TrimSpace(data)) == 0 && isRegular(path)
+	if errors.Is(err, fs.ErrNotExist) || empty {
 		return api.NewConfig(), settings{}, nil
 	}
 	if err != nil {
@@ -168,7 +169,8 @@ func loadOwn(path, cluster string) (*api.Config, settings, error) {
 			WithHint(anotherFile)
 	}
 	if name := s.foreignEntry(f); name != "" {
-		return nil, settings{}, exitcode.Errorf(exitcode.Refused, "in %s, the entry %s does not have the CA of hactl's other entries: it may be another cluster's", path, plain.Word(name)).
+		return nil, settings{}, exitcode.Errorf(exitcode.Refused,
+			"in %s, the entry %s does not have the CA of hactl's other entries: it may be another cluster's", path, plain.Word(name)).
 			WithHint(anotherFile)
 	}
 	return f, s, nil
@@ -191,7 +193,8 @@ func lasts(have, fresh pki.Kubeconfig, now time.Time) bool {
 	}
 	old, next := a.Leaf, b.Leaf
 	same := bytes.Equal(have.CA, fresh.CA) && bytes.Equal(old.AuthorityKeyId, next.AuthorityKeyId) && bytes.Equal(old.RawSubject, next.RawSubject)
-	return same && (old.NotAfter.Sub(now) > pki.DefaultRenewBefore || !next.NotAfter.After(old.NotAfter))
+	worthRenewing := old.NotAfter.Sub(now) <= pki.DefaultRenewBefore && next.NotAfter.After(old.NotAfter)
+	return same && !worthRenewing
 }
 
 // shareCA reports whether two bundles have a certificate in common, as those of one cluster do.

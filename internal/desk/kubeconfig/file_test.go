@@ -42,17 +42,23 @@ func TestTheServer(t *testing.T) {
 		change         func(*config.Cluster)
 		server, viaSSH string
 	}{
-		"no endpoint":              {func(*config.Cluster) {}, "https://127.0.0.1:2", ""},
-		"one master":               {func(c *config.Cluster) { c.Masters = c.Masters[:1] }, "https://127.203.39.1:6443", ""},
-		"one behind a jump host":   {func(c *config.Cluster) { c.Masters, c.SSH.Jump = c.Masters[:1], "gate" }, "https://127.0.0.1:2", ""},
-		"an endpoint":              {func(c *config.Cluster) { c.FrontDoor.Host = "k8s.test" }, "https://k8s.test:6443", ""},
-		"both":                     {func(c *config.Cluster) { c.FrontDoor.Host, c.FrontDoor.Port, c.SSH.Jump = "127.203.39.9", open, "gate" }, "https://127.203.39.9:", "https://127.0.0.1:2"},
-		"an endpoint out of reach": {func(c *config.Cluster) { c.FrontDoor.Host, c.SSH.Jump = "127.203.39.10", "gate" }, "https://127.0.0.1:2", "https://127.0.0.1:2"},
+		"no endpoint":            {func(*config.Cluster) {}, "https://127.0.0.1:2", ""},
+		"one master":             {func(c *config.Cluster) { c.Masters = c.Masters[:1] }, "https://127.203.39.1:6443", ""},
+		"one behind a jump host": {func(c *config.Cluster) { c.Masters, c.SSH.Jump = c.Masters[:1], "gate" }, "https://127.0.0.1:2", ""},
+		"an endpoint":            {func(c *config.Cluster) { c.FrontDoor.Host = "k8s.test" }, "https://k8s.test:6443", ""},
+		"both": {
+			func(c *config.Cluster) { c.FrontDoor.Host, c.FrontDoor.Port, c.SSH.Jump = "127.203.39.9", open, "gate" },
+			"https://127.203.39.9:", "https://127.0.0.1:2",
+		},
+		"an endpoint out of reach": {
+			func(c *config.Cluster) { c.FrontDoor.Host, c.SSH.Jump = "127.203.39.10", "gate" }, "https://127.0.0.1:2", "https://127.0.0.1:2",
+		},
 	} {
 		o := k.options(t)
 		c.change(o.Cluster)
 		f := write(t, o, true)
-		if got := f.Clusters[f.CurrentContext].Server; !strings.HasPrefix(got, c.server) || !strings.HasPrefix(entry(f.Clusters, "prod-via-ssh").Server, c.viaSSH) {
+		if got := f.Clusters[f.CurrentContext].Server; !strings.HasPrefix(got, c.server) ||
+			!strings.HasPrefix(entry(f.Clusters, "prod-via-ssh").Server, c.viaSSH) {
 			t.Errorf("%s: %s, %+v", name, got, f.Clusters["prod-via-ssh"])
 		}
 		if printed := must.Get(Render(o))(t); bytes.Contains(printed, []byte(Command)) || bytes.Contains(printed, []byte("gate")) {
@@ -121,7 +127,8 @@ func TestNoKeyIsLost(t *testing.T) {
 	} {
 		must.Do(t, os.WriteFile(o.Path, text, 0o600))
 		_, err := Write(o)
-		if exitcode.Of(err) != exitcode.Refused || Check(o.Path, "prod") == nil || strings.Contains(err.Error(), "SECRET") || !bytes.Equal(must.Get(os.ReadFile(o.Path))(t), text) {
+		if exitcode.Of(err) != exitcode.Refused || Check(o.Path, "prod") == nil || strings.Contains(err.Error(), "SECRET") ||
+			!bytes.Equal(must.Get(os.ReadFile(o.Path))(t), text) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -31,7 +31,7 @@ type forwarder struct {
 	mu      sync.Mutex
 	masters []master
 	ca      []byte
-	routes  []*route // the one that was picked last is first
+	routes  []*route // the route that was picked last is first
 }
 
 // run serves l until it has been idle, or ctx ends. It closes l.
@@ -104,7 +104,7 @@ func (f *forwarder) serve(ctx context.Context, client net.Conn) {
 	go func() {
 		defer end()
 		_, _ = io.Copy(server, in)
-		_, _ = io.Copy(io.Discard, in) // closing with unread bytes would discard the server's last ones
+		_, _ = io.Copy(io.Discard, in) // closing with unread bytes would discard the server's last bytes
 	}()
 	_, _ = io.Copy(client, io.TeeReader(server, &r.received))
 	if c, ok := client.(*net.TCPConn); ok && c.CloseWrite() == nil {
@@ -145,7 +145,7 @@ func (f *forwarder) pick(ctx context.Context, routes []*route) (*route, error) {
 	return r, err
 }
 
-// current returns the routes to the masters that the file names now; if it is unreadable, the former ones.
+// current returns the routes to the masters that the file names now; if it is unreadable, the former routes.
 func (f *forwarder) current() []*route {
 	f.mu.Lock()
 	defer f.mu.Unlock()

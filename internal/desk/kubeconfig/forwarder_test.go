@@ -154,7 +154,8 @@ func TestPluginsShareOneForwarderAndReplaceAKilledOne(t *testing.T) {
 	other := &http.Server{}
 	go other.Serve(must.Get(net.Listen("tcp", d.address))(t))
 	defer other.Close()
-	if err, _ := errors.AsType[*exitcode.Error](d.credential()); err == nil || !errors.Is(err, errTaken) || !strings.HasPrefix(err.Hint, "kubectl config set-cluster prod ") {
+	if err, _ := errors.AsType[*exitcode.Error](d.credential()); err == nil || !errors.Is(err, errTaken) ||
+		!strings.HasPrefix(err.Hint, "kubectl config set-cluster prod ") {
 		t.Errorf("with the port taken: %v", err)
 	}
 }

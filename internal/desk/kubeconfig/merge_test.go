@@ -72,7 +72,9 @@ func TestALostAccessIsAnnounced(t *testing.T) {
 
 func TestMastersOfAnyReleaseNameTheSameUser(t *testing.T) {
 	for _, user := range []string{"ada", "ada@prod"} {
-		older := must.Get(pki.Kubeconfig{Cluster: "prod", User: user, Server: "https://k8s.test", CA: []byte("a"), Cert: []byte("b"), Key: []byte("c")}.Marshal())(t)
+		older := must.Get(pki.Kubeconfig{
+			Cluster: "prod", User: user, Server: "https://k8s.test", CA: []byte("a"), Cert: []byte("b"), Key: []byte("c"),
+		}.Marshal())(t)
 		newer := bytes.ReplaceAll(older, []byte(": "+user+"\n"), []byte(": "+user+"@prod\n"))
 		for _, printed := range [][]byte{older, newer} {
 			if got := must.Get(parsePrinted(printed))(t).User; got != user {

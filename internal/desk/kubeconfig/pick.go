@@ -8,7 +8,7 @@ import (
 
 const (
 	headStart  = 200 * time.Millisecond // of each route over the next: what a dead master costs
-	readyLimit = 2 * time.Second        // how long one that is not ready waits for a better one
+	readyLimit = 2 * time.Second        // how long a route that is not ready waits for a better route
 	pickLimit  = 10 * time.Second
 )
 

@@ -29,7 +29,7 @@ const Command = "__kubeconfig"
 const (
 	credentialVersion = "client.authentication.k8s.io/v1"
 	// lease is how long a client may go without running the plugin. It must be shorter than idleLimit, so
-	// that no client counts on a forwarder that has left. A killed one is missing for at most this long.
+	// that no client counts on a forwarder that has left. A killed forwarder is missing for at most this long.
 	lease     = time.Minute
 	idleLimit = 5 * time.Minute
 )
@@ -65,7 +65,8 @@ func credential(ctx context.Context, path string, getenv func(string) string, st
 		err = fmt.Errorf("it expired at %s", pair.Leaf.NotAfter.Format(time.RFC3339))
 	}
 	if err != nil {
-		return exitcode.Errorf(exitcode.Failed, "the client certificate in %s: %w", path, err).WithHint("hactl apply; or hactl kubeconfig --write %s, with your --user and --group if you have them", plain.Word(path))
+		return exitcode.Errorf(exitcode.Failed, "the client certificate in %s: %w", path, err).
+			WithHint("hactl apply; or hactl kubeconfig --write %s, with your --user and --group if you have them", plain.Word(path))
 	}
 	server := forwarderURL(f, s)
 	var asked clientauth.ExecCredential // the client may have a copy of the file, or --server
@@ -113,7 +114,7 @@ func ensure(ctx context.Context, address, path string) (err error) {
 	return fmt.Errorf("%s: %w", address, errTaken)
 }
 
-// start opens the port, and leaves it to a process that outlives this one and its terminal.
+// start opens the port, and leaves it to a process that outlives this process and its terminal.
 func start(address, path string) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
@@ -160,7 +161,8 @@ func greet(ctx context.Context, address, path string) (a answer, err error) {
 		return a, err
 	}
 	line, err := bufio.NewReader(io.LimitReader(conn, 64<<10)).ReadBytes('\n')
-	if err == nil && (json.Unmarshal(line, &a) != nil || a.Forwarder == 0) {
+	isForwarder := err == nil && json.Unmarshal(line, &a) == nil && a.Forwarder != 0
+	if err == nil && !isForwarder {
 		err = errTaken
 	}
 	return a, err

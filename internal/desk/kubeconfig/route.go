@@ -62,7 +62,7 @@ func newRoute(name string, roots *x509.CertPool, dial func(context.Context) (net
 }
 
 // probe returns nil if the route leads to an API server of this cluster that is ready, and errNotReady if
-// to one that is not. One that refuses anonymous requests counts as ready.
+// to a master that is not. A master that refuses anonymous requests counts as ready.
 func probe(ctx context.Context, r *route) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+pki.APIServerName+"/readyz", nil)
 	if err != nil {

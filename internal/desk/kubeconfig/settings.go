@@ -70,7 +70,7 @@ func login(s config.SSH, clusterFile string) []string {
 	return remote.SSHArgs(s)
 }
 
-// The names of the entries. A cluster and its context have the same one.
+// The names of the entries. A cluster and its context have the same name.
 func (s settings) certificateUser() string { return s.User + "@" + s.Cluster }
 func (s settings) pluginUser() string      { return s.certificateUser() + "-forwarder" }
 func (s settings) viaSSH() string          { return s.Cluster + "-via-ssh" }

@@ -23,7 +23,7 @@ const (
 	// lockFile is held while the user's command runs, which may outlive the run that started it.
 	lockFile = "/run/hactl-reboot.lock"
 
-	markLasts = 24 * time.Hour  // longer, and an abandoned run would make a later one skip machines
+	markLasts = 24 * time.Hour  // longer, and an abandoned run would make a later run skip machines
 	callLimit = 2 * time.Minute // for a short command, whose login may ask the user
 )
 
@@ -46,7 +46,7 @@ type machine struct {
 	host    Host
 	begun   bool   // an earlier run has left it in maintenance
 	boot    string // its boot ID at the last inspection
-	marked  string // the boot ID in its mark, if it had one that counts
+	marked  string // the boot ID in its mark, if it had a mark that counts
 	outcome Outcome
 
 	identity identity.Record // at the last inspection
@@ -91,7 +91,8 @@ func (m *machine) reboot(ctx context.Context, command string) error {
 	if err != nil {
 		return err
 	}
-	err = m.Run(ctx, remote.Command{Args: []string{"flock", "-o", "-n", "-E", fmt.Sprint(busy), lockFile, "sh", "-c", rebootScript, "sh", bootFile, m.boot, markFile, string(text)}})
+	args := []string{"flock", "-o", "-n", "-E", fmt.Sprint(busy), lockFile, "sh", "-c", rebootScript, "sh", bootFile, m.boot, markFile, string(text)}
+	err = m.Run(ctx, remote.Command{Args: args})
 	m.host.Disconnect()
 	switch exit, ran := errors.AsType[*remote.ExitError](err); {
 	case ran && exit.Code == busy:

@@ -20,7 +20,7 @@ import (
 // ownReason begins the reason of each maintenance that this package begins.
 const ownReason = "hactl reboot"
 
-// renewLimit leaves time for another master, if the first one hangs.
+// renewLimit leaves time for another master, if the first master hangs.
 const renewLimit = 12 * time.Second
 
 // listing is what hactl maintenance ls prints.
@@ -40,7 +40,8 @@ func (r *run) list(ctx context.Context) (*listing, error) {
 		return nil, fmt.Errorf("read what hactl maintenance ls has printed: %w", err)
 	}
 	if l.Cluster != r.Cluster.Name {
-		return nil, exitcode.Errorf(exitcode.Refused, "these are the masters of cluster %q, not of %s", l.Cluster, r.Cluster.Name).WithHint("correct the addresses in cluster.yaml")
+		return nil, exitcode.Errorf(exitcode.Refused, "these are the masters of cluster %q, not of %s", l.Cluster, r.Cluster.Name).
+			WithHint("correct the addresses in cluster.yaml")
 	}
 	return &l, nil
 }

@@ -53,11 +53,13 @@ func (r *run) survey(ctx context.Context) (machines []*machine, leftOut []string
 
 // examine inspects m, and settles its outcome if it gets no turn.
 func (r *run) examine(ctx context.Context, m *machine) error {
-	switch err := r.inspect(ctx, m); {
+	err := r.inspect(ctx, m)
+	silent := errors.Is(err, remote.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)
+	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case m.begun && !errors.Is(err, errWrongMachine): // its turn waits for it
-	case !m.Master && (errors.Is(err, remote.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)):
+	case !m.Master && silent:
 		m.outcome.Result, m.outcome.Error = failed, err.Error()
 		r.say(m.Name, "is left out: "+err.Error())
 	case err != nil:
@@ -77,19 +79,21 @@ func choose(c *config.Cluster, wanted []string) ([]config.Machine, error) {
 	all := c.Machines()
 	for _, name := range wanted {
 		if !slices.ContainsFunc(all, func(m config.Machine) bool { return m.Name == name }) {
-			return nil, exitcode.Errorf(exitcode.Usage, "the cluster.yaml of %s names no master or worker %q", c.Name, name).WithHint("--all --dry-run lists them")
+			return nil, exitcode.Errorf(exitcode.Usage, "the cluster.yaml of %s names no master or worker %q", c.Name, name).
+				WithHint("--all --dry-run lists them")
 		}
 	}
 	return slices.DeleteFunc(all, func(m config.Machine) bool { return len(wanted) > 0 && !slices.Contains(wanted, m.Name) }), nil
 }
 
-// inMaintenance reports whether hactl reboot has begun a machine's maintenance. It refuses one that
+// inMaintenance reports whether hactl reboot has begun a machine's maintenance. It refuses a maintenance that
 // somebody else has begun, and a machine that is not in the cluster.
 func inMaintenance(known []status.Maintenance, name string) (bool, error) {
 	i := slices.IndexFunc(known, func(k status.Maintenance) bool { return k.Machine == name })
 	switch {
 	case i < 0:
-		return false, exitcode.Errorf(exitcode.Refused, "%s is in cluster.yaml, but not in the cluster", name).WithHint("hactl apply; or name the machines to reboot")
+		return false, exitcode.Errorf(exitcode.Refused, "%s is in cluster.yaml, but not in the cluster", name).
+			WithHint("hactl apply; or name the machines to reboot")
 	case known[i].State != "" && !strings.HasPrefix(known[i].Reason, ownReason):
 		return false, exitcode.Errorf(exitcode.Refused, "%s, which hactl reboot has not begun, and will not end", known[i]).
 			WithHint("hactl maintenance end %s; or name the machines to reboot", plain.Word(name))

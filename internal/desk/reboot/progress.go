@@ -43,7 +43,9 @@ func (l *lines) Write(p []byte) (int, error) {
 }
 
 func (l *lines) flush() {
-	if text := string(bytes.TrimSpace(l.rest)); text != "" && (l.except == "" || !strings.HasPrefix(text, l.except)) {
+	text := string(bytes.TrimSpace(l.rest))
+	excepted := l.except != "" && strings.HasPrefix(text, l.except)
+	if text != "" && !excepted {
 		l.say(text)
 	}
 	l.rest = l.rest[:0]

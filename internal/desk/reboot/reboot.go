@@ -30,7 +30,7 @@ type Host interface {
 // Options describe a run.
 type Options struct {
 	Cluster  *config.Cluster
-	KnownCA  []byte // the one that the context remembers; empty: the first master's counts
+	KnownCA  []byte // the CA that the context remembers; empty: the first master's counts
 	Host     func(config.Machine) Host
 	Machines []string // empty: all of Cluster
 	Command  string   // for sh, before each reboot; may be empty
@@ -125,7 +125,7 @@ func (r *run) all(ctx context.Context, machines []*machine, batches [][]*machine
 		}
 	}
 	for _, batch := range batches {
-		var g errgroup.Group // one's failure lets the others finish
+		var g errgroup.Group // a machine's failure lets the others finish
 		for _, m := range batch {
 			g.Go(func() error { return r.turn(ctx, m) })
 		}
@@ -168,7 +168,7 @@ func (r *run) turn(ctx context.Context, m *machine) error {
 	return exitcode.Errorf(exitcode.Of(err), "stopped at %s: %w", m.Name, err).WithHint("%s", hint)
 }
 
-// restart returns nil when m has been rebooted, by this run or by one that it continues.
+// restart returns nil when m has been rebooted, by this run or by a run that it continues.
 func (r *run) restart(ctx context.Context, m *machine) error {
 	if m.rebooted() {
 		return nil
@@ -229,7 +229,8 @@ func forget(ctx context.Context, machines []*machine) error {
 			return nil
 		}
 		if err := m.unmark(ctx); err != nil {
-			return exitcode.Errorf(exitcode.Failed, "%s: remove %s: %w", m.Name, markFile, err).WithHint("for the next 24 hours, give hactl reboot the flag --again")
+			return exitcode.Errorf(exitcode.Failed, "%s: remove %s: %w", m.Name, markFile, err).
+				WithHint("for the next 24 hours, give hactl reboot the flag --again")
 		}
 		return nil
 	})

@@ -250,7 +250,8 @@ func TestKilledAtEachStepWithASecondFailure(t *testing.T) {
 						}
 					}
 					if cancel(); err != nil || w.reboots() != "11111" || len(w.records)+len(w.harm) > 0 || count.Load() < calls {
-						t.Fatalf("killed at %d, lost at %d: %v; reboots %s, records %v, harm %q\n%s", kill, lose, err, w.reboots(), w.records, w.harm, &w.progress)
+						t.Fatalf("killed at %d, lost at %d: %v; reboots %s, records %v, harm %q\n%s",
+							kill, lose, err, w.reboots(), w.records, w.harm, &w.progress)
 					}
 				}
 			}

@@ -36,7 +36,9 @@ func (o *Output) Name() string { return "./" + filepath.Base(o.Path) }
 
 // Check returns an error if the file could not be written.
 func (o *Output) Check() error {
-	if fi, err := os.Lstat(o.Path); err == nil && (!o.Replace || !fi.Mode().IsRegular()) {
+	fi, err := os.Lstat(o.Path)
+	replaceable := err == nil && o.Replace && fi.Mode().IsRegular()
+	if err == nil && !replaceable {
 		return exitcode.Errorf(exitcode.Refused, "%s exists", o.Path).WithHint("use the name of a new file")
 	}
 	f, err := o.temporary()
@@ -78,7 +80,8 @@ func (o *Output) download(ctx context.Context, h *remote.Host, there string) err
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	if err := h.Run(ctx, remote.Command{Args: []string{"sh", "-c", fmt.Sprintf(`[ -e "$1" ] || exit %d; exec cat "$1"`, absent), "sh", there}, Stdout: f}); err != nil {
+	script := fmt.Sprintf(`[ -e "$1" ] || exit %d; exec cat "$1"`, absent)
+	if err := h.Run(ctx, remote.Command{Args: []string{"sh", "-c", script, "sh", there}, Stdout: f}); err != nil {
 		return err
 	}
 	if err := errors.Join(f.Chmod(o.Perm), f.Sync(), f.Close()); err != nil {

@@ -117,7 +117,8 @@ func (t Target) summarize(ctx context.Context, h *remote.Host, name string, sum 
 		return err
 	}
 	var out limited
-	err := h.Run(ctx, remote.Command{Args: hactl([]string{exitcode.FormatEnv + "=json"}, "status", "--output=json"), Stdin: strings.NewReader(""), Stdout: &out})
+	args := hactl([]string{exitcode.FormatEnv + "=json"}, "status", "--output=json")
+	err := h.Run(ctx, remote.Command{Args: args, Stdin: strings.NewReader(""), Stdout: &out})
 	var r struct { // little of status.Report, so that it reads those of other releases
 		Kind    string
 		Verdict status.Verdict

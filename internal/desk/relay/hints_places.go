@@ -11,12 +11,14 @@ import (
 )
 
 var (
-	placed   = regexp.MustCompile(`\bon ([\w.-]+(?:(?:, | and )[\w.-]+)*|(?:a|any|every) master|another master|a worker): ((?:hactl|journalctl|systemctl|timedatectl|df) [^;\n]*)`)
+	placed = regexp.MustCompile(`\bon ([\w.-]+(?:(?:, | and )[\w.-]+)*|(?:a|any|every) master|another master|a worker): ` +
+		`((?:hactl|journalctl|systemctl|timedatectl|df) [^;\n]*)`)
 	unitLog  = regexp.MustCompile(`^journalctl -u (\S+)( -n \d+)?$`)
 	rollOut  = regexp.MustCompile(`hactl bootstrap on (?:each|every) master(?:(?: and|, then) hactl join --worker on (?:the workers|each worker))?`)
 	fetchKey = regexp.MustCompile(`on a machine that is not a master: (\(umask 077 && )ssh \S+ `)
 	// anywhere matches the commands that are not relayed, and do the same on every master.
-	anywhere = regexp.MustCompile(`(try: |; |: )(hactl (?:etcd (?:alarm|member list|status|usage|defrag|compact)|singleton|lb status|secrets|cert rotate-(?:ca|sa)|token rotate)\b)`)
+	anywhere = regexp.MustCompile(`(try: |; |: )(hactl (?:etcd (?:alarm|member list|status|usage|defrag|compact)|` +
+		`singleton|lb status|secrets|cert rotate-(?:ca|sa)|token rotate)\b)`)
 )
 
 // fromHere replaces the commands for other machines by the administrator's own, or else by ssh.
@@ -57,7 +59,7 @@ func (h *Hints) fromHere(line string) string {
 	return line
 }
 
-// machinesAt returns the machines that a place names; none if one is unknown.
+// machinesAt returns the machines that a place names; none if any name is unknown.
 func (h *Hints) machinesAt(place string) (all []config.Machine) {
 	switch place {
 	case "every master":

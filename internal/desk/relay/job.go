@@ -32,7 +32,7 @@ const grace = 30 * time.Second
 // interruption ends the line of input with which this machine interrupts a command.
 const interruption = "hactl-interrupts"
 
-// supervise returns a script that runs a command in the directory $1, or in a new one. It passes on lines of input,
+// supervise returns a script that runs a command in the directory $1, or in a new directory. It passes on lines of input,
 // and sends SIGTERM at the interruption. The directory is removed, unless the command has written the file $2.
 func supervise(outlives bool) string {
 	start, whenLost := `"$@" <../in 3<&- & p=$!; `, `kill $p; `

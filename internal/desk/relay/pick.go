@@ -19,7 +19,7 @@ import (
 // headStart is how long the first machine is tried alone.
 const headStart = time.Second
 
-// mastersOf returns c's masters, with the one called last, if any, at the end.
+// mastersOf returns c's masters, with the master called last, if any, at the end.
 func mastersOf(c *config.Cluster, last string) []config.Machine {
 	masters := slices.DeleteFunc(c.Machines(), func(m config.Machine) bool { return !m.Master })
 	if i := slices.IndexFunc(masters, func(m config.Machine) bool { return m.Name == last }); i >= 0 {
@@ -29,7 +29,7 @@ func mastersOf(c *config.Cluster, last string) []config.Machine {
 }
 
 // Pick returns one of the masters that responds, has been set up, and belongs to the cluster: the first, unless that
-// fails or is slow. The one called last comes last. If there is none, the error has each one's reason.
+// fails or is slow. The master called last comes last. If none qualifies, the error has each master's reason.
 func (t Target) Pick(ctx context.Context, s *remote.Session, last string) (*remote.Host, error) {
 	masters := mastersOf(t.Cluster, last)
 	records := make([]identity.Record, len(masters))
@@ -97,7 +97,7 @@ func first(ctx context.Context, machines []config.Machine, try func(context.Cont
 	return 0, noMaster(machines, errs)
 }
 
-// noMaster joins the machines' errors. Code and hint are those of one that did respond, if there is one.
+// noMaster joins the machines' errors. Code and hint are those of a machine that did respond, if any did.
 func noMaster(machines []config.Machine, errs []error) error {
 	if len(machines) == 0 {
 		return exitcode.Errorf(exitcode.Usage, "the cluster's file lists no masters").WithHint("add them to its masters, to say where to log in")

@@ -32,7 +32,7 @@ func NewTarget(getenv func(string) string, c contexts.Context) (Target, error) {
 const roleScript = `if command -v hactl >/dev/null && [ -e "$HACTL_ROOT$1" ]; then echo master; else echo; fi`
 
 // identify returns what h is, and whether it is set up as a master. It refuses a machine that belongs to another
-// cluster, or has another name in this one. A machine in no cluster passes, so that its logs can be read.
+// cluster, or has another name in this cluster. A machine in no cluster passes, so that its logs can be read.
 func (t Target) identify(ctx context.Context, h *remote.Host, name string) (is identity.Record, master bool, err error) {
 	is, role, err := identity.Read(ctx, h, roleScript, layout.Layout{}.Kubeconfig("admin"))
 	if err != nil {
@@ -40,10 +40,12 @@ func (t Target) identify(ctx context.Context, h *remote.Host, name string) (is i
 	}
 	switch known := t.Known.Identity(); {
 	case is.IsOtherThan(name, t.Cluster.Name):
-		err = exitcode.Errorf(exitcode.Refused, "ssh leads to another machine, %s of cluster %s", plain.Word(is.Name), plain.Word(cmp.Or(is.Cluster, "unknown"))).
+		err = exitcode.Errorf(exitcode.Refused, "ssh leads to another machine, %s of cluster %s",
+			plain.Word(is.Name), plain.Word(cmp.Or(is.Cluster, "unknown"))).
 			WithHint("correct the address or ssh.host of %s in %s", name, t.Context.File)
 	case is.HasOtherCA(known.CA):
-		err = exitcode.Errorf(exitcode.Refused, "it has other keys than cluster %s had at the last command: this is another cluster", plain.Word(known.Cluster)).
+		err = exitcode.Errorf(exitcode.Refused, "it has other keys than cluster %s had at the last command: this is another cluster",
+			plain.Word(known.Cluster)).
 			WithHint("correct %s; if the cluster was created anew: hactl context add --force %s %[1]s", plain.Word(t.Context.File), t.Context.Name)
 	}
 	return is, strings.HasPrefix(role, "master\n"), err

@@ -43,15 +43,18 @@ func (h *Host) explain(stderr string) error {
 	refused := func(why, hint string) error {
 		return exitcode.Errorf(exitcode.Refused, "%w: %s%s", ErrLogin, why, said).WithHint("%s%s", hint, h.loginCommand())
 	}
+	neverReached := has("kex_exchange_identification") || has("closed by UNKNOWN")
 	switch {
 	case has("HOST IDENTIFICATION HAS CHANGED"):
 		return refused("its host key, or a jump host's, has changed: ", "if the machine is new: ssh-keygen -R "+plain.Word(h.machine.SSH.Host)+"; then ")
 	case has("Host key verification failed"):
 		return refused("its host key, or a jump host's, is not known: ", "compare and accept the key: ")
-	case has(": Permission denied (") && (has("kex_exchange_identification") || has("closed by UNKNOWN")): // the machine was never reached
-		return refused("the jump host refuses: ", "ssh.user and ssh.key are not for the jump host: give it a User and an IdentityFile in ~/.ssh/config, or use ssh-add, until this works: ")
+	case has(": Permission denied (") && neverReached:
+		return refused("the jump host refuses: ",
+			"ssh.user and ssh.key are not for the jump host: give it a User and an IdentityFile in ~/.ssh/config, or use ssh-add, until this works: ")
 	case has("open failed: administratively prohibited"):
-		return refused("the jump host does not forward connections to it: ", "allow that on the jump host (AllowTcpForwarding, DisableForwarding and PermitOpen in sshd_config; the key's options), until this works: ")
+		return refused("the jump host does not forward connections to it: ",
+			"allow that on the jump host (AllowTcpForwarding, DisableForwarding and PermitOpen in sshd_config; the key's options), until this works: ")
 	case slices.ContainsFunc([]string{"Permission denied", "authentication failures", "Bad configuration", "Bad owner or permissions"}, has):
 		return refused("", "correct ssh.user or ssh.key in cluster.yaml, or ~/.ssh/config, until this works: ")
 	}
@@ -59,7 +62,8 @@ func (h *Host) explain(stderr string) error {
 }
 
 func (h *Host) unreachable(stderr string) error {
-	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, cmp.Or(messageTail(stderr), "the connection has ended")).WithHint("%s", h.loginCommand())
+	return exitcode.Errorf(exitcode.Unreachable, "%w: %s", ErrUnreachable, cmp.Or(messageTail(stderr), "the connection has ended")).
+		WithHint("%s", h.loginCommand())
 }
 
 // lost returns the error for a command whose ssh has failed. Only the shared ssh knows why, and ends at the same time.
@@ -74,7 +78,8 @@ func (h *Host) lost(c *connection) error {
 // sessionRejected returns the error for a login in which the machine did not run the greeting, as when a cloud's
 // image only tells root which user to take, or a password has expired.
 func (h *Host) sessionRejected(code int, output string) error {
-	return exitcode.Errorf(exitcode.Refused, "%w: the machine ends the session with exit code %d: %s", ErrLogin, code, cmp.Or(messageTail(output), "it does not say why")).
+	return exitcode.Errorf(exitcode.Refused, "%w: the machine ends the session with exit code %d: %s",
+		ErrLogin, code, cmp.Or(messageTail(output), "it does not say why")).
 		WithHint("correct ssh.user in cluster.yaml, or that user's account, until this works: %s true", h.loginCommand())
 }
 

@@ -38,28 +38,35 @@ func TestTheReasonForAFailedLoginIsKept(t *testing.T) {
 			ErrLogin, "the jump host refuses: ada@gate", "not for the jump host",
 		},
 		"a key that all can read": {
-			"ssh", fails("@@@@@@", "@ WARNING: UNPROTECTED PRIVATE KEY FILE! @", "@@@@@@", `Load key "id": bad permissions`, "ada@m1: Permission denied (publickey)."),
+			"ssh", fails("@@@@@@", "@ WARNING: UNPROTECTED PRIVATE KEY FILE! @", "@@@@@@", `Load key "id": bad permissions`,
+				"ada@m1: Permission denied (publickey)."),
 			ErrLogin, `in: WARNING: UNPROTECTED PRIVATE KEY FILE! Load key "id": bad permissions`, "correct ssh.user",
 		},
 		"a new host key, after a banner": {
-			"ssh", fails(strings.Repeat("é", 999), "REMOTE HOST IDENTIFICATION HAS CHANGED!", "Offending key in known_hosts:7", "Host key verification failed."),
+			"ssh", fails(strings.Repeat("é", 999), "REMOTE HOST IDENTIFICATION HAS CHANGED!", "Offending key in known_hosts:7",
+				"Host key verification failed."),
 			ErrLogin, "known_hosts:7", "ssh-keygen -R m1",
 		},
 		"a jump host that does not forward": {
-			"ssh", fails("channel 0: open failed: administratively prohibited: open failed", "stdio forwarding failed", "Connection closed by UNKNOWN port 65535"),
+			"ssh", fails("channel 0: open failed: administratively prohibited: open failed", "stdio forwarding failed",
+				"Connection closed by UNKNOWN port 65535"),
 			ErrLogin, "does not forward connections to it: channel 0: open failed: administratively prohibited", "AllowTcpForwarding",
 		},
-		"no way from the jump host": {"ssh", fails("channel 0: open failed: connect failed: No route to host", "Connection closed by UNKNOWN port 65535"), ErrUnreachable, "No route", "ssh m1"},
-		"another user":              {"ssh", `echo 'Log in as "ubuntu".'; exit 142`, ErrLogin, `exit code 142: Log in as "ubuntu".`, "ssh.user"},
-		"an expired password":       {"ssh", "echo Your password has expired. >&2; exit 1", ErrLogin, "has expired", "account"},
-		"requiretty":                {"sudo", "echo sudo: sorry, you must have a tty to run sudo >&2; exit 1", ErrLogin, "must have a tty", "!requiretty"},
+		"no way from the jump host": {
+			"ssh", fails("channel 0: open failed: connect failed: No route to host", "Connection closed by UNKNOWN port 65535"),
+			ErrUnreachable, "No route", "ssh m1",
+		},
+		"another user":        {"ssh", `echo 'Log in as "ubuntu".'; exit 142`, ErrLogin, `exit code 142: Log in as "ubuntu".`, "ssh.user"},
+		"an expired password": {"ssh", "echo Your password has expired. >&2; exit 1", ErrLogin, "has expired", "account"},
+		"requiretty":          {"sudo", "echo sudo: sorry, you must have a tty to run sudo >&2; exit 1", ErrLogin, "must have a tty", "!requiretty"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Setenv("REMOTE_PASSWORD", "any")
 			h := session(t, Config{Batch: true})("m1")
 			replace(t, c.program, c.script)
 			err := h.Login(t.Context())
-			if e, _ := errors.AsType[*exitcode.Error](err); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.says) || !strings.Contains(e.Hint, c.hint) || len(err.Error()) > 800 {
+			if e, _ := errors.AsType[*exitcode.Error](err); !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.says) ||
+				!strings.Contains(e.Hint, c.hint) || len(err.Error()) > 800 {
 				t.Errorf("%+v", e)
 			}
 		})

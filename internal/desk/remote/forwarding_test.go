@@ -15,7 +15,8 @@ func TestNothingIsForwarded(t *testing.T) {
 	ssh := must.Get(exec.LookPath("ssh"))(t)
 	host := session(t, Config{})
 	t.Chdir(t.TempDir())
-	const text = "ForwardAgent yes\nForwardX11 yes\nGSSAPIDelegateCredentials yes\nTunnel yes\nRemoteForward 2222 127.0.0.1:22\nLocalForward 2223 127.0.0.1:22\nDynamicForward 2224\n"
+	const text = "ForwardAgent yes\nForwardX11 yes\nGSSAPIDelegateCredentials yes\nTunnel yes\n" +
+		"RemoteForward 2222 127.0.0.1:22\nLocalForward 2223 127.0.0.1:22\nDynamicForward 2224\n"
 	must.Do(t, os.WriteFile("config", []byte(text), 0o600))
 	fake := must.Get(exec.LookPath("ssh"))(t)
 	replace(t, "ssh", `[ "$1" = -G ] || `+ssh+` -F config -G "$@" >>resolved; exec `+fake+` "$@"`)
@@ -25,7 +26,10 @@ func TestNothingIsForwarded(t *testing.T) {
 		if err != nil || strings.Count(string(resolved), "hostname "+name+"\n") != 2 { // the login and the command
 			t.Fatalf("%v: %s", err, resolved)
 		}
-		for _, on := range []string{"forwardagent yes", "forwardx11 yes", "tunnel point", "remoteforward 2222", "localforward 2223", "dynamicforward 2224", "gssapidelegatecredentials yes"} {
+		for _, on := range []string{
+			"forwardagent yes", "forwardx11 yes", "tunnel point", "remoteforward 2222", "localforward 2223", "dynamicforward 2224",
+			"gssapidelegatecredentials yes",
+		} {
 			if strings.Contains(string(resolved), "\n"+on) {
 				found = append(found, on)
 			}

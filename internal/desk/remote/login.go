@@ -78,7 +78,8 @@ func (c *connection) alive() bool {
 func (h *Host) connect(ctx context.Context) (*connection, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.refused != nil || h.conn != nil && h.conn.alive() {
+	connected := h.conn != nil && h.conn.alive()
+	if h.refused != nil || connected {
 		return h.conn, h.refused
 	}
 	c, way, err := h.login(ctx, false)
@@ -167,7 +168,8 @@ func (h *Host) becomeRoot(ctx context.Context, c *connection, way string) error 
 		return exitcode.Errorf(exitcode.Refused, "%w: the user is not root, and there is no sudo", ErrLogin).WithHint("set ssh.user to root, or install sudo")
 	}
 	if strings.Contains(said, "must have a tty") {
-		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, messageTail(said)).WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
+		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, messageTail(said)).
+			WithHint("add the line Defaults:USER !requiretty with visudo, or set ssh.user to root")
 	}
 	password, err := h.session.passwordFor(h.machine)
 	if err != nil {
@@ -194,7 +196,7 @@ var (
 	// unforwarded overrides ~/.ssh/config. With the user's agent, display, Kerberos tickets, ports or a tunnel device,
 	// root on one machine would reach the others.
 	unforwarded = []string{"-a", "-x", "-k", "-o", "ClearAllForwardings=yes"}
-	// owning are the options of the ssh that holds the connection, and shared those of one that uses it.
+	// owning are the options of the ssh that holds the connection, and shared those of an ssh that uses the connection.
 	owning = slices.Concat(unforwarded, []string{"-o", "ControlMaster=yes", "-o", "ControlPersist=no"})
 	shared = slices.Concat(unforwarded, []string{"-o", "ControlMaster=no"})
 )
@@ -204,7 +206,7 @@ func (h *Host) ssh(ctx context.Context, mayAsk bool, options []string, line ...s
 	common := []string{
 		"-T", "-o", "ControlPath=" + h.socket, "-o", "RemoteCommand=none", "-o", "ServerAliveInterval=5", "-o", "ServerAliveCountMax=6",
 		"-o", fmt.Sprint("ConnectTimeout=", math.Ceil(h.session.cfg.Connect.Seconds())),
-		"-o", "LogLevel=INFO", // explain needs what a lower level hides, and a higher one buries
+		"-o", "LogLevel=INFO", // explain needs what a lower level hides, and a higher level buries
 	}
 	if !mayAsk {
 		common = append(common, "-o", "BatchMode=yes")

@@ -29,7 +29,9 @@ func TestAPasswordCanBeKeptToTheMasters(t *testing.T) {
 	} {
 		t.Chdir(t.TempDir())
 		warned := ""
-		s := must.Get(Open(Config{Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second, Exposed: func(w string) { warned += w }}))(t)
+		s := must.Get(Open(Config{
+			Password: func() (string, error) { return "masters", nil }, WorkerPassword: c.second, Exposed: func(w string) { warned += w },
+		}))(t)
 		for _, m := range []struct{ name, want string }{{"m1", "masters"}, {"w1", c.want}} {
 			err := s.Host(config.Machine{Name: m.name, Master: m.name == "m1", SSH: config.SSH{Host: m.name, SudoPassword: c.setting}}).Login(t.Context())
 			if got, _ := os.ReadFile(m.name); strings.TrimSpace(string(got)) != m.want || errors.Is(err, ErrLogin) != (m.want == "") {

@@ -107,9 +107,10 @@ func (h *Host) Run(ctx context.Context, c Command) error {
 		return context.Cause(ctx)
 	case !errors.As(err, &exit):
 		return err
-	case (exit.ExitCode() == sshFailed || exit.ExitCode() < 0) && stdout.seen: // stderr is the command's
-		return h.lost(conn)
 	case exit.ExitCode() == sshFailed || exit.ExitCode() < 0:
+		if stdout.seen { // stderr is the command's
+			return h.lost(conn)
+		}
 		return h.explain(conn.stderr.String() + stderr.String())
 	case !stdout.seen:
 		return exitcode.Errorf(exitcode.Refused, "%w: %s", ErrLogin, messageTail(stderr.String()))
@@ -130,7 +131,7 @@ func (h *Host) Forward(ctx context.Context, local, remote string) error {
 		return err
 	}
 	control := func(ctx context.Context, order string) ([]byte, error) {
-		// It reads no configuration, whose forwardings it would also ask for. ClearAllForwardings would clear this one, too.
+		// It reads no configuration, whose forwardings it would also ask for. ClearAllForwardings would clear this forwarding, too.
 		return h.ssh(ctx, false, []string{"-F", "/dev/null", "-O", order, "-L", local + ":" + remote}).CombinedOutput()
 	}
 	if out, err := control(ctx, "forward"); err != nil {

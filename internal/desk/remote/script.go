@@ -40,7 +40,7 @@ func tethered(lease time.Duration) string {
 	return prologue + background + `{ ` + wait + `; kill $p; } >/dev/null 2>&1 & w=$!; ` + awaitCommand
 }
 
-// outliving gives the command one line, and ends it at another one, or once the directory is gone, if there is one.
+// outliving gives the command one line, and ends the command at a second line, or once the directory, if any, is gone.
 // The lock on the directory lasts as long as the command.
 func outliving(dir string) string {
 	const start = background + `{ read -r l <&3 && kill $p; } >/dev/null 2>&1 4<&- & w=$!; `

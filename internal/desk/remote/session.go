@@ -45,7 +45,8 @@ type Session struct {
 // Open returns a Session, which the caller must close.
 func Open(cfg Config) (*Session, error) {
 	if _, err := exec.LookPath("ssh"); err != nil {
-		return nil, exitcode.Errorf(exitcode.Failed, "this needs OpenSSH's client: %w", err).WithHint("apt install openssh-client, or dnf install openssh-clients")
+		return nil, exitcode.Errorf(exitcode.Failed, "this needs OpenSSH's client: %w", err).
+			WithHint("apt install openssh-client, or dnf install openssh-clients")
 	}
 	dir, err := os.MkdirTemp("/tmp", "hactl-ssh") // $TMPDIR may be too long for a socket's path
 	if err != nil {
@@ -58,7 +59,7 @@ func Open(cfg Config) (*Session, error) {
 	return s, nil
 }
 
-// passwordFor returns the password that m may learn. Any machine can claim that its sudo wants one.
+// passwordFor returns the password that m may learn. Any machine can claim that its sudo wants a password.
 func (s *Session) passwordFor(m config.Machine) (string, error) {
 	if !m.Master && m.SSH.SudoPassword == config.PasswordPerRole {
 		return s.workerPassword()
@@ -104,7 +105,7 @@ func (s *Session) loginsThrough(jump string) chan struct{} {
 // loginsAtOnce is below the ten of sshd's MaxStartups, beyond which it drops connections.
 const loginsAtOnce = 8
 
-// commandsAtOnce, and an urgent one, are below the ten of sshd's MaxSessions, beyond which it refuses commands on a connection.
+// commandsAtOnce, and an urgent command, are below the ten of sshd's MaxSessions, beyond which it refuses commands on a connection.
 const commandsAtOnce = 8
 
 // Close ends all connections.

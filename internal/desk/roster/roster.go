@@ -38,7 +38,8 @@ func Ask(ctx context.Context, master remote.Runner, binDir string) (Roster, erro
 	ctx, cancel := context.WithTimeoutCause(ctx, limit, exitcode.Errorf(exitcode.Unreachable, "no answer within %v", limit))
 	defer cancel()
 	r, err := askHactl(ctx, master)
-	if r.Revoked != nil || err != nil && exitcode.Of(err) != exitcode.Usage {
+	failed := err != nil && exitcode.Of(err) != exitcode.Usage
+	if r.Revoked != nil || failed {
 		return r, err
 	}
 	whole, err := askKubectl(ctx, master, binDir)

@@ -12,7 +12,8 @@ func (p *planner) adopt() {
 	underWay, taken := false, true
 	for _, m := range p.machines {
 		f := p.Machines[m.Name]
-		underWay, taken = underWay || f.Adopting, taken && f.Role == Master
+		underWay = underWay || f.Adopting
+		taken = taken && f.Role == Master
 		if f.Kubeadm == "" && !f.Adopting && f.Role != Master {
 			p.refuse(m.Name, "list only kubeadm's masters; add others after --adopt commit", "kubeadm runs no API server there")
 		}

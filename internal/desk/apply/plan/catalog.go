@@ -54,15 +54,17 @@ func Arch(name string) string {
 // newest returns the newest package of a name for a machine that is not newer than limit; empty: any.
 func (c Catalog) newest(name string, f Facts, limit string) (best Package, found bool) {
 	for _, p := range c {
-		fits := p.Name == name && p.Format == f.Format && p.Arch == f.Arch && (limit == "" || !older(limit, p.Version))
-		if fits && (!found || older(best.Version, p.Version)) {
+		fits := p.Name == name && p.Format == f.Format && p.Arch == f.Arch
+		tooNew := limit != "" && older(limit, p.Version)
+		better := !found || older(best.Version, p.Version)
+		if fits && !tooNew && better {
 			best, found = p, true
 		}
 	}
 	return best, found
 }
 
-// update returns that package if the machine has an older one.
+// update returns that package if the machine has an older version.
 func (c Catalog) update(name string, f Facts, limit string) []Package {
 	if p, found := c.newest(name, f, limit); found && f.Installed[name] != "" && older(f.Installed[name], p.Version) {
 		return []Package{p}

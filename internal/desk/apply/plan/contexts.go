@@ -8,7 +8,7 @@ import (
 	"github.com/hactl/hactl/internal/base/plain"
 )
 
-// Context is one of the administrator's, with the CA that its cluster had at the last command.
+// Context is a context of the administrator, with the CA that its cluster had at the last command.
 type Context struct {
 	Name, File string
 	CA         []byte
@@ -30,8 +30,8 @@ func (p *planner) refuseOtherCluster() {
 	}
 }
 
-// warnOfOtherCluster asks before a cluster is created, or restored with other keys, by a user who seems to have had one.
-// That one may still run, where nobody sees it.
+// warnOfOtherCluster asks before a cluster is created, or restored with other keys, by a user who seems to have had a cluster.
+// That cluster may still run, where nobody sees it.
 func (p *planner) warnOfOtherCluster() {
 	if p.Backup == nil && p.lead != "" {
 		return

@@ -12,7 +12,7 @@ type Input struct {
 	// Machines are those of the file and the Departed, by name.
 	Machines map[string]Facts
 	Status   *status.Report  // nil: there is no cluster, or it did not answer
-	Upgrade  *upgrade.Record // the last one; nil: none is known
+	Upgrade  *upgrade.Record // the last upgrade; nil: none is known
 	// AwaitsFinalize means that hactl upgrade finalize is the next command.
 	AwaitsFinalize bool
 	// Claims are those whose volumes are on the disk of a machine of LosingPods, by its name.
@@ -42,7 +42,7 @@ type Desired struct {
 	Contexts []Context
 }
 
-// File is one on the administrator's machine.
+// File is a file on the administrator's machine.
 type File struct {
 	Path   string
 	Size   int64
@@ -55,7 +55,7 @@ type Archive struct {
 	Check func(arch string) error // why a machine with that architecture would not import it
 }
 
-// Backup is one to restore.
+// Backup is a backup to restore.
 type Backup struct {
 	File
 	ID, Cluster string
@@ -88,8 +88,8 @@ type Facts struct {
 	Free      int64             // bytes, on the fuller of the disks for uploads and for programs
 	Room      *int64            // of those, the bytes above a kubelet's eviction threshold; nil: there is none
 	Installed map[string]string // the versions of hactl's packages
-	Hactl     bool              // it has one, from a package or not
-	Kubelet   bool              // the same
+	Hactl     bool              // the machine has hactl, from a package or not
+	Kubelet   bool              // the machine has a kubelet, from a package or not
 	Kubelets  Kubelets
 	Runtime   string   // its containerd, as in containerd://1.7.24; empty: it has none, or uses another runtime
 	Imported  []string // the checksums of archives of images
@@ -105,7 +105,7 @@ type Facts struct {
 	// Current means that its services run, and that neither hactl nor cluster.yaml is newer than they are.
 	Current    bool
 	Running    bool // a master's units are active
-	OldKubelet bool // the one that runs is no longer the installed one
+	OldKubelet bool // the kubelet that runs is no longer the installed kubelet
 	// Uncertified means that its kubelet has no certificate, or one that has expired.
 	Uncertified bool
 	Tuning      string // the digest of the config.Tuning that its node runs with
@@ -118,7 +118,10 @@ type Facts struct {
 }
 
 // inControlPlane reports whether the machine is a master or a spare.
-func (f Facts) inControlPlane() bool { return (f.Role == Master || f.Role == Spare) && !f.Left }
+func (f Facts) inControlPlane() bool {
+	hasRole := f.Role == Master || f.Role == Spare
+	return hasRole && !f.Left
+}
 
 // Lead returns the master that is asked about the cluster, and runs commands for it; empty: there is none yet.
 func (w Input) Lead() (name string) {
@@ -162,6 +165,8 @@ func (w Input) Departed() (departed []config.Machine) {
 	}
 	return departed
 }
+
+func (w Input) upgradeUnderWay() bool { return w.Upgrade != nil && w.Upgrade.UnderWay() }
 
 func (w Input) hasQuorum() bool { return w.Status != nil && w.Status.Etcd.Quorum == status.Yes }
 

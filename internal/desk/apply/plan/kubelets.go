@@ -7,12 +7,12 @@ import (
 	"github.com/hactl/hactl/internal/config"
 )
 
-// Kubelets has the versions of the kubelets on a machine; empty: it has no such kubelet. The first one runs.
+// Kubelets has the versions of the kubelets on a machine; empty: it has no such kubelet. The first of them runs.
 type Kubelets struct {
 	Own        string // the administrator has installed it
 	Downloaded string // hactl has chosen it instead of the package's
 	Packaged   string
-	// OldHactl means that the machine's hactl cannot download one.
+	// OldHactl means that the machine's hactl cannot download a kubelet.
 	OldHactl bool
 }
 
@@ -33,10 +33,12 @@ func (f Facts) kubelet(t Task) string {
 func (p *planner) withKubelet(t Task) Task {
 	f := p.Machines[t.Machine]
 	k, packaged := f.Kubelets, f.packagedKubelet(t.Packages)
+	newerPackage := f.Kubelet && older(p.served, packaged) // that is the administrator's choice
+	packageFits := packaged == p.served || newerPackage
 	switch {
 	case k.Own != "" || packaged == "":
 	case k.OldHactl && p.Packages.update(Hactl, f, "") == nil:
-	case k.Downloaded == "" && (packaged == p.served || f.Kubelet && older(p.served, packaged)): // a newer package is the administrator's choice
+	case k.Downloaded == "" && packageFits:
 	case packaged == p.served:
 		t.Kubelet = p.served
 	case !p.KeepKubelets:
@@ -59,11 +61,12 @@ func (p *planner) nodeLimit(f Facts) string {
 	return ""
 }
 
-// judgeRelease warns of a new minor release that was not tested, and refuses one that a node's container
+// judgeRelease warns of a new minor release that was not tested, and refuses a release that a node's container
 // runtime is too old for. What a cluster already runs is no reason to refuse anything.
 func (p *planner) judgeRelease() {
 	newMinor := p.lead != "" && !sameMinor(p.running, p.wanted)
-	if why := config.Untested(p.wanted); why != "" && (newMinor || p.lead == "") {
+	newRelease := newMinor || p.lead == ""
+	if why := config.Untested(p.wanted); why != "" && newRelease {
 		p.note("%s", why)
 	}
 	gets := map[string]string{}
@@ -77,8 +80,8 @@ func (p *planner) judgeRelease() {
 		if newMinor {
 			next = p.wanted
 		}
-		isNode, runsOne := !m.Master || p.Cluster.MastersAreNodes(), f.Role != None && config.RuntimeTooOld(f.kubelet(Task{}), f.Runtime)
-		if isNode && !runsOne && !p.AnyRuntime && config.RuntimeTooOld(next, f.Runtime) {
+		alreadyTooOld := f.Role != None && config.RuntimeTooOld(f.kubelet(Task{}), f.Runtime)
+		if p.isNode(m) && !alreadyTooOld && !p.AnyRuntime && config.RuntimeTooOld(next, f.Runtime) {
 			p.refuse(m.Name, "first install containerd 2.0 or newer there (docs/upgrade.md#upgrade-workers); or --ignore Runtimes",
 				"Kubernetes %s does not support its container runtime, %s", next, f.Runtime)
 		}

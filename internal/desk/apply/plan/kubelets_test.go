@@ -32,26 +32,37 @@ func TestKubeletsFollowTheMasters(t *testing.T) {
 		about, kubelet string // of w1's first task
 		behind         bool   // a note says that it stays older
 	}{
-		"a patch release":            {changes{want("v1.36.4")}, download + "drain, " + restart, "v1.36.4", false},
-		"after the masters":          {changes{patched}, download + "drain, " + restart, "v1.36.4", false},
-		"all is done":                {changes{patched, downloaded}, "", "", false},
-		"interrupted":                {changes{patched, downloaded, drained}, "drain, " + restart, "v1.36.4", false},
-		"a minor release waits":      {changes{want("v1.37.3")}, "", "", false},
-		"until it is finalized":      {changes{want("v1.37.3"), finalize}, "download kubelet v1.37.3, drain, " + restart, "v1.37.3", false},
-		"a package has it":           {changes{patched, offer("hactl-node_1.36.4")}, "drain, install hactl-node v1.36.4, " + restart, "", false},
-		"the package arrives later":  {changes{patched, downloaded, offer("hactl-node_1.36.4")}, "drain, install hactl-node v1.36.4, " + restart, "v1.36.4", false},
-		"an older package arrives":   {changes{serve("v1.36.5"), has(Kubelets{Downloaded: "v1.36.5"}), offer("hactl-node_1.36.4")}, "drain, install hactl-node v1.36.4, " + restart, "v1.36.5", false},
-		"a rollback to the package":  {changes{downloaded, keep}, "drain, " + restart, "v1.36.3", false},
-		"a rollback to a download":   {changes{patched, has(Kubelets{Downloaded: "v1.36.5"})}, download + "drain, " + restart, "v1.36.4", false},
-		"a newer package stays":      {changes{serve("v1.36.1")}, "", "", false},
-		"no downloads":               {changes{patched, keep}, "", "", true},
-		"a kubelet of its own":       {changes{patched, has(Kubelets{Own: "v1.36.3"})}, "", "", true},
-		"a hactl that cannot":        {changes{patched, has(Kubelets{OldHactl: true})}, "", "", true},
-		"but is upgraded":            {changes{patched, has(Kubelets{OldHactl: true}), offer("hactl_0.4.0")}, download + "drain, install hactl v0.4.0, " + restart, "v1.36.4", false},
-		"a new worker":               {changes{patched, empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.36.4", "v1.36.4", false},
-		"a new one, of an older API": {changes{serve("v1.35.4"), empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.35.4", "v1.35.4", false},
-		"a new one, no downloads":    {changes{patched, empty, keep}, "install hactl v0.3.0, hactl-node v1.36.3", "", true},
-		"one that had left":          {changes{patched, func(w *Input) { w.change(func(f *Facts) { f.Left = true }, "w1") }}, "download kubelet v1.36.4", "v1.36.4", false},
+		"a patch release":       {changes{want("v1.36.4")}, download + "drain, " + restart, "v1.36.4", false},
+		"after the masters":     {changes{patched}, download + "drain, " + restart, "v1.36.4", false},
+		"all is done":           {changes{patched, downloaded}, "", "", false},
+		"interrupted":           {changes{patched, downloaded, drained}, "drain, " + restart, "v1.36.4", false},
+		"a minor release waits": {changes{want("v1.37.3")}, "", "", false},
+		"until it is finalized": {changes{want("v1.37.3"), finalize}, "download kubelet v1.37.3, drain, " + restart, "v1.37.3", false},
+		"a package has it":      {changes{patched, offer("hactl-node_1.36.4")}, "drain, install hactl-node v1.36.4, " + restart, "", false},
+		"the package arrives later": {
+			changes{patched, downloaded, offer("hactl-node_1.36.4")}, "drain, install hactl-node v1.36.4, " + restart, "v1.36.4", false,
+		},
+		"an older package arrives": {
+			changes{serve("v1.36.5"), has(Kubelets{Downloaded: "v1.36.5"}), offer("hactl-node_1.36.4")},
+			"drain, install hactl-node v1.36.4, " + restart, "v1.36.5", false,
+		},
+		"a rollback to the package": {changes{downloaded, keep}, "drain, " + restart, "v1.36.3", false},
+		"a rollback to a download":  {changes{patched, has(Kubelets{Downloaded: "v1.36.5"})}, download + "drain, " + restart, "v1.36.4", false},
+		"a newer package stays":     {changes{serve("v1.36.1")}, "", "", false},
+		"no downloads":              {changes{patched, keep}, "", "", true},
+		"a kubelet of its own":      {changes{patched, has(Kubelets{Own: "v1.36.3"})}, "", "", true},
+		"a hactl that cannot":       {changes{patched, has(Kubelets{OldHactl: true})}, "", "", true},
+		"but is upgraded": {
+			changes{patched, has(Kubelets{OldHactl: true}), offer("hactl_0.4.0")}, download + "drain, install hactl v0.4.0, " + restart, "v1.36.4", false,
+		},
+		"a new worker": {changes{patched, empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.36.4", "v1.36.4", false},
+		"a new one, of an older API": {
+			changes{serve("v1.35.4"), empty}, "install hactl v0.3.0, hactl-node v1.36.3; download kubelet v1.35.4", "v1.35.4", false,
+		},
+		"a new one, no downloads": {changes{patched, empty, keep}, "install hactl v0.3.0, hactl-node v1.36.3", "", true},
+		"one that had left": {
+			changes{patched, func(w *Input) { w.change(func(f *Facts) { f.Left = true }, "w1") }}, "download kubelet v1.36.4", "v1.36.4", false,
+		},
 	} {
 		w := running(t)
 		for _, change := range c.changes {

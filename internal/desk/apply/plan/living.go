@@ -15,13 +15,14 @@ type LiveAPIServer struct {
 	Kubeconfig string   // on the administrator's machine, the file that leads to it
 	Replaced   bool     // apply is going to write that file
 	CA         []byte   // of that file
-	Addresses  []string // it is at one of them
+	Addresses  []string // the API server is at one of them
 }
 
-// refuseRunningCluster refuses to create or restore a cluster while one runs on masters that the file does not list.
-// The new one would take its workers and its kubeconfig.
+// refuseRunningCluster refuses to create or restore a cluster while a cluster runs on masters that the file does not list.
+// The new cluster would take the old cluster's workers and kubeconfig.
 func (p *planner) refuseRunningCluster() {
-	if p.Adopt != "" || p.Backup == nil && p.lead != "" {
+	keepsCluster := p.Backup == nil && p.lead != ""
+	if p.Adopt != "" || keepsCluster {
 		return
 	}
 	hint := "to replace masters, keep one of the old ones in the file until the others are replaced; for a second cluster, choose another name or --kubeconfig"
@@ -49,16 +50,19 @@ func (p *planner) refuseRunningCluster() {
 func (p *planner) refuseMixedPractice() {
 	practice := p.Cluster.IsPractice()
 	if practice && len(p.Without) > 0 {
-		p.refuse(p.Without[0], "take it out of the file", "--without leaves it unchecked, and a practice copy would contact it even if it is a master of the real cluster")
+		p.refuse(p.Without[0], "take it out of the file",
+			"--without leaves it unchecked, and a practice copy would contact it even if it is a master of the real cluster")
 	}
 	for _, m := range p.machines {
 		switch f := p.Machines[m.Name]; {
 		case !practice && f.Role != None && f.Config.IsPractice():
-			p.refuse(m.Name, "the same command with --restore and --practice; to use the machine otherwise: hactl reset --force there", "it is a master of a practice copy")
+			p.refuse(m.Name, "the same command with --restore and --practice; to use the machine otherwise: hactl reset --force there",
+				"it is a master of a practice copy")
 		case practice && f.Role != None && !f.Config.IsPractice():
 			p.refuse(m.Name, "list empty machines as the masters", "it is a %s of the real cluster %s", f.Role, plain.Word(f.Cluster))
 		case practice && p.Backup != nil && slices.Contains(p.Backup.Masters, m.Address):
-			p.refuse(m.Name, "give it an address that the real cluster does not use", "%s is a master's address in the backup, where the real workers would find the copy", m.Address)
+			p.refuse(m.Name, "give it an address that the real cluster does not use",
+				"%s is a master's address in the backup, where the real workers would find the copy", m.Address)
 		}
 	}
 }

@@ -36,17 +36,22 @@ func TestNoSecondClusterBesideALivingOne(t *testing.T) {
 		situation, fact func(*Input)
 		want            string
 	}{
-		"a worker reaches it":                 {elsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
-		"also when the copy runs already":     {restoredElsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
-		"the kubeconfig reaches it":           {elsewhere, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it at 10.0.0.11"},
-		"also if another one is written":      {elsewhere, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it at 10.0.0.11"},
-		"all masters are replaced":            {allReplaced, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it"},
-		"the same with another kubeconfig":    {allReplaced, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it"},
-		"a practice lists a real master":      {practising, productionsMaster, "m3: it is a master of the real cluster"},
-		"a practice has a real one's address": {practising, func(w *Input) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address"},
-		"a practice leaves a real one out":    {practising, func(w *Input) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without"},
+		"a worker reaches it":              {elsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
+		"also when the copy runs already":  {restoredElsewhere, sees(LiveAPIServer{Worker: "w2"}), "w2: cluster prod is alive"},
+		"the kubeconfig reaches it":        {elsewhere, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it at 10.0.0.11"},
+		"also if another one is written":   {elsewhere, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it at 10.0.0.11"},
+		"all masters are replaced":         {allReplaced, sees(LiveAPIServer{Kubeconfig: "k", Replaced: true}), "k reaches it"},
+		"the same with another kubeconfig": {allReplaced, sees(LiveAPIServer{Kubeconfig: "k"}), "k reaches it"},
+		"a practice lists a real master":   {practising, productionsMaster, "m3: it is a master of the real cluster"},
+		"a practice has a real one's address": {
+			practising, func(w *Input) { w.Cluster.Masters[1].Address = "10.0.0.12" }, "m2: 10.0.0.12 is a master's address",
+		},
+		"a practice leaves a real one out": {
+			practising, func(w *Input) { w.Cluster.Masters[1].Address, w.Without = "10.0.0.12", []string{"m2"} }, "m2: --without",
+		},
 		"a copy gets the real file": {
-			func(*Input) {}, func(w *Input) { w.change(func(f *Facts) { f.Config = f.Config.ForPractice() }, "m1", "m2", "m3") }, "m1: it is a master of a practice copy",
+			func(*Input) {}, func(w *Input) { w.change(func(f *Facts) { f.Config = f.Config.ForPractice() }, "m1", "m2", "m3") },
+			"m1: it is a master of a practice copy",
 		},
 	} {
 		w := running(t)
@@ -77,7 +82,9 @@ func TestWhatARestoreAsks(t *testing.T) {
 		}},
 		"a living cluster is rolled back": {want: "restore m1 m2 m3; join-worker w1 w2", question: true, change: func(w *Input) {
 			w.Backup = &Backup{Cluster: "prod", CA: w.Machines["w1"].CA}
-			w.LiveAPIServers = []LiveAPIServer{{Worker: "w1", Addresses: []string{"10.0.0.9", "10.0.0.12"}}, {Kubeconfig: "k", Replaced: true, Addresses: []string{"10.0.0.11"}}}
+			w.LiveAPIServers = []LiveAPIServer{
+				{Worker: "w1", Addresses: []string{"10.0.0.9", "10.0.0.12"}}, {Kubeconfig: "k", Replaced: true, Addresses: []string{"10.0.0.11"}},
+			}
 		}},
 	} {
 		w := running(t)

@@ -61,7 +61,8 @@ func (p *planner) changeMasters(c *config.Cluster) {
 	if len(starting)+len(serving)+len(upgrades) > 0 {
 		p.refuseBusyMasters(joins)
 	}
-	if !joins && (p.running != p.wanted || p.Upgrade != nil && p.Upgrade.UnderWay()) { // the file names the new version, and may need the new hactl
+	changesVersion := p.running != p.wanted || p.upgradeUnderWay()
+	if !joins && changesVersion { // the file names the new version, and may need the new hactl
 		p.inTurn(1, upgrades...)
 		upgrades = nil
 	} else if !joins && len(upgrades) > 0 && upgrades[0].Action == UpgradeHactl {
@@ -112,7 +113,7 @@ func same(installed, c *config.Cluster) bool {
 // upgrades returns the upgrades of the control plane, which the lead starts or continues.
 func (p *planner) upgrades() (tasks []Task) {
 	lead := p.Machines[p.lead]
-	underWay := p.Upgrade != nil && p.Upgrade.UnderWay()
+	underWay := p.upgradeUnderWay()
 	pkg, found := p.Packages.newest(Hactl, lead, "")
 	behind := slices.ContainsFunc(p.machines, func(m config.Machine) bool {
 		f := p.Machines[m.Name]
@@ -124,20 +125,23 @@ func (p *planner) upgrades() (tasks []Task) {
 	case found && behind && !underWay && !older(pkg.Version, lead.Installed[Hactl]):
 		tasks = append(tasks, Task{Machine: p.lead, Action: UpgradeHactl, Packages: []Package{pkg}, About: "upgrade hactl on all masters to " + pkg.Version})
 	}
-	if p.running != p.wanted || underWay && !p.Upgrade.Kind().OfHactl() && !p.finalizing() {
+	continues := underWay && !p.Upgrade.Kind().OfHactl() && !p.finalizing()
+	if p.running != p.wanted || continues {
 		tasks = append(tasks, Task{
 			Machine: p.lead, Action: UpgradeKubernetes, Packages: p.Packages.kube(lead, p.wanted), Kubernetes: p.wanted,
 			About: "upgrade Kubernetes on all masters, and the add-ons, to " + p.wanted,
 		})
 	}
 	emulates := slices.ContainsFunc(p.machines, func(m config.Machine) bool { return p.Machines[m.Name].Emulated != "" })
+	canFinalize := emulates || p.finalizing() || !sameMinor(p.running, p.wanted)
 	switch {
-	case p.Finalize && (emulates || p.finalizing() || !sameMinor(p.running, p.wanted)):
+	case p.Finalize && canFinalize:
 		tasks = append(tasks, Task{Machine: p.lead, Action: Finalize, About: "finalize the upgrade to " + p.wanted})
 	case p.served != p.wanted && sameMinor(p.running, p.wanted):
 		p.note("the masters emulate %s, and the kubelets stay: hactl apply --finalize goes on, hactl upgrade rollback goes back", p.served)
 	case p.served != p.wanted:
-		p.note("unless the check Emulation warns of one step, the masters will emulate %s, and the kubelets stay: hactl apply --finalize goes on, hactl upgrade rollback goes back", p.served)
+		p.note("unless the check Emulation warns of one step, the masters will emulate %s, and the kubelets stay: "+
+			"hactl apply --finalize goes on, hactl upgrade rollback goes back", p.served)
 	}
 	return tasks
 }

@@ -101,9 +101,14 @@ func TestMutantsAreCaught(t *testing.T) {
 		"there is no quorum to keep":        {changes{newSetting}, func(w *Input) { w.Status.Etcd.Quorum = status.No }, together},
 		"no master serves":                  {changes{newSetting}, onMasters(func(f *Facts) { f.Running = false }), together},
 		"the masters have the patch":        {changes{patch}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
-		"also without a package":            {changes{func(w *Input) { w.Cluster.Kubernetes.Version = "v1.36.4" }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew},
-		"the masters have the release":      {changes{(*Input).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
-		"the old format takes one step":     {changes{(*Input).wantNext, func(w *Input) { w.Cluster.APIVersion = config.V1Alpha1 }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
+		"also without a package": {
+			changes{func(w *Input) { w.Cluster.Kubernetes.Version = "v1.36.4" }}, onMasters(func(f *Facts) { f.Kubernetes = "v1.36.4" }), tooNew,
+		},
+		"the masters have the release": {changes{(*Input).wantNext}, onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew},
+		"the old format takes one step": {
+			changes{(*Input).wantNext, func(w *Input) { w.Cluster.APIVersion = config.V1Alpha1 }},
+			onMasters(func(f *Facts) { f.Kubernetes = "v1.37.3" }), tooNew,
+		},
 		"nothing is emulated":               {changes{emulating}, onMasters(func(f *Facts) { f.Emulated = "" }), tooNew},
 		"a master that is down is left out": {changes{newSetting, m3Down}, func(w *Input) { w.Without = []string{"m3"} }, beside},
 		"a master that is down is new":      {changes{m3Down}, func(w *Input) { w.erase("m3") }, beside},

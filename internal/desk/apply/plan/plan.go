@@ -57,10 +57,10 @@ type Task struct {
 	BeforeNetwork bool
 }
 
-// Stage has tasks that run side by side. If one fails, no later stage begins.
+// Stage has tasks that run side by side. If a task fails, no later stage begins.
 type Stage struct {
 	Tasks []Task
-	// Together means that they wait for each other, so that all end if one fails.
+	// Together means that the tasks wait for each other, so that all end if any fails.
 	Together bool
 	// Optional means that later stages do begin.
 	Optional bool
@@ -119,7 +119,7 @@ func (p *Plan) warn(format string, args ...any) {
 	p.Warnings = append(p.Warnings, fmt.Sprintf(format, args...))
 }
 
-// caution puts a sentence before the plan's question. Without one, only a user at a terminal is asked.
+// caution puts a sentence before the plan's question. Without a question, only a user at a terminal is asked.
 func (p *Plan) caution(sentence string) {
 	if p.Question != "" {
 		p.Question = sentence + ". " + p.Question
@@ -135,7 +135,7 @@ type planner struct {
 	written  *config.Cluster // the file as a machine reads it
 	lead     string
 	machines []config.Machine // those of the file that take part
-	running  string           // Kubernetes' version now; in a new cluster, the wanted one
+	running  string           // Kubernetes' version now; in a new cluster, the wanted version
 	wanted   string
 	served   string          // the version of the API when the masters are done, which limits the kubelets
 	joined   map[string]bool // the masters that join while others have yet to leave
@@ -279,20 +279,25 @@ func (p *planner) install() {
 	var installs, imports Stage
 	for _, m := range p.machines {
 		f, t := p.Machines[m.Name], Task{Machine: m.Name, Action: Install}
-		isNode, isNew := !m.Master || p.Cluster.MastersAreNodes() && p.Adopt == "", f.Role == None || m.Master && p.Backup != nil
+		adopted, restored := m.Master && p.Adopt != "", m.Master && p.Backup != nil
+		isNode := p.isNode(m) && !adopted
+		isNew := f.Role == None || restored
 		if isNew {
 			t.Packages = p.need(m, Hactl, f.Hactl, "")
 		}
 		if isNew && m.Master {
 			t.Packages = append(t.Packages, p.Packages.kube(f, p.wanted)...)
-			if !slices.ContainsFunc(t.Packages, func(pkg Package) bool { return pkg.Name == Kube }) && f.Installed[Kube] != p.wanted && f.Kubernetes != p.wanted {
+			packaged := slices.ContainsFunc(t.Packages, func(pkg Package) bool { return pkg.Name == Kube })
+			if !packaged && f.Installed[Kube] != p.wanted && f.Kubernetes != p.wanted {
 				t.Kubernetes = p.wanted
 			}
 		}
-		if isNode && (isNew || !f.Kubelet) {
+		needsPackage := isNew || !f.Kubelet
+		needsKubelet := needsPackage || f.Left
+		if isNode && needsPackage {
 			t.Packages = append(t.Packages, p.need(m, Node, f.Kubelet, p.nodeLimit(f))...)
 		}
-		if isNode && (isNew || !f.Kubelet || f.Left) {
+		if isNode && needsKubelet {
 			t = p.withKubelet(t)
 			p.noteIfBehind(t)
 		}

@@ -30,7 +30,8 @@ func newCA(t *testing.T) []byte {
 
 // running returns a cluster that is what its file says.
 func running(t *testing.T) *Input {
-	w := &Input{Desired: Desired{Cluster: parse(t), NamesVersion: true}, Machines: map[string]Facts{}, Status: &status.Report{Etcd: status.Etcd{Quorum: status.Yes}}}
+	w := &Input{Desired: Desired{Cluster: parse(t), NamesVersion: true}, Machines: map[string]Facts{}}
+	w.Status = &status.Report{Etcd: status.Etcd{Quorum: status.Yes}}
 	w.offer("hactl_0.3.0_amd64.deb", "hactl-kube_1.36.3_amd64.deb", "hactl-node_1.36.3_amd64.deb", "hactl-9.0.0-1.x86_64.rpm")
 	ca := newCA(t)
 	for _, m := range w.Cluster.Machines() {
@@ -153,7 +154,9 @@ func TestPlans(t *testing.T) {
 		"an interrupted master":          {func(w *Input) { w.change(func(f *Facts) { f.Unfinished = "bootstrap" }, "m2") }, "reconfigure m2"},
 		"the first master lost its disk": {func(w *Input) { w.erase("m1") }, "install m1; join-master m1"},
 		"a setting for the kubelets":     {func(w *Input) { w.Cluster.Kubelet = map[string]any{"maxPods": 50.0} }, inTurn + "; join-worker w1; join-worker w2"},
-		"a sysctl for one":               {func(w *Input) { w.Cluster.Workers[1].Sysctls = map[string]string{"vm.swappiness": "0"} }, inTurn + "; join-worker w2"},
+		"a sysctl for one": {
+			func(w *Input) { w.Cluster.Workers[1].Sysctls = map[string]string{"vm.swappiness": "0"} }, inTurn + "; join-worker w2",
+		},
 		"a worker has settings that the file has not": {func(w *Input) { w.change(func(f *Facts) { f.Tuning = "other" }, "w1") }, "join-worker w1"},
 		"a worker is down":                            {func(w *Input) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
 		"a worker less":                               {func(w *Input) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
@@ -199,7 +202,8 @@ func TestPlans(t *testing.T) {
 		if got := outline(p); got != c.want {
 			t.Errorf("%s:\ngot  %s\nwant %s", name, got, c.want)
 		}
-		if destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget || t.Action == AdoptCommit }); destroys != (p.Question != "") {
+		destroys := slices.ContainsFunc(p.Tasks(), func(t Task) bool { return t.Action == Remove || t.Action == Forget || t.Action == AdoptCommit })
+		if destroys != (p.Question != "") {
 			t.Errorf("%s: the question is %q", name, p.Question)
 		}
 	}

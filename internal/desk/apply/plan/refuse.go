@@ -65,7 +65,8 @@ func (p *planner) refuseStrangers() {
 		}
 	}
 	if p.Backup != nil && p.Backup.Cluster != p.Cluster.Name {
-		p.refuse(p.Cluster.Masters[0].Name, "a cluster keeps its name: hactl backup config prints its file", "the backup is of cluster %s", plain.Word(p.Backup.Cluster))
+		p.refuse(p.Cluster.Masters[0].Name, "a cluster keeps its name: hactl backup config prints its file",
+			"the backup is of cluster %s", plain.Word(p.Backup.Cluster))
 	}
 }
 
@@ -78,18 +79,21 @@ func (p *planner) refuseBusyMasters(joins bool) {
 			p.refuse(m.Name, "hactl maintenance end "+m.Name, "it is in maintenance")
 		}
 	}
-	underWay, lead := p.Upgrade != nil && p.Upgrade.UnderWay(), p.Machines[p.lead]
+	underWay, lead := p.upgradeUnderWay(), p.Machines[p.lead]
+	rollsBack := underWay && p.Upgrade.Kind().IsRollback()
+	toOtherVersion := underWay && !p.Upgrade.Kind().OfHactl() && p.Upgrade.To != p.wanted
 	switch {
-	case p.Status == nil && lead.Running: // one without a quorum has a status, too
+	case p.Status == nil && lead.Running: // a cluster without a quorum has a status, too
 		p.refuse(p.lead, "hactl status there", "it does not report the cluster's status")
 	case underWay && p.Upgrade.Paused != nil:
 		p.refuse(p.lead, "hactl upgrade apply continues it", "%s has paused the upgrade", plain.Text(p.Upgrade.Paused.By))
-	case underWay && (p.Upgrade.Kind().IsRollback() || !p.Upgrade.Kind().OfHactl() && p.Upgrade.To != p.wanted):
+	case rollsBack || toOtherVersion:
 		p.refuse(p.lead, "hactl upgrade status", "the masters are on their way to %s", plain.Word(p.Upgrade.To))
 	case underWay && p.finalizing() && !p.Finalize:
 		p.refuse(p.lead, "hactl apply --finalize", "the upgrade to %s is partly finalized", p.wanted)
 	case older(p.wanted, p.running):
-		p.refuse(p.lead, "write "+p.running+" into the file; or hactl upgrade rollback", "it runs Kubernetes %s, and the file names the older %s", p.running, p.wanted)
+		p.refuse(p.lead, "write "+p.running+" into the file; or hactl upgrade rollback",
+			"it runs Kubernetes %s, and the file names the older %s", p.running, p.wanted)
 	case joins && underWay && !p.Upgrade.Kind().OfHactl():
 		p.refuse(p.lead, "first finish it: hactl upgrade status, docs/upgrade.md#if-an-upgrade-stops", "masters cannot join during an upgrade")
 	case joins && p.running != p.wanted:
@@ -122,7 +126,8 @@ func (p *planner) refuseFullDisks() {
 			free, where = max(0, *room), " above the kubelet's eviction threshold"
 		}
 		if free < needs[m.Name] {
-			p.refuse(m.Name, "make room there: df -h /var/cache /usr", "its disk has %v free%s, and needs %v", config.Size(free>>20<<20), where, config.Size((needs[m.Name]>>20+1)<<20))
+			p.refuse(m.Name, "make room there: df -h /var/cache /usr",
+				"its disk has %v free%s, and needs %v", config.Size(free>>20<<20), where, config.Size((needs[m.Name]>>20+1)<<20))
 		}
 	}
 }

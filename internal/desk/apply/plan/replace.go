@@ -62,7 +62,7 @@ func (p *planner) replaceMasters(leaving []config.Master, final *config.Cluster)
 }
 
 // seats divides the masters that are to be members into those that vote, those that have begun to join or must
-// join again, and new ones.
+// join again, and new masters.
 func (p *planner) seats() (seated, ailing, fresh []string) {
 	for _, m := range p.Cluster.Masters {
 		f := p.Machines[m.Name]
@@ -85,7 +85,7 @@ func (p *planner) seats() (seated, ailing, fresh []string) {
 }
 
 // interim returns final with the masters that the cluster has at one moment of a replacement. It has a seat for
-// each member and no more, so that the machine that joins gets one, and no spare does.
+// each member and no more, so that the machine that joins gets a seat, and no spare does.
 func (p *planner) interim(final *config.Cluster, seated []string, leaving []config.Master) *config.Cluster {
 	c := *final
 	c.Masters = nil
@@ -108,7 +108,8 @@ func (p *planner) interim(final *config.Cluster, seated []string, leaving []conf
 func (p *planner) joinBeside(name string, c *config.Cluster) {
 	s := Stage{Tasks: []Task{{Machine: name, Action: JoinMaster, Config: c, About: "join the control plane"}}}
 	for _, m := range c.Masters {
-		if m.Name != name && (p.Machines[m.Name].inControlPlane() || p.joined[m.Name]) {
+		isMember := p.Machines[m.Name].inControlPlane() || p.joined[m.Name]
+		if m.Name != name && isMember {
 			s.Share = append(s.Share, m.Name)
 		}
 	}

@@ -161,10 +161,12 @@ func TestMastersAreReplacedOneByOne(t *testing.T) {
 		dead          string
 		want, warns   string
 	}{
-		"one":           {three, numbered(2, 3, 4), "", "install m4; join-master m4; remove m1; reconfigure m2" + rest, ""},
-		"two":           {three, numbered(3, 4, 5), "", "install m4 m5; join-master m4; remove m1; join-master m5; remove m2" + rest + "; reconfigure m5", ""},
-		"a dead one":    {three, numbered(2, 3, 4), "m1", "install m4; forget m1; join-master m4; reconfigure m2; reconfigure m3", ""},
-		"one of each":   {three, numbered(3, 4, 5), "m2", "install m4 m5; forget m2; join-master m4; join-master m5; remove m1" + rest + "; reconfigure m5", ""},
+		"one":        {three, numbered(2, 3, 4), "", "install m4; join-master m4; remove m1; reconfigure m2" + rest, ""},
+		"two":        {three, numbered(3, 4, 5), "", "install m4 m5; join-master m4; remove m1; join-master m5; remove m2" + rest + "; reconfigure m5", ""},
+		"a dead one": {three, numbered(2, 3, 4), "m1", "install m4; forget m1; join-master m4; reconfigure m2; reconfigure m3", ""},
+		"one of each": {
+			three, numbered(3, 4, 5), "m2", "install m4 m5; forget m2; join-master m4; join-master m5; remove m1" + rest + "; reconfigure m5", "",
+		},
 		"a spare":       {spare(numbered(1, 2, 3, 4)), three, "", "remove m4; reconfigure m1; reconfigure m2; reconfigure m3", ""},
 		"five to three": {five, numbered(3, 4, 5), "", "remove m1; remove m2" + rest + "; reconfigure m5", "falls to 3, of which 1 may fail?"},
 		"three to one":  {three, numbered(3), "", "remove m1; remove m2; reconfigure m3", "falls to 1, of which 0 may fail?"},

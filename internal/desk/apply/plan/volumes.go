@@ -41,7 +41,8 @@ func (p *planner) warnOfVolumes(removed []string) {
 	}
 	for _, name := range removed {
 		if claims := p.Claims[name]; len(claims) > 0 {
-			warn("the volumes of %s are on %s and cannot move, so their pods lose them; only the volumes' directories stay on its disk", Summarize(claims), name)
+			warn("the volumes of %s are on %s and cannot move, so their pods lose them; only the volumes' directories stay on its disk",
+				Summarize(claims), name)
 		}
 	}
 }
@@ -50,7 +51,8 @@ func (p *planner) warnOfVolumes(removed []string) {
 func (p *planner) noteForApplications() {
 	for _, m := range p.Cluster.Masters {
 		if claims := p.Claims[m.Name]; len(claims) > 0 && p.taintsMasters() {
-			p.warn("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable", Summarize(claims), m.Name)
+			p.warn("the volumes of %s are on %s, which will take no new pods, so theirs cannot start again: keep mastersAsNodes: schedulable",
+				Summarize(claims), m.Name)
 		}
 	}
 	was := p.installed()

@@ -34,7 +34,7 @@ func (p *planner) joinWorkers(replace bool) {
 			continue
 		case p.retunes(m.Name) && !f.CannotTune && !slices.Contains(p.Rejoin, m.Name):
 			t.About = "apply kubelet and sysctls"
-			p.inTurn(1, t) // so that wrong ones stop at the first node
+			p.inTurn(1, t) // so that wrong settings stop at the first node
 			continue
 		case !f.Current || p.Refresh:
 			t.About = "join again"
@@ -52,13 +52,16 @@ func (p *planner) retunes(name string) bool {
 	return p.Machines[name].Tuning != p.Cluster.TuningOf(name).Digest()
 }
 
+func (p *planner) isNode(m config.Machine) bool { return !m.Master || p.Cluster.MastersAreNodes() }
+
 // needsUpgrade reports whether a node gets another kubelet, or was interrupted at that.
 func (p *planner) needsUpgrade(m config.Machine) bool {
 	f := p.Machines[m.Name]
 	own, _ := p.maintenance(m.Name)
 	fits := f.Installed[Node] != "" && !older(p.served, f.Installed[Node])
 	t := p.nodeUpgrade(m)
-	return own || f.OldKubelet && fits || t.Packages != nil || f.kubelet(t) != f.kubelet(Task{})
+	awaitsRestart := f.OldKubelet && fits
+	return own || awaitsRestart || t.Packages != nil || f.kubelet(t) != f.kubelet(Task{})
 }
 
 // upgradeNodes takes the masters one at a time, then the workers in batches. Those that an earlier run left
@@ -67,7 +70,8 @@ func (p *planner) upgradeNodes() {
 	var drained, masters, workers []Task
 	for _, m := range p.machines {
 		f := p.Machines[m.Name]
-		if p.Backup != nil || f.Role == None || f.Left || m.Master && (f.Role == Spare || !p.Cluster.MastersAreNodes()) {
+		idleSpare := m.Master && f.Role == Spare
+		if p.Backup != nil || f.Role == None || f.Left || idleSpare || !p.isNode(m) {
 			continue
 		}
 		t := p.nodeUpgrade(m)
@@ -99,7 +103,8 @@ func (p *planner) upgradeNodes() {
 	p.inTurn(1, masters...)
 	p.inTurn(batch, workers...)
 	if len(p.behind) > 0 {
-		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one", Summarize(p.behind), p.served)
+		p.note("the kubelet of %s stays older than %s: it is the machine's own, --keep-kubelets is set, or hactl there is too old to download one",
+			Summarize(p.behind), p.served)
 	}
 }
 
@@ -151,8 +156,10 @@ func (p *planner) removal(name string) Task {
 	f := p.Machines[name]
 	ours := f.Name == name && f.Cluster == p.Cluster.Name && related(f.CA, p.Machines[p.lead].CA)
 	member, _ := p.member(name)
+	activeMaster := f.Role == Master && !f.Left
+	needsQuorum := !ours || activeMaster
 	switch {
-	case !p.hasQuorum() && (!ours || f.Role == Master && !f.Left):
+	case needsQuorum && !p.hasQuorum():
 		p.refuse(name, "hactl status; docs/disaster.md", "it cannot be removed from a cluster without a quorum")
 	case ours:
 		return Task{Machine: name, Action: Remove, About: "drain, leave the cluster, reset"}
