@@ -136,6 +136,8 @@ func TestSettingsOfStorageLoadBalancerAndIngress(t *testing.T) {
 			[]string{`"myASN":4200000000,"peerASN":64513,"peerAddress":"10.0.0.254"`, `"kind":"BGPAdvertisement"`}, []string{`"kind":"L2Advertisement"`}},
 		{config.AddonIngress, "", []string{`"kind":"DaemonSet"`, `"hostPort":443`, `"kind":"Gateway"`, onMasters}, []string{"proxyProtocol"}},
 		{config.AddonIngress, "", []string{`"loadBalancerClass":"hactl.dev/nodes"`, `NodePorts":false`, `=traefik/traefik-nodes"`, `name=traefik-nodes"`}, []string{`"Local"`}},
+		{config.AddonIngress, "", []string{`service-proxy-name":"none"`}, nil},
+		{config.AddonIngress, pool + "}", nil, []string{"service-proxy-name"}},
 		{config.AddonIngress, "ingress: {cloudBalancer: true}", []string{`"hostPort":443`, `"type":"LoadBalancer"`, `=traefik/traefik"`}, []string{"loadBalancerClass"}},
 		{config.AddonIngress, "ingress: {proxyProtocolFrom: [10.0.1.0/24, '2001:db8::1']}",
 			[]string{"web.proxyProtocol.trustedIPs=10.0.1.0/24,2001:db8::1", "websecure.proxyProtocol.trustedIPs=10.0.1.0/24,2001:db8::1"}, nil},

@@ -66,7 +66,12 @@ data:
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: {{.Service}}, namespace: traefik}
+metadata:
+  name: {{.Service}}
+  namespace: traefik
+  {{- if ne .Service "traefik"}}
+  labels: {service.kubernetes.io/service-proxy-name: none} # a service proxy that ignores ipMode would take the nodes' addresses over
+  {{- end}}
 spec:
   type: LoadBalancer
   {{- if eq .Service "traefik"}}
