@@ -123,39 +123,68 @@ func readOverlay(file string) (o overlay, err error) {
 	if err := json.Unmarshal(text, &unannounced); err != nil {
 		return o, fmt.Errorf("%s: %w", file, err)
 	}
-	links, err := netlink.LinkList()
+	devices, err := flannelDevices()
+	if err != nil {
+		return o, err
+	}
+	own, err := netlink.AddrList(nil, netlink.FAMILY_ALL)
 	if err != nil {
 		return o, err
 	}
 	o.senders = map[sender]bool{}
-	for _, l := range links {
-		v, ok := l.(*netlink.Vxlan)
-		if !ok || !strings.HasPrefix(v.Name, flannelPrefix) {
-			continue
-		}
+	for _, v := range devices {
 		o.devices = append(o.devices, device{v.Index, v.Port, v.VxlanId})
+		links := []int{v.VtepDevIndex}
+		for _, a := range own { // interfaces in one subnet answer ARP for each other
+			if a.LinkIndex != v.VtepDevIndex && a.Contains(v.SrcAddr) {
+				links = append(links, a.LinkIndex)
+			}
+		}
 		entries, err := netlink.NeighList(v.Index, unix.AF_BRIDGE)
 		if err != nil {
 			return o, err
 		}
 		for _, e := range entries {
 			a, _ := netip.AddrFromSlice(e.IP)
-			o.add(v.VtepDevIndex, a.Unmap())
+			o.add(links, a.Unmap())
 		}
 		for _, a := range unannounced {
-			o.add(v.VtepDevIndex, a)
+			o.add(links, a)
 		}
 	}
 	return o, nil
 }
 
-// add admits a node on flannel's interface, and on that of the route to the node: two interfaces in one subnet answer
-// for each other. A private address behind another interface's router is left out, since that may be the Internet.
-func (o overlay) add(link int, a netip.Addr) {
+func flannelDevices() (devices []*netlink.Vxlan, err error) {
+	links, err := netlink.LinkList()
+	for _, l := range links {
+		if v, ok := l.(*netlink.Vxlan); ok && strings.HasPrefix(v.Name, flannelPrefix) {
+			devices = append(devices, v)
+		}
+	}
+	return devices, err
+}
+
+// VXLANSources returns the addresses from which flannel's devices send.
+func VXLANSources() (sources []netip.Addr, err error) {
+	devices, err := flannelDevices()
+	for _, v := range devices {
+		if a, ok := netip.AddrFromSlice(v.SrcAddr); ok {
+			sources = append(sources, a.Unmap())
+		}
+	}
+	return sources, err
+}
+
+// add admits a node on the links, and on the interface of the route to the node. A private address behind another
+// interface's router is left out, since that may be the Internet.
+func (o overlay) add(links []int, a netip.Addr) {
 	if !a.IsValid() {
 		return
 	}
-	o.senders[sender{link, a}] = true
+	for _, link := range links {
+		o.senders[sender{link, a}] = true
+	}
 	routes, _ := netlink.RouteGet(a.AsSlice()) // there may be none
 	for _, r := range routes {
 		if r.Gw == nil || !a.IsPrivate() {

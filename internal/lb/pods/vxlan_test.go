@@ -196,6 +196,22 @@ func TestOnlyNodesSendVXLAN(t *testing.T) {
 	})
 }
 
+// Either interface may answer ARP for the node's address, as with a cable and Wi-Fi.
+func TestASecondInterfaceInTheSubnetTakesVXLAN(t *testing.T) {
+	onFlannelNodes(t, func(n *flannelNode) {
+		n.sh(n.self, "ip addr add $M2/$BITS dev wan noprefixroute")
+		n.flannel("flannel.1")
+		n.announce("flannel.1", "$M1")
+		n.start()
+		n.lists("udp dport 8472", true)
+		n.takes(n.wan, "$M1")
+		n.refuses(n.wan, "$OTHER")
+		if sources, err := VXLANSources(); err != nil || len(sources) != 1 || sources[0].String() != n.names.Replace("$NODE") {
+			n.Errorf("flannel sends from %v: %v", sources, err)
+		}
+	})
+}
+
 func TestOtherTrafficPassesTheFilter(t *testing.T) {
 	onFlannelNodes(t, func(n *flannelNode) {
 		n.options = "id 70000 dstport 4789" // a patched backend

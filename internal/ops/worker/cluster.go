@@ -25,6 +25,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/nodecert"
+	"github.com/hactl/hactl/internal/lb/pods"
 	"github.com/hactl/hactl/internal/pki"
 	"github.com/hactl/hactl/internal/units"
 )
@@ -168,7 +169,11 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 	if r, err = Read(l); err != nil { // with the settings that were just applied
 		return changed, err
 	}
-	return changed, joining.TellPodAccess(ctx, api, r.Node, podsFault(ctx, r, host) != "")
+	if err := joining.TellPodAccess(ctx, api, r.Node, podsFault(ctx, r, host) != ""); err != nil || !r.Settings.FilterVXLAN {
+		return changed, err
+	}
+	sources, _ := pods.VXLANSources() // the next run reads them again
+	return changed, restartStrayFlannel(ctx, api, r.Node, sources)
 }
 
 // followCA makes the kubelet use certificates of the current CA, and trust all CAs that the

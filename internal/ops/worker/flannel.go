@@ -3,20 +3,46 @@ package worker
 import (
 	"context"
 	"net/http"
+	"net/netip"
 	"slices"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/kube/drain"
 )
 
+// flannelPrefix begins flannel's annotations of a Node.
+const flannelPrefix = "flannel.alpha.coreos.com/"
+
 // flannelIsStale reports whether flannel has told the other nodes an address that this machine no longer has.
 func (n node) flannelIsStale(own []ownAddress) bool {
 	return slices.ContainsFunc([]string{"public-ip", "public-ipv6"}, func(name string) bool {
-		const prefix = "flannel.alpha.coreos.com/"
 		notes := n.Annotations
-		chosen := notes[prefix+name+"-overwrite"] != "" || notes[prefix+"node-"+name] != "" // by the user, as behind NAT
-		return notes[prefix+name] != "" && !chosen && !has(own, notes[prefix+name])
+		chosen := notes[flannelPrefix+name+"-overwrite"] != "" || notes[flannelPrefix+"node-"+name] != "" // by the user, as behind NAT
+		return notes[flannelPrefix+name] != "" && !chosen && !has(own, notes[flannelPrefix+name])
 	})
+}
+
+// flannelHasStrayed reports whether flannel sends from another address than it has announced, which the other nodes' filters drop.
+// When it replaces a deleted device, it takes the interface's first address, such as a virtual IP.
+func (n node) flannelHasStrayed(sources []netip.Addr) bool {
+	return slices.ContainsFunc([]string{"public-ip", "public-ipv6"}, func(name string) bool {
+		announced, _ := netip.ParseAddr(n.Annotations[flannelPrefix+name])
+		behindNAT := n.Annotations[flannelPrefix+name+"-overwrite"] != ""
+		sends := slices.ContainsFunc(sources, func(a netip.Addr) bool { return a.BitLen() == announced.BitLen() })
+		return sends && !behindNAT && !slices.Contains(sources, announced)
+	})
+}
+
+// restartStrayFlannel deletes the node's pod of the built-in network if flannelHasStrayed.
+func restartStrayFlannel(ctx context.Context, api *apiclient.Client, name string, sources []netip.Addr) error {
+	if len(sources) == 0 {
+		return nil
+	}
+	var n node
+	if err := api.Get(ctx, apiclient.Nodes, name, &n); err != nil || !n.flannelHasStrayed(sources) {
+		return apiclient.Ignore(err, http.StatusNotFound)
+	}
+	return restartFlannel(ctx, api, name)
 }
 
 // has reports whether address is among own.
@@ -42,7 +68,11 @@ func (r *run) restartStaleFlannel(ctx context.Context) error {
 	if err != nil || !n.flannelIsStale(own) {
 		return err
 	}
-	pods, err := drain.Pods(ctx, api, r.record.Node)
+	return restartFlannel(ctx, api, r.record.Node)
+}
+
+func restartFlannel(ctx context.Context, api *apiclient.Client, node string) error {
+	pods, err := drain.Pods(ctx, api, node)
 	if err != nil {
 		return err
 	}
