@@ -7,8 +7,24 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/hactl/hactl/internal/base/ondisk"
 	"github.com/hactl/hactl/internal/kube/apiclient"
+	"github.com/hactl/hactl/internal/kube/drain"
+	"github.com/hactl/hactl/internal/kube/joining"
 )
+
+// wasDeleted reports whether a node is known to be gone from a cluster with a cloud controller. That deletes a Node with the provider ID of a
+// former instance, as after a restore. The pods must be gone, too: flannel's would keep the old subnet.
+func wasDeleted(ctx context.Context, api *apiclient.Client, name string, s *joining.Settings) bool {
+	if s == nil || !s.Cloud || !apiclient.Is(api.Get(ctx, apiclient.Nodes, name, nil), http.StatusNotFound) {
+		return false
+	}
+	pods, err := drain.Pods(ctx, api, name)
+	return err == nil && len(pods) == 0
+}
+
+// forgetSubnet keeps pods from starting in a deleted Node's subnet, before flannel has learned the new one.
+func (r *run) forgetSubnet() error { return ondisk.Remove(r.cfg.Layout.Under(networkFile)) }
 
 // readdress gives the node this machine's addresses if it has those of a former one, as after a restore. With a cloud
 // controller, the kubelet leaves them, and that controller may need the node's pod network before it can correct them.

@@ -163,6 +163,7 @@ func Fetch(ctx context.Context, l layout.Layout, host units.Host, dryRun bool) (
 		return changed, exitcode.Errorf(exitcode.Failed, "the kubelet cannot switch to the cluster's new CA: %w", err).
 			WithHint("hactl join --worker, without a token, if this machine joined with an earlier hactl")
 	}
+	r.Pending = r.Pending || wasDeleted(ctx, api, r.Node, r.Settings)
 	if err := followSettings(ctx, r, data, host); err != nil || r.Settings == nil {
 		return changed, err
 	}
@@ -340,6 +341,11 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 		}
 	} else if r.settings != nil && apiclient.Is(api.Get(ctx, apiclient.Nodes, r.record.Node, nil), http.StatusNotFound) {
 		r.restart = true // a kubelet only registers its node when it starts
+		if !r.cfg.DryRun && wasDeleted(ctx, api, r.record.Node, r.settings) {
+			if err := r.forgetSubnet(); err != nil {
+				return "", err
+			}
+		}
 	}
 	var m corev1.ConfigMap
 	if err := api.Get(ctx, apiclient.ConfigMaps.System(), joining.KubeletConfig, &m); err != nil {

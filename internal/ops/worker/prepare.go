@@ -26,6 +26,7 @@ import (
 const (
 	containerdUnit = "containerd.service"
 	networkDir     = "/etc/cni/net.d"
+	networkFile    = networkDir + "/10-hactl.conflist"
 	linkFile       = "/etc/systemd/network/10-hactl-flannel.link"
 )
 
@@ -208,7 +209,7 @@ func (r *run) unprepare(ctx context.Context) (string, error) {
 // from starting after the next join, and old rules would misdirect connections.
 func (r *run) removeNetwork(ctx context.Context) error {
 	l := r.cfg.Layout
-	for _, path := range []string{linkFile, networkDir + "/10-hactl.conflist", "/run/cni/networks/hactl"} {
+	for _, path := range []string{linkFile, networkFile, "/run/cni/networks/hactl"} {
 		if err := mounts.Remove(l.Under(path)); err != nil {
 			return err
 		}

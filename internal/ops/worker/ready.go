@@ -71,7 +71,7 @@ func (r *run) lookUp(ctx context.Context, api *apiclient.Client) (n node, own []
 func (r *run) ready(ctx context.Context) (string, error) {
 	l := r.cfg.Layout
 	labelled := r.cfg.master == nil || r.settings == nil
-	tainted := ""
+	tainted, registered := "", false
 	var api *apiclient.Client // kept while it works, since a TLS handshake costs more than the request
 	disconnect := func() {
 		if api != nil {
@@ -93,6 +93,9 @@ func (r *run) ready(ctx context.Context) (string, error) {
 		var n node
 		err = api.Get(ctx, apiclient.Nodes, r.record.Node, &n)
 		switch {
+		case err != nil && registered && wasDeleted(ctx, api, r.record.Node, r.settings):
+			registered = false
+			return "the cloud controller has deleted the node, which registers again", errors.Join(r.forgetSubnet(), r.cfg.Host.Restart(ctx, kubeletUnit, false))
 		case apiclient.Is(err, http.StatusNotFound) && r.settings != nil && r.settings.Cloud:
 			return r.kubeletWaits(ctx) + "; or the cloud controller has deleted it, because no instance has its name", nil
 		case apiclient.Is(err, http.StatusNotFound):
@@ -101,6 +104,7 @@ func (r *run) ready(ctx context.Context) (string, error) {
 			disconnect() // the kubelet may have new credentials by the next attempt
 			return "the API does not respond through this machine's load balancer: " + err.Error(), nil
 		}
+		registered = true
 		if err := errors.Join(r.label(ctx, api, n), r.readdress(ctx, api, n)); err != nil {
 			return "", err
 		}
