@@ -76,7 +76,10 @@ func RunProcess(tb testing.TB, m *Master) *Process {
 		Name, Cluster, DataDir, StateDir, ClientURL, LocalAddress, PeerURL string
 		Heartbeat, Election                                                time.Duration
 		Disabled                                                           []config.Addition
-	}{m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL, m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.Disabled})
+	}{
+		m.Cfg.Name, m.Cfg.Cluster, m.Cfg.DataDir, m.Cfg.StateDir, m.Cfg.ClientURL, m.Cfg.LocalAddress, m.Cfg.PeerURL,
+		m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.Disabled,
+	})
 	must.Do(tb, err)
 	exe, err := os.Executable()
 	must.Do(tb, err)

@@ -156,10 +156,11 @@ func TestNoDetourLeadsIntoAnotherCluster(t *testing.T) {
 		t.Error("a member of another cluster may help")
 	}
 	// A connection that was made again, in the middle of a detour:
-	if _, err := relay.Call(d.marked(membertest.Within(t), detourMark), conn, pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, relay.ErrNotSent) {
+	marked := d.marked(membertest.Within(t), detourMark)
+	if _, err := relay.Call(marked, conn, pb.KV_Put_FullMethodName, &pb.PutRequest{Key: []byte("k")}); !errors.Is(err, relay.ErrNotSent) {
 		t.Errorf("a write: %v", err)
 	}
-	watch, err := pb.NewWatchClient(conn).Watch(d.marked(membertest.Within(t), detourMark))
+	watch, err := pb.NewWatchClient(conn).Watch(marked)
 	if err == nil {
 		_, err = watch.Recv()
 	}
