@@ -40,6 +40,7 @@ func configCommand(e *env) *cli.Command {
 				Usage:     "check the configuration and report all errors",
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins, or else ./cluster.yaml. Exit code 2 if it is not valid.\n" +
+					"Of the files that it names, only your add-ons' are read; hactl apply --dry-run reads the others.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
@@ -62,7 +63,7 @@ func configCommand(e *env) *cli.Command {
 			},
 			{
 				Name:   "show",
-				Usage:  "print the effective configuration: the file, its drop-ins and the defaults",
+				Usage:  "on a master: print the effective configuration: the file, its drop-ins and the defaults",
 				Flags:  []cli.Flag{rootFlag()},
 				Before: noArguments,
 				Action: func(c *cli.Context) error {

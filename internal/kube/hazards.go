@@ -121,7 +121,8 @@ func (h host) apiServerHazards(args map[string]string) []hazard {
 func singletonHazards(args map[string]string) []hazard {
 	controllers := args["controllers"]
 	return []hazard{
-		{"config", true, "kube-scheduler then ignores --kubeconfig and --profiling: set clientConnection.kubeconfig and enableProfiling: false in the file"},
+		{"config", true, "kube-scheduler then ignores --kubeconfig and --profiling, so make sure that the file has " +
+			"clientConnection: {kubeconfig: /etc/kubernetes/scheduler.conf} and enableProfiling: false"},
 		{"kubeconfig,master", true, "the program may not follow the loss of a master, and hactl does not renew your credentials"},
 		{"authentication-kubeconfig,authorization-kubeconfig,client-ca-file,requestheader-client-ca-file,requestheader-allowed-names", true,
 			"this changes who may read the program's metrics, and may lock out the add-on monitoring"},

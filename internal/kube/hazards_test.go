@@ -261,7 +261,7 @@ func TestOverridesThatActOnOtherFlags(t *testing.T) {
 		{api, "shutdown-delay-duration=1m", "", "", ""},
 		{api, "tls-min-version=VersionTLS13 tls-cipher-suites=TLS_AES_256_GCM_SHA384 kubelet-preferred-address-types=InternalIP", "", "", ""},
 		{api, "tls-cipher-suites=TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_AES_128_GCM_SHA256", "", "", "forward secrecy"},
-		{scheduler, "config=/srv/a", "", "", "ignores --kubeconfig"},
+		{scheduler, "config=/srv/a", "", "", "kubeconfig: " + layout.Layout{}.Kubeconfig("scheduler")},
 		{scheduler, "master=https://10.245.1.11:6444", "", "", "loss of a master"},
 		{manager, "controllers=-ttl", "", "", "without *"},
 		{manager, "controllers=*,-tokencleaner", "controllers", "*,-tokencleaner,bootstrapsigner", "no longer deleted"},
