@@ -43,6 +43,7 @@ type judge struct {
 
 	mu     sync.Mutex
 	disk   disk
+	syncAt time.Time // when a sync was last seen
 	slowAt time.Time // of the last verdict on the own disk
 	rest   rest
 }
@@ -90,7 +91,7 @@ func (j *judge) watchDisk(ctx context.Context, slow chan<- struct{}) {
 			continue
 		}
 		j.mu.Lock()
-		j.disk = j.disk.with(time.Duration(sum / float64(count) * float64(time.Second)))
+		j.disk, j.syncAt = j.disk.with(time.Duration(sum/float64(count)*float64(time.Second))), now
 		own := suspect{j.self, j.disk.slow()}
 		j.mu.Unlock()
 		if own.sync == 0 || !j.hear(ctx, own, question{}) {
@@ -152,6 +153,7 @@ func (j *judge) answer(ctx context.Context, q question) report {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	_, r.Sync = j.disk.last(fewSeconds)
+	r.Quiet = time.Since(j.syncAt)
 	if q.Leader == 0 {
 		return r
 	}

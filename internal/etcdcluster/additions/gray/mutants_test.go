@@ -13,6 +13,7 @@ func broken(right, wrong, test string) mutant.Mutant {
 var mutants = mutant.Set{
 	"a slow disk needs no comparison": broken("r.Sync*muchFaster <= s.sync", "true", "TestOnlyAHealthyMajorityJudges"),
 	"who is silent is quick":          broken("r.Sync > 0 && ", "", "TestOnlyAHealthyMajorityJudges"),
+	"a disk that hangs is quick":      broken(" && r.Quiet <= s.sync+quietSlack", "", "TestOnlyAHealthyMajorityJudges"),
 	"witnesses may lose packets":      broken("len(reached) >= majority.Of(len(voters))", "len(reached) > 0", "TestOnlyAHealthyMajorityJudges"),
 	"a rest is ignored":               broken("reports[id].Busy || ", "", "TestOnlyAHealthyMajorityJudges"),
 	"one stall is a slow disk":        broken("slices.Min(", "slices.Max(", "TestWhichDiskIsSlow"),

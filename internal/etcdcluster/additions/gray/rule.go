@@ -15,6 +15,9 @@ const (
 	slowSync, manySeconds    = 40 * time.Millisecond, 60
 	// muchFaster is how many times as fast the majority's disks must be.
 	muchFaster = 4
+	// quietSlack is by how much a witness may have gone without a sync for longer than one of the suspect's takes. Both
+	// store the same entries, so otherwise its disk hangs, or it gets no entries, and its times are old.
+	quietSlack = 2 * time.Second
 
 	// lossyFrom losses in a series of knocks make a path lossy. If a fifth of the packets are lost in each direction,
 	// there are about seven. A path is poor if more than mayLose knocks have no answer.
@@ -49,6 +52,7 @@ func (d disk) last(n int) (best, worst time.Duration) {
 type report struct {
 	Member uint64        `json:"member"`
 	Sync   time.Duration `json:"sync,omitempty"`  // in the worst of the last fewSeconds; 0: unknown
+	Quiet  time.Duration `json:"quiet,omitempty"` // since its last sync
 	Lossy  []uint64      `json:"lossy,omitempty"` // the members to which many packets are lost
 	Poor   []uint64      `json:"poor,omitempty"`  // those, and the ones that it hardly reaches
 	Busy   bool          `json:"busy,omitempty"`  // it would not take part in an election now
@@ -72,7 +76,7 @@ type suspect struct {
 // confirmedBy reports whether the author of r sees the fault, too.
 func (s suspect) confirmedBy(r report) bool {
 	if s.sync > 0 {
-		return r.Sync > 0 && r.Sync*muchFaster <= s.sync
+		return r.Sync > 0 && r.Sync*muchFaster <= s.sync && r.Quiet <= s.sync+quietSlack
 	}
 	return slices.Contains(r.Lossy, s.member)
 }

@@ -51,6 +51,8 @@ func reportsOf(t *testing.T, text string) map[uint64]report {
 			switch {
 			case word == "busy":
 				r.Busy = true
+			case strings.HasPrefix(word, "quiet"):
+				r.Quiet = must.Get(time.ParseDuration(strings.TrimPrefix(word, "quiet")))(t)
 			case strings.HasPrefix(word, "lossy"):
 				r.Lossy, r.Poor = append(r.Lossy, to), append(r.Poor, to)
 			case strings.HasPrefix(word, "poor"):
@@ -75,6 +77,8 @@ func TestOnlyAHealthyMajorityJudges(t *testing.T) {
 		"all disks are slow":                   {slow, 3, "2: 300ms; 3: 101ms", "[]"},
 		"two are":                              {slow, 3, "2: 2ms; 3: 400ms", "[]"},
 		"one has not measured its disk":        {slow, 3, "2: 2ms; 3:", "[]"},
+		"one has waited for the next entry":    {slow, 3, "2: 2ms; 3: 2ms quiet2s", "[2 3]"},
+		"one's disk was quick, and hangs":      {slow, 3, "2: 2ms; 3: 2ms quiet3s", "[]"},
 		"one is down, or of 0.5.0":             {slow, 3, "2: 2ms", "[]"},
 		"one rests":                            {slow, 3, "2: 2ms; 3: 2ms busy", "[]"},
 		"a learner is quick":                   {slow, 3, "2: 2ms; 4: 2ms", "[]"},
@@ -96,6 +100,13 @@ func TestOnlyAHealthyMajorityJudges(t *testing.T) {
 		if got := fmt.Sprint(c.verdict([]uint64{1, 2, 3, 4, 5}[:c.voters], reportsOf(t, c.reports))); got != c.want {
 			t.Errorf("%s: %s, want %s", name, got, c.want)
 		}
+	}
+}
+
+func TestAReportSaysHowOldItsTimesAre(t *testing.T) {
+	j := judge{disk: diskOf(2, 2, 2), syncAt: time.Now().Add(-time.Hour)}
+	if r := j.answer(t.Context(), question{}); r.Sync == 0 || (suspect{1, time.Second}).confirmedBy(r) {
+		t.Errorf("%+v", r)
 	}
 }
 
