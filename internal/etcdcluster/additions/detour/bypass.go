@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+
 	"github.com/hactl/hactl/internal/base/sleep"
 )
 
@@ -36,6 +38,12 @@ func (d *Detour) Bypass(ctx context.Context, needed func() bool) {
 	case <-dest.drained():
 	case <-time.After(drainTimeout):
 	}
+}
+
+// isBypassed reports whether a bypass forwards a method's calls. Agents learn from the list's header which member is theirs.
+// A snapshot would load the leader, and break off when the bypass ends.
+func isBypassed(method string) bool {
+	return method != etcdserverpb.Cluster_MemberList_FullMethodName && method != etcdserverpb.Maintenance_Snapshot_FullMethodName
 }
 
 // exchange sends clients to next, if their destination has that mark.

@@ -99,7 +99,10 @@ func newDestination(to *grpc.ClientConn, mark string) *destination {
 }
 
 // forwards reports whether a call goes to another member. No call is forwarded twice for the same reason.
-func (dest *destination) forwards(ctx context.Context) bool {
+func (dest *destination) forwards(ctx context.Context, method string) bool {
+	if dest.mark == bypassMark && !isBypassed(method) {
+		return false
+	}
 	return dest.to != nil && !isMarked(ctx) && len(metadata.ValueFromIncomingContext(ctx, dest.mark)) == 0
 }
 
@@ -203,9 +206,7 @@ func (d *Detour) Unary(ctx context.Context, req any, info *grpc.UnaryServerInfo,
 	}
 	dest := d.beginCall()
 	defer dest.calls.Done()
-	// Agents learn from the list's header which member is theirs, and a slow disk does not delay it.
-	ownList := dest.mark == bypassMark && info.FullMethod == etcdserverpb.Cluster_MemberList_FullMethodName
-	if ownList || !dest.forwards(ctx) {
+	if !dest.forwards(ctx, info.FullMethod) {
 		return handler(ctx, req)
 	}
 	return relay.Call(d.marked(ctx, dest.mark), dest.to, info.FullMethod, req)
@@ -244,7 +245,7 @@ func (d *Detour) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	if kind == reopened {
 		dest := d.current()
-		if dest.forwards(ss.Context()) {
+		if dest.forwards(ss.Context(), info.FullMethod) {
 			handler = func(_ any, ss grpc.ServerStream) error {
 				return relay.Stream(d.marked(ss.Context(), dest.mark), ss, dest.to, info.FullMethod)
 			}
@@ -253,7 +254,7 @@ func (d *Detour) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerIn
 	}
 	dest := d.beginCall()
 	defer dest.calls.Done()
-	if dest.forwards(ss.Context()) {
+	if dest.forwards(ss.Context(), info.FullMethod) {
 		return relay.Stream(d.marked(ss.Context(), dest.mark), ss, dest.to, info.FullMethod)
 	}
 	if info.FullMethod == etcdserverpb.Maintenance_Snapshot_FullMethodName {

@@ -8,6 +8,7 @@ import (
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -141,6 +142,19 @@ func TestRoutes(t *testing.T) {
 	} {
 		if got := callKindOf(method); got != want {
 			t.Errorf("%s: %v, want %v", method, got, want)
+		}
+	}
+}
+
+func TestASlowMemberSendsItsOwnSnapshot(t *testing.T) {
+	for method, bypassed := range map[string]bool{
+		pb.KV_Txn_FullMethodName: true, pb.Watch_Watch_FullMethodName: true,
+		pb.Maintenance_Snapshot_FullMethodName: false, pb.Cluster_MemberList_FullMethodName: false,
+	} {
+		for mark, want := range map[string]bool{detourMark: true, bypassMark: bypassed} {
+			if got := newDestination(new(grpc.ClientConn), mark).forwards(t.Context(), method); got != want {
+				t.Errorf("%s with %s is forwarded: %v", method, mark, got)
+			}
 		}
 	}
 }
