@@ -3,6 +3,7 @@
 package whole
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -135,4 +136,37 @@ func TestTheThirdReleaseIsUpgradedUnderItsPods(t *testing.T) {
 		a.ok(a.PowerOff(ctx, "w1"))
 		a.says(failover.Taint, "get", "node", "w1", "-o", "jsonpath={.spec.taints[*].key}")
 	}
+}
+
+// A dual-stack cluster of 0.5.0 gets the filter. Its worker announces another address than it sends from.
+func TestAnUpgradeDropsNoVXLANOfNodes(t *testing.T) {
+	old := must.Get(programs.Releases()[4].Programs(t.Context()))(t)
+	a := aged{prepared(t, Options{Masters: 1, Workers: 1, Spares: 1, DualStack: true, Config: "addons: {metrics: {enabled: false}}\n" + onlyAPI,
+		Lab: hosts.Config{Binds: []hosts.Bind{{Source: old, Target: "/opt/hactl/old"}}}})}
+	nodes := []string{"m1", "w1"}
+	a.on(nodes, "cp /opt/hactl/old/hactl /opt/hactl/old/podmaster /usr/local/bin")
+	a.configure("")
+	a.must(a.run("w1", "join", "--worker", a.must(a.run("m1", "token", "create", "--worker"))))
+	a.announceAnotherAddress("w1", "m1")
+	a.startTarget()
+	a.strangerReaches(true)
+	addresses := strings.Fields(a.kubectl("get", "pod", "target", "-o", "jsonpath={.status.podIPs[*].ip}"))
+	for i, address := range addresses {
+		a.sh("m1", fmt.Sprintf("ping -c1 -W5 %s; systemd-run --unit ping%d ping -q -i 0.02 %[1]s", address, i))
+	}
+
+	a.on(nodes, "install "+hostcluster.Hactl+" "+installed)
+	a.configure("")
+	a.prints("m1", "filterVXLAN", "/opt/hactl/kube/kubectl --kubeconfig /etc/kubernetes/admin.conf -n kube-system get configmap hactl-nodes -o yaml")
+	a.must(a.run("w1", "join", "--worker"))
+	for _, node := range nodes {
+		a.prints(node, "udp dport 8472", "nft list table inet hactl-vxlan")
+	}
+	for i, address := range addresses {
+		a.sh("m1", fmt.Sprintf("ping -c1 -W5 %s; systemctl kill -s INT ping%d", address, i))
+		a.prints("m1", "packets transmitted", fmt.Sprint("journalctl -o cat -u ping", i))
+	}
+	t.Log(a.sh("m1", "journalctl -o cat -u 'ping*'; nft list table inet hactl-vxlan"))
+	a.nothingIsDropped(nodes...)
+	a.strangerReaches(false)
 }
