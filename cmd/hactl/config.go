@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/desk/contexts"
 	"github.com/hactl/hactl/internal/etcdcluster/etcddata"
 	"github.com/hactl/hactl/internal/kube"
+	"github.com/hactl/hactl/internal/master"
 	"github.com/hactl/hactl/internal/ops/bootstrap"
 )
 
@@ -40,7 +41,7 @@ func configCommand(e *env) *cli.Command {
 				Usage:     "check the configuration and report all errors",
 				ArgsUsage: "[FILE [DROP-IN…]]",
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins, or else ./cluster.yaml. Exit code 2 if it is not valid.\n" +
-					"Of the files that it names, only your add-ons' are read; hactl apply --dry-run reads the others.\n" +
+					"It reads your add-ons, and looks for the masters' files; hactl apply --dry-run also checks what those contain.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
 				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
@@ -116,6 +117,9 @@ func configValidate(c *cli.Context, e *env) error {
 		faults := apply.CheckAddons(v.Cluster, filepath.Dir(v.File))
 		warnings := apply.AddonWarnings(v.Cluster, filepath.Dir(v.File))
 		config.Locate(slices.Concat(faults, warnings), l, files...)
+		if _, err := master.CopyNamed(v.Cluster, filepath.Dir(v.File)); err != nil { // a clone may lack the secrets, so this only warns
+			warnings = append(warnings, &config.FieldError{Err: fmt.Errorf("hactl apply could not copy a file from here: %w", err)})
+		}
 		v.Warnings = append(v.Warnings, warnings...)
 		if member { // its copy of the file needs no manifests beside it
 			v.Warnings = append(v.Warnings, faults...)
