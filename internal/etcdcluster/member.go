@@ -358,12 +358,8 @@ func (m *Member) serve(ctx context.Context, e *embed.Etcd, plan startPlan) error
 				background.Go(func() { m.feedWatchdog(ctx, e.Server) })
 			}
 			watch := election.NewWatch(m.cfg, e.Server)
-			if m.cfg.Uses(config.EarlyElection) || m.cfg.Uses(config.GrayFailover) {
-				background.Go(func() { watch.Run(ctx) })
-			}
-			if m.cfg.Uses(config.GrayFailover) {
-				background.Go(func() { m.gray.Run(ctx, e.Server, watch) })
-			}
+			background.Go(func() { watch.Run(ctx) })
+			background.Go(func() { m.gray.Run(ctx, e.Server, watch) })
 			background.Go(func() { m.keepGeneration(ctx, e.Server) })
 			background.Go(func() { m.serveSocket(ctx, etcddata.OwnSocket(m.cfg.StateDir), e.Server, sendDatabase) })
 			background.Go(func() { m.serveSocket(ctx, etcddata.BacklogSocket(m.cfg.StateDir), e.Server, backlog.Answer) })

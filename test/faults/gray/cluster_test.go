@@ -42,13 +42,13 @@ type cluster struct {
 	began   time.Time
 }
 
-// newCluster starts three members, of which the first few have 0.5.0's behaviour. Without early elections, and
+// newCluster starts three members, of which the first few have the addition turned off. Without early elections, and
 // with a long timeout, only a verdict replaces a leader that lives.
-func newCluster(t *testing.T, old int) *cluster {
+func newCluster(t *testing.T, off int) *cluster {
 	c, masters := &cluster{T: t}, membertest.NewMasters(t, 3)
 	for i, m := range masters {
 		m.Cfg.Heartbeat, m.Cfg.Election, m.Cfg.Disabled = 100*time.Millisecond, 5*time.Second, []config.Addition{config.EarlyElection}
-		if i < old {
+		if i < off {
 			m.Cfg.Disabled = append(m.Cfg.Disabled, config.GrayFailover)
 		}
 		host := strings.TrimSuffix(strings.TrimPrefix(m.Cfg.ClientURL, "http://"), ":2379")

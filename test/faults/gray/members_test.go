@@ -54,7 +54,6 @@ func TestASlowDiskLosesTheLeadershipAndItsClients(t *testing.T) {
 
 func TestNothingMovesWithoutAHealthyMajority(t *testing.T) {
 	for name, fault := range map[string]struct {
-		old   int
 		cause func(*cluster)
 	}{
 		"all disks are slow": {cause: func(c *cluster) {
@@ -71,11 +70,10 @@ func TestNothingMovesWithoutAHealthyMajority(t *testing.T) {
 			drop(c.T, aFifth, c.members[2].host)
 			c.slowDisk(c.members[0])
 		}},
-		"the leader loses packets, and a follower does not judge": {old: 2, cause: func(c *cluster) { drop(c.T, aFifth, c.members[0].host) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, fault.old)
+			c := newCluster(t, 0)
 			fault.cause(c)
 			c.writes(8, c.members[1])
 			for _, m := range c.members { // Raft's own timeout may still strike
@@ -87,7 +85,19 @@ func TestNothingMovesWithoutAHealthyMajority(t *testing.T) {
 	}
 }
 
-// The leader need not take part, so it may be of an earlier release.
+func TestWithoutTheAdditionASlowLeaderHandsOver(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	slow, other := c.members[0], c.members[1]
+	c.slowDisk(slow)
+	c.began = time.Now()
+	c.await("another leader", func() bool { return c.leader(other) != slow })
+	if c.writes(5, slow); slow.answerer.Load() != slow.id {
+		t.Error("another member answers its client")
+	}
+}
+
+// The leader need not take part, so it may have the addition turned off.
 func TestALossyLeaderIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 1)

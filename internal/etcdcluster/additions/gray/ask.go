@@ -12,11 +12,12 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/internal/wire"
 )
 
 // A question and its report travel as JSON in the metadata of a health check at the client port, because etcd's
-// peer port cannot be extended. A member without this addition sends no report, and so confirms nothing.
+// peer port cannot be extended. A member of an earlier release sends no report, and so confirms nothing.
 const mark = "hactl-gray"
 
 // question asks for a report. Members of different releases exchange it.
@@ -77,6 +78,9 @@ func (j *judge) hear(ctx context.Context, s suspect, q question) bool {
 			orders.Go(func() { ask[id](question{Cluster: q.Cluster, Leader: q.Leader, Depose: true}) })
 		}
 		orders.Wait()
+		if !j.Config.Uses(config.GrayFailover) {
+			_ = j.server.MoveLeader(ctx, q.Leader, healthy[0]) // after a failure, there is another verdict
+		}
 	}
 	return healthy != nil
 }

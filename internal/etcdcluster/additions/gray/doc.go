@@ -10,4 +10,6 @@
 //
 // Only the time of a sync and lost packets count. Neither depends on who leads, or on how busy a process is, so a
 // verdict does not follow the leadership. Raft's own rules decide who wins the election.
+//
+// With the addition turned off, a verdict only makes etcd's own request to transfer the leadership.
 package gray

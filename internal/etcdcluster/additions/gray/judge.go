@@ -17,6 +17,7 @@ import (
 	"github.com/hactl/hactl/internal/base/knock"
 	"github.com/hactl/hactl/internal/base/latest"
 	"github.com/hactl/hactl/internal/base/sleep"
+	"github.com/hactl/hactl/internal/config"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/detour"
 	"github.com/hactl/hactl/internal/etcdcluster/additions/election"
 	"github.com/hactl/hactl/internal/etcdcluster/etcdconf"
@@ -56,9 +57,11 @@ func (j *Judge) Run(ctx context.Context, s *etcdserver.EtcdServer, watch *electi
 	slow := make(chan struct{}, 1)
 	var loops sync.WaitGroup
 	loops.Go(func() { run.watchDisk(ctx, slow) })
-	loops.Go(func() { each(ctx, slow, func(struct{}) { j.Detour.Bypass(ctx, run.needsBypass) }) })
 	loops.Go(func() { each(ctx, watch.Late(), func(leader uint64) { run.examinePath(ctx, leader) }) })
-	loops.Go(func() { each(ctx, run.orders, func(leader uint64) { watch.Depose(ctx, leader) }) })
+	if j.Config.Uses(config.GrayFailover) {
+		loops.Go(func() { each(ctx, slow, func(struct{}) { j.Detour.Bypass(ctx, run.needsBypass) }) })
+		loops.Go(func() { each(ctx, run.orders, func(leader uint64) { watch.Depose(ctx, leader) }) })
+	}
 	loops.Wait()
 }
 
