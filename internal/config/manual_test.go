@@ -73,7 +73,7 @@ var (
 	freeForm     = regexp.MustCompile(`\b(kubelet|sysctls)\..*`)
 	// ownFields are those of users' add-ons, and ownExample matches the names that the manual gives to some.
 	ownFields  = leaves(reflect.TypeFor[OwnAddon](), "addons.OWN")
-	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium|cloud|cnpg)\b`)
+	ownExample = regexp.MustCompile(`^addons\.(shop|db|cache|guestbook|cilium|cloud|cnpg|cert-manager|https)\b`)
 	// namedField matches a span such as `etcd.quota` or `etcd.defrag: never`.
 	namedField = regexp.MustCompile("`((?:frontDoor|kubernetes|apiServer|etcd|loadBalancer|agent|watchdog|discovery|masters\\[]|singletons\\[])\\.[\\w.\\[\\]-]+)[`:]")
 	fileName   = regexp.MustCompile(`\.(io|json|lock|crt|key|sock|service|log|replaced-)$`)

@@ -35,7 +35,7 @@ const usage = `kubebin makes sure that a set of programs exists, and prints the 
 SET is kube (the default: the Kubernetes components), node (the kubelet of the
 same release) or cni (the CNI plugins); for tests also before (the components of
 the oldest tested release), between and betweennode (the release before), next (a patch release), addons,
-optional, collector, victorialogs, cilium, cloud and cnpg (those in the lab's images),
+optional, collector, victorialogs, cilium, cloud, cnpg and certmanager (those in the lab's images),
 conformance (Kubernetes' suite), kubeadm, kwok (simulated nodes), peers and
 oldetcd (stock etcd), containerd (version 2) or s3 (an S3 server). It is built
 from source once and kept in the cache. A release of Kubernetes that has been
@@ -153,6 +153,8 @@ func setNamed(name, root string) (programs.Set, error) {
 		return programs.Cloud(root)
 	case "cnpg":
 		return programs.CNPG(root)
+	case "certmanager":
+		return programs.CertManager(root)
 	case "conformance":
 		return programs.Conformance(root)
 	case "kubeadm":
@@ -168,6 +170,6 @@ func setNamed(name, root string) (programs.Set, error) {
 	case "s3":
 		return programs.S3(root)
 	default:
-		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, next, before, between, betweennode, addons, optional, collector, victorialogs, cilium, cloud, cnpg, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
+		return programs.Set{}, exitcode.Errorf(exitcode.Usage, "no set %q", name).WithHint("kube, node, cni, next, before, between, betweennode, addons, optional, collector, victorialogs, cilium, cloud, cnpg, certmanager, conformance, kubeadm, oldetcd, kwok, peers, containerd or s3")
 	}
 }
