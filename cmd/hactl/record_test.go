@@ -16,6 +16,7 @@ import (
 // looking lists commands that change no cluster, or that no person types.
 var looking = []string{
 	"context add", "context current", "context ls", "context rm", "context use", "maintenance check", "maintenance ls",
+	"maintenance renew", // hactl reboot runs it each minute
 	"adopt plan", "addon diff", "addon ls", "addon sync", "egress proxy", "egress tunnel",
 	"agent", "backup config", "backup copy", "backup get", "backup history", "backup key", "backup ls", "backup stream", "backup verify", "cert ls", "completion", "config cis", "config fetch", "config import kubeadm",
 	"config init", "config migrate", "config print-defaults", "config render-monitoring", "config render-units", "config show", "config validate", "dashboard",

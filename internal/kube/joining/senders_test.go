@@ -39,7 +39,7 @@ func TestOnlyUnannouncedAddressesArePublished(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	defer close(events)
 	defer stop()
-	go PublishSenders(ctx, api) //nolint:errcheck // it ends with the test
+	go PublishSenders(ctx, api) // it ends with the test
 	want := func(text string) {
 		t.Helper()
 		if got := <-published; got != text {
