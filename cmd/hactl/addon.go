@@ -77,7 +77,8 @@ func addonCommand(e *env) *cli.Command {
 
 func manifestFlags() []cli.Flag {
 	return append([]cli.Flag{
-		&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, EnvVars: []string{"HACTL_NAMESPACE"}, Usage: "`NAMESPACE` of objects that name none; empty: default"},
+		&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, EnvVars: []string{"HACTL_NAMESPACE"},
+			Usage: "`NAMESPACE` of objects that name none; empty: default"},
 		envBool("create-namespace", "add that namespace to the objects"),
 	}, takeOverFlags()...)
 }
@@ -102,7 +103,8 @@ func takeOverFlags() []cli.Flag {
 func addonArguments(c *cli.Context) error {
 	words := strings.Fields(c.Command.ArgsUsage)
 	required := slices.DeleteFunc(slices.Clone(words), func(w string) bool { return w[0] == '[' })
-	if c.NArg() < len(required) || c.NArg() > len(words) && !strings.Contains(c.Command.ArgsUsage, "…") {
+	tooMany := c.NArg() > len(words) && !strings.Contains(c.Command.ArgsUsage, "…")
+	if c.NArg() < len(required) || tooMany {
 		return exitcode.Errorf(exitcode.Usage, "want %s, but got %q", c.Command.ArgsUsage, c.Args().Slice()).WithHint("%s --help", c.Command.HelpName)
 	}
 	return nil

@@ -43,7 +43,8 @@ func adoptCommand(e *env) *cli.Command {
 			}),
 			adoptStep(e, adopt.Commit, "hactl keeps this master. Never run kubeadm reset here.", &cli.Command{
 				Name: "commit", Usage: "give up the way back, and encrypt the Secrets",
-				Description: "Run it on all masters at the same time. The first one decides for all. The encryption needs Kubernetes 1.34 or later,\nand takes about ten minutes. If it is interrupted, run it again.\n\n    hactl adopt commit",
+				Description: "Run it on all masters at the same time. The first one decides for all. The encryption needs Kubernetes 1.34 or later,\n" +
+					"and takes about ten minutes. If it is interrupted, run it again.\n\n    hactl adopt commit",
 			}),
 		},
 	}

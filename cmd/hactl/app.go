@@ -35,13 +35,16 @@ func commandGroups(e *env) []group {
 	return []group{
 		{"Set up and change", []*cli.Command{configCommand(e), applyCommand(e), kubeconfigCommand(e), contextCommand(e), imageCommand(e), completionCommand(e)}},
 		{"Observe", []*cli.Command{statusCommand(e), dashboardCommand(e), eventsCommand(e, rootFlag(), eventSource), logsCommand(e), versionCommand(e)}},
-		{"Maintain", []*cli.Command{backupCommand(e), undeleteCommand(e), volumeCommand(e), addonCommand(e), rebootCommand(e), maintenanceCommand(e), upgradeCommand(e)}},
+		{"Maintain", []*cli.Command{
+			backupCommand(e), undeleteCommand(e), volumeCommand(e), addonCommand(e), rebootCommand(e), maintenanceCommand(e), upgradeCommand(e),
+		}},
 		{"Test", []*cli.Command{devCommand(e), drillCommand(e, rootFlag(), masterCluster)}},
 		{"Repair and tune, on a master", []*cli.Command{
 			recoverCommand(e), supportCommand(e), certCommand(e), secretsCommand(e), etcdCommand(e), lbCommand(e), singletonCommand(e), watchdogCommand(e),
 		}},
 		{"By hand on each machine, instead of hactl apply", []*cli.Command{
-			kubeCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), adoptCommand(e), restoreCommand(e), leaveCommand(e), resetCommand(e),
+			kubeCommand(e), tokenCommand(e), preflightCommand(e), bootstrapCommand(e), joinCommand(e), adoptCommand(e),
+			restoreCommand(e), leaveCommand(e), resetCommand(e),
 		}},
 		{"Run by systemd (like etcd run and lb run)", []*cli.Command{agentCommand(e), egressCommand(e), vipCommand(e)}},
 	}

@@ -29,7 +29,10 @@ import (
 )
 
 // overSSH are the flags of apply that make no sense for one master alone.
-var overSSH = []string{"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize", "keep-kubelets", "refresh", "rejoin", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate"}
+var overSSH = []string{
+	"ssh", "packages", "images", "restore", "identity", "to", "again", "practice", "adopt", "prune", "finalize",
+	"keep-kubelets", "refresh", "rejoin", "batch", "parallel", "kubeconfig", "sudo-password-file", "take-over", "recreate",
+}
 
 var applyFlagGroups = []flagGroup{
 	{"Every day", []string{"config", "packages", "dry-run", "prune", "yes", "verbose"}},
@@ -52,7 +55,8 @@ func applyCommand(e *env) *cli.Command {
 			"    hactl apply -f cluster.yaml --packages dist --restore prod.age --identity recovery.key\n" +
 			"    hactl apply -f cluster.yaml --packages dist --restore s3://backups/prod --identity recovery.key --to latest",
 		Flags: slices.Concat([]cli.Flag{
-			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`; empty: ./cluster.yaml, or on a master its own"},
+			&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
+				Usage: "the cluster's configuration `FILE`; empty: ./cluster.yaml, or on a master its own"},
 			envFile("packages", "`DIR` with the .deb or .rpm files to install; empty: the machines have them"),
 			envList("images", "import the archive `FILE` on every node; see hactl image bundle (repeatable)"),
 			envFile("restore", "bring the cluster back from `BACKUP`, a file or a URL"),
@@ -62,14 +66,16 @@ func applyCommand(e *env) *cli.Command {
 			envBool("practice", "with --restore: make an isolated copy of a running cluster, without its workers, pods, virtual IP and backup destinations"),
 			&cli.StringFlag{Name: "adopt", Usage: "take a `STEP` of hactl adopt on a kubeadm cluster: plan, apply, undo or commit; see docs/adopt.md"},
 			envBool("prune", "remove the machines, add-ons and add-ons' objects that the file no longer has"),
-			&cli.StringSliceFlag{Name: "take-over", Usage: "let the file's add-on `NAME` take over existing objects, a Helm release, or an add-on from hactl addon apply (repeatable)"},
+			&cli.StringSliceFlag{Name: "take-over",
+				Usage: "let the file's add-on `NAME` take over existing objects, a Helm release, or an add-on from hactl addon apply (repeatable)"},
 			&cli.StringSliceFlag{Name: "recreate", Usage: "let the file's add-on `NAME` delete and create objects in which an immutable field changes; " +
 				"a Helm release only creates those that it lacks (repeatable)"},
 			envBool("finalize", "end a minor upgrade, after which there is no safe rollback, and upgrade the kubelets"),
 			envBool("keep-kubelets", "download no kubelets: nodes keep theirs, unless --packages has a newer one"),
 			envString("kube-release-url", "the machines download Kubernetes from the mirror at `URL`; empty: https://dl.k8s.io/release"),
 			envBool("refresh", "also bootstrap and join machines on which nothing seems to have changed"),
-			&cli.StringSliceFlag{Name: "rejoin", Usage: "give worker `NAME` a token although the cluster has its node: it was reinstalled, or its certificate has expired; all: every worker (repeatable)"},
+			&cli.StringSliceFlag{Name: "rejoin",
+				Usage: "give worker `NAME` a token although the cluster has its node: it was reinstalled, or its certificate has expired; all: every worker (repeatable)"},
 			envList("without", "leave master `NAME` alone, for example because it is down (repeatable)"),
 			envInt("batch", 0, "upgrade `N` workers at a time; 0: a tenth of them"),
 			envInt("parallel", apply.DefaultParallel, "work on at most `N` machines at a time; new masters always start together"),
@@ -81,7 +87,8 @@ func applyCommand(e *env) *cli.Command {
 			envBool("allow-even", "accept an even number of masters"),
 			envFile("kubeconfig", "write the kubeconfig to `FILE`; empty: ~/.kube/CLUSTER.yaml"),
 			envBool("ssh", "on a master: act on all machines, although the file has no ssh section"),
-			envDuration("timeout", bootstrapTimeout, "how long bootstrap or join may take on a machine; if it is set, also the drain for a node's upgrade, its return, and an add-on, which otherwise have 10m"),
+			envDuration("timeout", bootstrapTimeout, "how long bootstrap or join may take on a machine; "+
+				"if it is set, also the drain for a node's upgrade, its return, and an add-on, which otherwise have 10m"),
 			&cli.BoolFlag{Name: "verbose", Aliases: []string{"v"}, EnvVars: []string{"HACTL_VERBOSE"}, Usage: "print every step of every machine, instead of a summary"},
 			dryRunFlag(), jsonFlag("text"), warningsFlag(),
 		}, sshFlags()),
@@ -153,10 +160,11 @@ func runApply(c *cli.Context, e *env) error {
 	return applyOverSSH(c, e, cfg, file)
 }
 
-// isCopy reports whether a file is this master's own, or one that hactl has written and nobody has added add-ons to.
+// isCopy reports whether a file is this master's own, or a file that hactl has written and nobody has added add-ons to.
 func isCopy(l layout.Layout, file string, cluster *config.Cluster) bool {
-	text, _ := os.ReadFile(file) // it was read a moment ago
-	return file == l.ConfigFile() || len(cluster.Addons.Own) == 0 && strings.Contains(string(text), apply.WrittenBy)
+	text, _ := os.ReadFile(file) // the file was read a moment ago
+	asWritten := len(cluster.Addons.Own) == 0 && strings.Contains(string(text), apply.WrittenBy)
+	return file == l.ConfigFile() || asWritten
 }
 
 // addonTimeout leaves time for an add-on's images to be pulled.
@@ -196,6 +204,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return exitcode.Errorf(exitcode.Usage, format, args...)
 	}
 	without := c.StringSlice("without")
+	needsRestore := c.Bool("again") || c.Bool("practice") || c.IsSet("to")
 	switch unknown := slices.IndexFunc(without, func(name string) bool { _, ok := cluster.MasterByName(name); return !ok }); {
 	case len(cluster.Masters) == 0:
 		return cfg, usage("the file lists no masters").WithHint("use masters: instead of discovery:")
@@ -203,7 +212,7 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 		return cfg, usage("--without %s: the file has no such master", plain.Word(without[unknown]))
 	case !slices.ContainsFunc(cluster.Masters, func(m config.Master) bool { return !m.Spare && !slices.Contains(without, m.Name) }):
 		return cfg, usage("--without leaves no master")
-	case c.IsSet("restore") != c.IsSet("identity"), (c.Bool("again") || c.Bool("practice") || c.IsSet("to")) && !c.IsSet("restore"):
+	case c.IsSet("restore") != c.IsSet("identity"), needsRestore && !c.IsSet("restore"):
 		return cfg, usage("a restore needs both --restore BACKUP and --identity KEY")
 	case c.Bool("practice") && c.String("kubeconfig") != "":
 		return cfg, usage("--practice does not go with --kubeconfig: the copy gets ~/.kube/%s-practice.yaml", cluster.Name)
@@ -244,16 +253,18 @@ func applyConfig(c *cli.Context, e *env, cluster *config.Cluster) (cfg apply.Con
 	}
 	cfg = apply.Config{
 		Desired: plan.Desired{
-			Cluster: cluster, Without: without, Rejoin: rejoin, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"), Refresh: c.Bool("refresh"), Batch: c.Int("batch"),
-			Adopt: adoptSteps[c.String("adopt")], KeepKubelets: c.Bool("keep-kubelets"),
-			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool { return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all") }),
+			Cluster: cluster, Without: without, Rejoin: rejoin, Prune: overrides(c, e, "prune"), Finalize: overrides(c, e, "finalize"),
+			Refresh: c.Bool("refresh"), Batch: c.Int("batch"), Adopt: adoptSteps[c.String("adopt")], KeepKubelets: c.Bool("keep-kubelets"),
+			AnyRuntime: slices.ContainsFunc(c.StringSlice("ignore"), func(name string) bool {
+				return strings.EqualFold(name, "Runtimes") || strings.EqualFold(name, "all")
+			}),
 		},
 		DryRun: c.Bool("dry-run"), Parallel: c.Int("parallel"), By: by(), Confirm: confirmer(c, e, refuseUnattended), Progress: e.stderr, Verbose: c.Bool("verbose"),
 		Caution: confirmer(c, e, proceedUnattended),
 		Flags: apply.Flags{
 			Preflight: pass("ignore-preflight"), Bootstrap: pass("allow-even", "timeout", "yes", "reason"), Join: pass("timeout"), Restore: pass("again"),
-			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Maintenance: pass("timeout"), Adopt: pass("timeout", "reason"), Addon: pass("reason"),
-			ReleaseURL: c.String("kube-release-url"),
+			Upgrade: pass("reason", "canary"), Ignore: c.StringSlice("ignore"), Drain: pass("delete-unmanaged", "force"), Maintenance: pass("timeout"),
+			Adopt: pass("timeout", "reason"), Addon: pass("reason"), ReleaseURL: c.String("kube-release-url"),
 		},
 	}
 	if cfg.Packages, err = apply.ReadPackages(c.String("packages")); err == nil {
@@ -306,7 +317,7 @@ func reportApplied(c *cli.Context, e *env, cfg apply.Config, r *apply.Result, er
 		printNotes(e, r)
 		printKubeconfig(e, r)
 	}
-	if err == nil && !r.DryRun && (len(r.Skipped) > len(cfg.Without) || r.Health == status.Down) {
+	if skippedOrDown := len(r.Skipped) > len(cfg.Without) || r.Health == status.Down; err == nil && !r.DryRun && skippedOrDown {
 		err = exitcode.Errorf(exitcode.Unhealthy, "a worker was skipped, or the cluster is down").WithHint("hactl status; then the same command")
 	}
 	return adaptError(cfg.Adapt, err)
@@ -334,7 +345,8 @@ func keepAccess(ctx context.Context, s *remote.Session, r *apply.Result, o kubec
 	for _, x := range contexts.Naming(o.Getenv, o.ClusterFile) {
 		target := relay.Target{Context: x, Cluster: o.Cluster, Known: contexts.KnownFor(o.Getenv, x.Name)}
 		if err := target.Verify(ctx, s.Host(lead), lead.Name); exitcode.Of(err) == exitcode.Refused { // otherwise this or the next command records the CA
-			r.Notes = append(r.Notes, fmt.Sprintf("context %s remembers another cluster, and refuses this one; to change that: hactl context add --force %[1]s %s", x.Name, plain.Word(x.File)))
+			r.Notes = append(r.Notes, fmt.Sprintf("context %s remembers another cluster, and refuses this one; to change that: hactl context add --force %[1]s %s",
+				x.Name, plain.Word(x.File)))
 		}
 	}
 	return nil

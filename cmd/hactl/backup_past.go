@@ -98,7 +98,8 @@ func backupGetCommand(e *env) *cli.Command {
 			"--identity, it needs no cluster.",
 		Flags: pastFlags("default", showSecretsFlag(),
 			&cli.StringFlag{Name: "at", Value: "latest", Usage: "the " + momentUsage},
-			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "yaml", Usage: "yaml or json", Action: func(c *cli.Context, _ string) error { return checkOutput(c, "yaml") }},
+			&cli.StringFlag{Name: "output", Aliases: []string{"o"}, Value: "yaml", Usage: "yaml or json",
+				Action: func(c *cli.Context, _ string) error { return checkOutput(c, "yaml") }},
 		),
 		Action: func(c *cli.Context) error {
 			sel, err := oneObject(c)
@@ -152,7 +153,8 @@ func oneObject(c *cli.Context) (stored.Selector, error) {
 	}
 	sel, err := selectorOf(c, text, cmp.Or(c.String("namespace"), "default"))
 	if c.NArg() > 2 || err != nil || sel.Name == "" {
-		err = exitcode.Errorf(exitcode.Usage, "want one object as TYPE/NAME, got %q", c.Args().Slice()).WithHint("%s -n shop deployment/web; hactl backup history lists what has changed", c.Command.HelpName)
+		err = exitcode.Errorf(exitcode.Usage, "want one object as TYPE/NAME, got %q", c.Args().Slice()).
+			WithHint("%s -n shop deployment/web; hactl backup history lists what has changed", c.Command.HelpName)
 	}
 	return sel, err
 }
@@ -164,7 +166,8 @@ func pastFlagForMaster(c *cli.Context, name string) (string, error) {
 		at, err := chain.ParseMoment(value, time.Now())
 		return timeForMaster(value, at.Time), err
 	}
-	if _, isName := backup.ParseName(value, 0); !isName && !strings.Contains(value, "://") && (c.String("via") == "" || !path.IsAbs(value)) {
+	onMaster := c.String("via") != "" && path.IsAbs(value)
+	if _, isName := backup.ParseName(value, 0); !isName && !strings.Contains(value, "://") && !onMaster {
 		return "", exitcode.Errorf(exitcode.Usage, "--from means a file on this machine, which is not copied to a master").
 			WithHint("--via MASTER, with the absolute path of a file on that master; history and get also read it here, with --identity KEY")
 	}

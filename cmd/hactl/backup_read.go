@@ -53,9 +53,11 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 	configured, err := there(l.ConfigFile())
 	switch {
 	case c.Args().Present():
-		return text + " (files that you named yourself are not listed)\ntry: hactl backup verify FILE, or hactl backup ls, on a master, for the configured destinations"
+		return text + " (files that you named yourself are not listed)\n" +
+			"try: hactl backup verify FILE, or hactl backup ls, on a master, for the configured destinations"
 	case err == nil && !configured:
-		text = fmt.Sprintf("%s, the default destination; %s, which may name another one, does not exist\ntry: hactl backup ls dir:///directory, or s3://bucket/prefix", text, l.ConfigFile())
+		text = fmt.Sprintf("%s, the default destination; %s, which may name another one, does not exist\n"+
+			"try: hactl backup ls dir:///directory, or s3://bucket/prefix", text, l.ConfigFile())
 		if systemdRuns(l) {
 			if dev := devRootHint(c.Context, e, nil); dev != "" {
 				text += "; " + dev
@@ -66,7 +68,8 @@ func noBackup(c *cli.Context, e *env, searched []string) string {
 		return "etcd.backup.to in the configuration names no backup destination\ntry: hactl backup ls dir:///directory, or s3://bucket/prefix"
 	}
 	save := "hactl backup save" + l.RootFlag() + " makes one"
-	if cluster, err := config.Load(l); !local || err == nil && len(cluster.Masters) == 1 {
+	cluster, err := config.Load(l)
+	if oneMaster := err == nil && len(cluster.Masters) == 1; !local || oneMaster {
 		return text + "\ntry: " + save
 	}
 	others := "the same command on the other masters"
@@ -115,7 +118,8 @@ func backupVerify(c *cli.Context, e *env) error {
 func printBackedUpConfig(c *cli.Context, e *env) error {
 	from := c.Args().First()
 	if restore.IsSnapshot(from) {
-		return exitcode.Errorf(exitcode.Usage, "%s is an etcd snapshot, which contains no configuration", from).WithHint("hactl config print-defaults prints one to start from")
+		return exitcode.Errorf(exitcode.Usage, "%s is an etcd snapshot, which contains no configuration", from).
+			WithHint("hactl config print-defaults prints one to start from")
 	}
 	ctx, cancel := context.WithTimeout(c.Context, c.Duration("timeout"))
 	defer cancel()

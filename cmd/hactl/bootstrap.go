@@ -92,7 +92,8 @@ func joinCommand(e *env) *cli.Command {
 
 func bootstrapFlags() []cli.Flag {
 	return []cli.Flag{
-		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true, Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there, or for a restore the backup's"},
+		&cli.StringFlag{Name: "config", Aliases: []string{"f"}, EnvVars: []string{"HACTL_CONFIG"}, TakesFile: true,
+			Usage: "the cluster's configuration `FILE`, copied to /etc/hactl/cluster.yaml; empty: the one already there, or for a restore the backup's"},
 		envString("name", "this master's `NAME` in the configuration; empty: found by this machine's addresses, then its host name"),
 		envFile("podmaster", "podmaster's binary `FILE`; empty: the one next to hactl"),
 		ignorePreflightFlag(),
@@ -144,7 +145,7 @@ func runBootstrap(c *cli.Context, e *env, join bool) error {
 	}
 	upgrading := rollout.StartedByUpgrade(e.getenv)
 	result, err := bootstrap.RunWith(ctx, cfg, request, converge.Wanted{KeepAddons: upgrading})
-	if err == nil && !cfg.DryRun && !upgrading && (etcddata.Rewound(l.State()) || recovery.BumpBegun(l)) {
+	if bootstrapped := err == nil && !cfg.DryRun; bootstrapped && !upgrading && needsBump(l) {
 		if err := bumpRevision(ctx, e, l, result.Master); err != nil {
 			return err
 		}
@@ -244,3 +245,6 @@ func printBootstrap(e *env, r *converge.Result) {
 	}
 	fmt.Fprintf(e.stderr, "\n%s is a master of cluster %s. Try:\n  export KUBECONFIG=%s\n  hactl status\n", r.Master, r.Cluster, r.Kubeconfig)
 }
+
+// needsBump reports whether etcd's revision has gone back, or raising it was interrupted.
+func needsBump(l layout.Layout) bool { return etcddata.Rewound(l.State()) || recovery.BumpBegun(l) }

@@ -145,7 +145,7 @@ func certRenew(c *cli.Context, e *env) error {
 		Layout: layoutOf(c), Master: c.String("name"), Names: c.Args().Slice(),
 		Due: c.Bool("due"), NewKeys: c.Bool("new-keys"), DryRun: c.Bool("dry-run"), Progress: e.stderr,
 	}
-	if o.Due && (len(o.Names) > 0 || o.NewKeys) {
+	if chosen := len(o.Names) > 0 || o.NewKeys; o.Due && chosen {
 		return exitcode.Errorf(exitcode.Usage, "--due picks the certificates itself").WithHint("hactl cert renew --due, or hactl cert renew [--new-keys] [NAME…]")
 	}
 	changes, err := cert.Renew(o)

@@ -178,7 +178,8 @@ func (t typed) valueOf(f cli.Flag, e *env) []offer {
 	case "name", "without", "lost", "to":
 		return offers(t.masters(e)...)
 	}
-	if s, ok := f.(*cli.StringFlag); strings.HasSuffix(name, "file") || ok && s.TakesFile {
+	s, isString := f.(*cli.StringFlag)
+	if takesFile := isString && s.TakesFile; takesFile || strings.HasSuffix(name, "file") {
 		return files
 	}
 	return nil
@@ -190,7 +191,7 @@ func (t typed) argument(e *env) []offer {
 		return nil
 	}
 	usage := strings.Fields(strings.NewReplacer("[", "", "]", "", "…", "").Replace(t.command.ArgsUsage))
-	if len(usage) == 0 || t.args >= len(usage) && !strings.Contains(t.command.ArgsUsage, "…") {
+	if complete := t.args >= len(usage) && !strings.Contains(t.command.ArgsUsage, "…"); len(usage) == 0 || complete {
 		return nil
 	}
 	var all []offer
@@ -200,7 +201,7 @@ func (t typed) argument(e *env) []offer {
 			all = append(all, offers(t.masters(e)...)...)
 		case word == "NAME" && t.path[0] == "singleton":
 			all = append(all, offers(t.singletons(e)...)...)
-		case word == "ADDON" && (t.command.Name == "enable" || t.command.Name == "disable" || t.command.Name == "ls"):
+		case word == "ADDON" && slices.Contains([]string{"enable", "disable", "ls"}, t.command.Name):
 			all = append(all, offers(config.AddonNames()...)...)
 		case word == "PROCESS", word == "UNIT":
 			all = append(all, offers("etcd", "kube-apiserver", "lb", "agent", "kube-scheduler", "kube-controller-manager")...)

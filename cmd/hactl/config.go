@@ -43,7 +43,8 @@ func configCommand(e *env) *cli.Command {
 				Description: "Without FILE: the machine's /etc/hactl/cluster.yaml with its drop-ins, or else ./cluster.yaml. Exit code 2 if it is not valid.\n" +
 					"It reads your add-ons, and looks for the masters' files; hactl apply --dry-run also checks what those contain.\n" +
 					"Errors and warnings go to stderr; with -o json they go to stdout (docs/reference/config.md describes the format).",
-				Flags:  []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true, Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
+				Flags: []cli.Flag{rootFlag(), jsonFlag("text"), &cli.StringFlag{Name: "config", Aliases: []string{"f"}, TakesFile: true,
+					Usage: "the `FILE`, with the drop-ins in FILE.d, as other commands take it"}},
 				Action: func(c *cli.Context) error { return configValidate(c, e) },
 			},
 			configMigrateCommand(e),

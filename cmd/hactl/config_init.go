@@ -60,7 +60,8 @@ func configInit(c *cli.Context, e *env) error {
 		}
 		written += " and " + example
 	}
-	fmt.Fprintf(e.stdout, "wrote %s: cluster %s, %s\nread it, then run: hactl apply -f %s --packages DIR\n", written, cluster.Name, mastersInWords(cluster), plain.Word(path))
+	fmt.Fprintf(e.stdout, "wrote %s: cluster %s, %s\nread it, then run: hactl apply -f %s --packages DIR\n",
+		written, cluster.Name, mastersInWords(cluster), plain.Word(path))
 	return nil
 }
 

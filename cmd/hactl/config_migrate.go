@@ -42,7 +42,8 @@ func configMigrateCommand(e *env) *cli.Command {
 				fmt.Fprintf(e.stderr, "kept %s: %s\n  %s\n", k.Path, k.Value, k.Effect)
 			}
 			fmt.Fprintf(e.stderr, "With %s, hactl join --worker also prepares its machine: forwarding, br_netfilter and containerd's configuration.\n", config.V1)
-			fmt.Fprintf(e.stderr, "Older releases refuse %s: upgrade every master first. Then copy the file to all of them, and run hactl bootstrap on each.\n", config.V1)
+			fmt.Fprintf(e.stderr, "Older releases refuse %s: upgrade every master first. "+
+				"Then copy the file to all of them, and run hactl bootstrap on each.\n", config.V1)
 			return nil
 		},
 	}

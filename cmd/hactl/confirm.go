@@ -89,9 +89,15 @@ func warnIfForwarded(c *cli.Context, e *env, flag string) {
 	}
 }
 
-func (e *env) onTerminal() bool {
-	f, ok := e.stdin.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd())) || strings.Contains(os.Getenv(terminalEnv), "stdin")
+func (e *env) onTerminal() bool { return leadsToTerminal(e.stdin, "stdin") }
+
+func isTerminal(e *env) bool { return leadsToTerminal(e.stdout, "stdout") }
+
+// leadsToTerminal reports whether a stream is a terminal, or is relayed from one.
+func leadsToTerminal(stream any, name string) bool {
+	f, isFile := stream.(*os.File)
+	direct := isFile && term.IsTerminal(int(f.Fd()))
+	return direct || strings.Contains(os.Getenv(terminalEnv), name)
 }
 
 // confirm asks on the terminal, and refuses if there is none.

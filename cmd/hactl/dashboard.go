@@ -116,7 +116,8 @@ func servePage(c *cli.Context, e *env, page http.Handler) error {
 func checkListen(c *cli.Context) error {
 	address := c.String("listen")
 	if a, err := netip.ParseAddrPort(address); err != nil || !a.Addr().IsLoopback() {
-		return exitcode.Errorf(exitcode.Usage, "--listen %q: want a loopback address and a port: anybody who can reach the page can read the cluster's status", address).
+		return exitcode.Errorf(exitcode.Usage,
+			"--listen %q: want a loopback address and a port: anybody who can reach the page can read the cluster's status", address).
 			WithHint("--listen 127.0.0.1:9447; from elsewhere: ssh -L 9447:127.0.0.1:9447 HOST")
 	}
 	return nil

@@ -75,11 +75,13 @@ func devUp(e *env) *cli.Command {
 		Flags: append([]cli.Flag{
 			dirFlag(e), dryRunFlag(),
 			&cli.IntFlag{Name: "masters", Usage: "1, 3 or 5", DefaultText: "3, or as many as the cluster has", EnvVars: []string{"HACTL_DEV_MASTERS"}},
-			&cli.StringFlag{Name: "front-door", Usage: "`ADDRESS:PORT` of the control-plane endpoint: one more balancer, as a worker would run it (default: 127.0.0.1:6443)", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"}},
+			&cli.StringFlag{Name: "front-door", EnvVars: []string{"HACTL_DEV_FRONT_DOOR"},
+				Usage: "`ADDRESS:PORT` of the control-plane endpoint: one more balancer, as a worker would run it (default: 127.0.0.1:6443)"},
 			&cli.StringFlag{Name: "network", Usage: "loopback /24 whose .1, .2, … are the masters (default: 127.0.1.0)", EnvVars: []string{"HACTL_DEV_NETWORK"}},
 			&cli.StringFlag{Name: "drop-in", TakesFile: true, Usage: "YAML `FILE` merged over the generated configuration"},
 			envFile("kube-bin", "directory with Kubernetes' binaries (default: kube next to hactl, or where hactl kube get puts them)"),
-			&cli.DurationFlag{Name: "timeout", DefaultText: "3m without progress; 30m to create or restore a cluster", Usage: "how long to wait until everything serves"},
+			&cli.DurationFlag{Name: "timeout", DefaultText: "3m without progress; 30m to create or restore a cluster",
+				Usage: "how long to wait until everything serves"},
 		}, devRestoreFlags()...),
 		Action: func(c *cli.Context) error {
 			if c.Args().Present() {
@@ -194,7 +196,8 @@ func devDown(e *env) *cli.Command {
 				return err
 			}
 			if exists && c.Bool("purge") {
-				ok, err := confirmer(c, e, refuseUnattended)(fmt.Sprintf("Delete %s with all its data, the backups that its masters made there, and their copies of the recovery key?", dir))
+				question := fmt.Sprintf("Delete %s with all its data, the backups that its masters made there, and their copies of the recovery key?", dir)
+				ok, err := confirmer(c, e, refuseUnattended)(question)
 				if err != nil || !ok {
 					return err
 				}
@@ -374,7 +377,8 @@ func devRecover(e *env) *cli.Command {
 			if err != nil {
 				return err
 			}
-			cfg := recovery.Config{Cluster: o.Config, Layout: o.Layout, Self: filepath.Base(o.Layout.Root), Locals: o.Locals, Lost: c.StringSlice("lost"), Balancer: f.EndpointMetrics()}
+			cfg := recovery.Config{Cluster: o.Config, Layout: o.Layout, Self: filepath.Base(o.Layout.Root), Locals: o.Locals,
+				Lost: c.StringSlice("lost"), Balancer: f.EndpointMetrics()}
 			self, err := os.Executable()
 			if err != nil {
 				return err

@@ -53,7 +53,8 @@ func drillCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 					envString("singleton", "the singleton whose process or podmaster alone is to fail, by its `NAME` in cluster.yaml; default: "+config.KubeScheduler),
 					envDuration("for", 15*time.Second, "how long the failure lasts; with random: how long to continue, by default 1h"),
 					envString("at", "ask now, and begin at this `TIME`: 02:30 (the next one, local time), 2027-01-31T02:30:00Z, or 10m from now"),
-					&cli.Uint64Flag{Name: "seed", EnvVars: []string{"HACTL_SEED"}, Usage: "with random: the number that an earlier run printed, to repeat its failures in the same order"},
+					&cli.Uint64Flag{Name: "seed", EnvVars: []string{"HACTL_SEED"},
+						Usage: "with random: the number that an earlier run printed, to repeat its failures in the same order"},
 					envDuration("max-gap", 0, "the longest time that a client may wait; 0: no limit"),
 					envFile("report", "`FILE` for the report, one HTML page; default: hactl-drill-NAME-TIME.html here"),
 					jsonFlag("table"), dryRunFlag(),
@@ -73,7 +74,7 @@ func drillCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 func runDrill(c *cli.Context, e *env, open clusterSource) error {
 	name, all := c.Args().First(), append(drill.Faults(), drill.VIPFaults()...)
 	at := slices.IndexFunc(all, func(f drill.Fault) bool { return f.Name == name })
-	if at < 0 && name != atRandom || c.NArg() != 1 {
+	if unknown := at < 0 && name != atRandom; unknown || c.NArg() != 1 {
 		return unknownFault(c, all)
 	}
 	lasts, err := drillTime(c, name == atRandom)

@@ -51,7 +51,8 @@ func etcdEnv(c *cli.Context, e *env) error {
 	files := etcdconf.ClientFiles(l)
 	v := etcdEnvJSON{Endpoints: cluster.EtcdClientURLs(), CACert: files.CA, Cert: files.Cert, Key: files.Key, DataDir: l.EtcdData()}
 	if f, err := os.Open(v.Key); err != nil {
-		return exitcode.Errorf(exitcode.Failed, "read the key for etcd: %w", err).WithHint("on a master, as root: hactl etcd env; there hactl cert ls shows what it has")
+		return exitcode.Errorf(exitcode.Failed, "read the key for etcd: %w", err).
+			WithHint("on a master, as root: hactl etcd env; there hactl cert ls shows what it has")
 	} else if err := f.Close(); err != nil {
 		return err
 	}

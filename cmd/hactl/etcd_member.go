@@ -90,7 +90,8 @@ func etcdMemberList(ctx context.Context, t etcdTool) error {
 func printMembers(w io.Writer, ms []etcdadmin.MemberStatus) error {
 	rows := plain.Rows{{"NAME", "ID", "ROLE", "TERM", "INDEX", "DB", "IN USE", "VERSION", "ENDPOINT", "PROBLEM"}}
 	for _, m := range ms {
-		rows.Add(unlessZero(m.Name), unlessZero(m.IDText), unlessZero(string(m.Role)), unlessZero(m.Term), unlessZero(m.Index), etcdSize(m.DBSize), etcdSize(m.DBInUse),
+		rows.Add(unlessZero(m.Name), unlessZero(m.IDText), unlessZero(string(m.Role)), unlessZero(m.Term), unlessZero(m.Index),
+			etcdSize(m.DBSize), etcdSize(m.DBInUse),
 			unlessZero(m.Version), unlessZero(m.Endpoint), unlessZero(memberProblem(m)))
 	}
 	return plain.Table(w, rows)

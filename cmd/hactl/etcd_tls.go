@@ -31,7 +31,8 @@ var etcdAlways = []string{"client-cert-auth", "peer-client-cert-auth"}
 func etcdTLSFlags() []cli.Flag {
 	var flags []cli.Flag
 	for _, f := range etcdFiles {
-		flags = append(flags, &cli.StringFlag{Name: f.flag, EnvVars: []string{flagEnv("etcd-" + f.flag)}, TakesFile: true, Usage: "`FILE`: " + f.usage + "; default: the master's"})
+		flags = append(flags, &cli.StringFlag{Name: f.flag, EnvVars: []string{flagEnv("etcd-" + f.flag)}, TakesFile: true,
+			Usage: "`FILE`: " + f.usage + "; default: the master's"})
 	}
 	for _, name := range etcdAlways {
 		flags = append(flags, &cli.BoolFlag{Name: name, Value: true, EnvVars: []string{flagEnv("etcd-" + name)}, Usage: "require client certificates; always on"})

@@ -88,7 +88,8 @@ func (t etcdTool) sayDown(ctx context.Context) error {
 	ms, err := t.Members(ctx)
 	for _, m := range ms {
 		if !m.Healthy() && !m.Unlisted {
-			t.say("%s is down: if its database is still full when it comes back, the alarm returns; then its agent makes room, or run the same command again", cmp.Or(m.Name, m.Endpoint))
+			t.say("%s is down: if its database is still full when it comes back, the alarm returns; then its agent makes room, or run the same command again",
+				cmp.Or(m.Name, m.Endpoint))
 		}
 	}
 	return err
@@ -203,7 +204,8 @@ func etcdAlarmRepair(ctx context.Context, t etcdTool) error {
 		t.saySizes(order)
 		return t.endDryRun()
 	}
-	if yes, err := t.confirm("Compact all history and defragment every member, one by one? Clients that watch old revisions have to list again."); !yes || err != nil {
+	const question = "Compact all history and defragment every member, one by one? Clients that watch old revisions have to list again."
+	if yes, err := t.confirm(question); !yes || err != nil {
 		return err
 	}
 	if err := t.RepairSpace(ctx, t.sayDefragmented); err != nil {

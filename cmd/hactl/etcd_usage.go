@@ -50,9 +50,11 @@ func etcdUsage(ctx context.Context, t etcdTool) error {
 	if err := plain.Table(t.env.stdout, rows); err != nil {
 		return err
 	}
-	t.say("%s in total; on %s %s of %s are in use, which includes history and the database's overhead", etcdBytes(sum), m.Name, etcdBytes(m.DBInUse), etcdBytes(m.DBQuota))
+	t.say("%s in total; on %s %s of %s are in use, which includes history and the database's overhead",
+		etcdBytes(sum), m.Name, etcdBytes(m.DBInUse), etcdBytes(m.DBQuota))
 	if m.DBQuota > 0 && m.DBInUse*100 >= m.DBQuota*upkeep.MaxDataShare {
-		t.say("it is nearly full: delete what you do not need, or raise etcd.quota in every master's cluster.yaml and run hactl bootstrap on each; the agents then clear the alarm")
+		t.say("it is nearly full: delete what you do not need, or raise etcd.quota in every master's cluster.yaml and run hactl bootstrap on each; " +
+			"the agents then clear the alarm")
 	}
 	return nil
 }

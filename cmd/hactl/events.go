@@ -31,7 +31,8 @@ func eventsCommand(e *env, where cli.Flag, open clusterSource) *cli.Command {
 		Flags: []cli.Flag{
 			where, jsonFlag("table"), unitFlag("only of this `UNIT` (backup, hactl-etcd, …); a trailing * matches any ending"),
 			envStringOr("since", "24h", "how far back: a duration, a time such as '2026-12-29 14:02', or all"),
-			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new events until Ctrl-C; with -o json, one on each line"},
+			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"},
+				Usage: "keep printing new events until Ctrl-C; with -o json, one on each line"},
 		},
 		Action: func(c *cli.Context) error { return runEvents(c, e, open) },
 	}

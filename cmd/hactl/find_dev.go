@@ -15,7 +15,8 @@ import (
 // they set up or dismantle the machine on which they are typed, or a supervisor runs them.
 var forThisMachine = []string{
 	"adopt", "agent", "backup copy", "bootstrap", "config fetch", "config render-units", "config validate", "dev", "egress", "etcd run", "fence", "join", "kube",
-	"lb pods", "lb run", "leave", "preflight", "recover", "reset", "restore", "token create", "upgrade apply", "upgrade finalize", "upgrade rollback", "upgrade work", "vip", "volume-agent",
+	"lb pods", "lb run", "leave", "preflight", "recover", "reset", "restore", "token create",
+	"upgrade apply", "upgrade finalize", "upgrade rollback", "upgrade work", "vip", "volume-agent",
 }
 
 // targetFlags say where the cluster or its key is, so that there is nothing to find.
@@ -31,7 +32,8 @@ func fallBackToDev(e *env, path string, command *cli.Command) {
 	command.Action = func(c *cli.Context) error {
 		dir, err := filepath.Abs(cmp.Or(e.getenv("HACTL_DEV_DIR"), defaultDevDir(e)))
 		// Listing a named destination needs no cluster, and must not use the dev cluster's S3 settings.
-		if err != nil || slices.ContainsFunc(targetFlags, c.IsSet) || path == "backup ls" && c.Args().Present() {
+		listsNamed := path == "backup ls" && c.Args().Present()
+		if err != nil || slices.ContainsFunc(targetFlags, c.IsSet) || listsNamed {
 			return action(c)
 		}
 		f := dev.Find(e.machine, dir)

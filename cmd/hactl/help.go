@@ -73,7 +73,8 @@ func present(path string, c *cli.Command) {
 	if len(c.Subcommands) > 0 && c.ArgsUsage == "" {
 		c.UsageText = "hactl " + path + " COMMAND [options]"
 	}
-	if run := slices.IndexFunc(c.Subcommands, func(sub *cli.Command) bool { return sub.Name == "run" }); run >= 0 && (path == "etcd" || path == "lb") {
+	isDaemon := path == "etcd" || path == "lb"
+	if run := slices.IndexFunc(c.Subcommands, func(sub *cli.Command) bool { return sub.Name == "run" }); run >= 0 && isDaemon {
 		c.Subcommands = slices.Concat(c.Subcommands[:run], c.Subcommands[run+1:], c.Subcommands[run:run+1]) // what systemd runs comes last
 	}
 	for _, f := range c.Flags {

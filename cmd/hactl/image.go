@@ -111,7 +111,8 @@ func imageBundle(c *cli.Context, e *env) error {
 	if o.DryRun {
 		verb = "would have"
 	}
-	fmt.Fprintf(e.stdout, "%s %s %d images for %s, %s; on each node: hactl image import %s\n", plain.Line(o.File), verb, len(all), o.Arch, size(bytes), plain.Word(o.File))
+	fmt.Fprintf(e.stdout, "%s %s %d images for %s, %s; on each node: hactl image import %s\n",
+		plain.Line(o.File), verb, len(all), o.Arch, size(bytes), plain.Word(o.File))
 	return nil
 }
 

@@ -28,7 +28,8 @@ func kubeCommand(e *env) *cli.Command {
 				Name:      "get",
 				Usage:     "download kube-apiserver, kube-scheduler, kube-controller-manager and kubectl, and verify them",
 				ArgsUsage: "[VERSION]",
-				Description: "VERSION defaults to that of cluster.yaml, or else to " + config.Default().Kubernetes.Version + ", the default of hactl/v1alpha1. The official release comes\n" +
+				Description: "VERSION defaults to that of cluster.yaml, or else to " + config.Default().Kubernetes.Version +
+					", the default of hactl/v1alpha1. The official release comes\n" +
 					"from dl.k8s.io, and each binary's checksum is verified. --from names a mirror instead, kubernetes-server-linux-*.tar.gz,\n" +
 					"or a directory: one with the binaries, the unpacked archive, or a copy of a mirror.\n\n" +
 					"They go where hactl looks for them: for root to kubernetes.binDir, which the masters' units use, for other users to\n" +
@@ -100,10 +101,12 @@ func kubeGet(c *cli.Context, e *env) error {
 	case o.ByVersion:
 		fmt.Fprintf(e.stderr, "this master keeps %s; to upgrade the cluster: hactl upgrade plan --from %s\n", m.Cluster.Kubernetes.Version, plain.Word(o.To))
 	case m.Configured && o.To == m.Cluster.Kubernetes.BinDir && version != m.Cluster.Kubernetes.Version:
-		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n", m.Cluster.Kubernetes.Version, version)
+		fmt.Fprintf(e.stderr, "cluster.yaml has kubernetes.version: %s; to run this one on the master, change it to %s and run hactl bootstrap\n",
+			m.Cluster.Kubernetes.Version, version)
 	}
 	if c.String("to") == "" && c.String("root") != "" && !o.ByVersion && o.To != m.Cluster.Kubernetes.BinDir {
-		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this directory; hactl dev up takes it as --kube-bin")
+		fmt.Fprintln(e.stderr, "to run them on a master below --root, set kubernetes.binDir in its cluster.yaml to this directory; "+
+			"hactl dev up takes it as --kube-bin")
 	}
 	_, err = fmt.Fprintln(e.stdout, o.To)
 	return err
@@ -118,7 +121,8 @@ func kubeGetKubelet(c *cli.Context, e *env, store *binaries.Store) error {
 		return err
 	}
 	if c.Bool("dry-run") {
-		fmt.Fprintf(e.stderr, "would get kubelet %s for %s/%s from %s, unless this machine has it\n", o.Version, runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From))
+		fmt.Fprintf(e.stderr, "would get kubelet %s for %s/%s from %s, unless this machine has it\n",
+			o.Version, runtime.GOOS, runtime.GOARCH, binaries.Redacted(o.From))
 		return nil
 	}
 	path, chosen, err := worker.GetKubelet(c.Context, layoutOf(c), store, o)

@@ -39,7 +39,8 @@ func kubeconfigCommand(e *env) *cli.Command {
 			envStringOr("user", "admin", strings.Join(builtInUsers(), ", ")+"; or a person's name"),
 			&cli.StringSliceFlag{Name: "group", Usage: "a `GROUP` of the person; repeat it, or separate groups by commas"},
 			&cli.DurationFlag{Name: "ttl", Value: 8 * time.Hour, Usage: "how long the person's certificate lasts, at most a year"},
-			&cli.StringFlag{Name: "write", TakesFile: true, Usage: "with a context: create or update `FILE`, which survives the loss of any master, but works only on this machine"},
+			&cli.StringFlag{Name: "write", TakesFile: true,
+				Usage: "with a context: create or update `FILE`, which survives the loss of any master, but works only on this machine"},
 		}, deskFlags(), sshFlags()),
 		Action: func(c *cli.Context) error { return runKubeconfig(c, e) },
 	}
@@ -90,7 +91,8 @@ func personOf(c *cli.Context) (*pki.Person, error) {
 	p := &pki.Person{Name: c.String("user"), Groups: c.StringSlice("group"), TTL: c.Duration("ttl")}
 	switch builtIn, wanted := slices.Contains(builtInUsers(), p.Name), c.IsSet("group") || c.IsSet("ttl"); {
 	case builtIn && wanted:
-		return nil, exitcode.Errorf(exitcode.Usage, "--group and --ttl are for people, not for the user %s", p.Name).WithHint("--user NAME; for an administrator, with --group %s", pki.OrgAdmins)
+		return nil, exitcode.Errorf(exitcode.Usage, "--group and --ttl are for people, not for the user %s", p.Name).
+			WithHint("--user NAME; for an administrator, with --group %s", pki.OrgAdmins)
 	case builtIn:
 		return nil, nil
 	case !wanted:
@@ -102,8 +104,9 @@ func personOf(c *cli.Context) (*pki.Person, error) {
 
 func checkKubeconfigServer(c *cli.Context) error {
 	server, dashboard := c.String("server"), c.String("user") == access.DashboardUser
+	writable := c.String("write") != "" && !dashboard && server == ""
 	switch u, err := url.Parse(server); {
-	case c.IsSet("write") && (c.String("write") == "" || dashboard || server != ""):
+	case c.IsSet("write") && !writable:
 		return exitcode.Errorf(exitcode.Usage, "--write wants a file, and neither --server nor the user %s", access.DashboardUser)
 	case server == "":
 	case dashboard:
@@ -154,7 +157,8 @@ func kubeconfigFromMaster(c *cli.Context, e *env, cluster *config.Cluster, h *re
 			return err
 		}
 		if cluster.FrontDoor.Endpoint() == "" && len(cluster.Masters) > 1 {
-			fmt.Fprintln(e.stderr, "each context of this kubeconfig depends on one master\ntry: --write FILE, for this machine; or frontDoor.vip or frontDoor.host in cluster.yaml")
+			fmt.Fprintln(e.stderr, "each context of this kubeconfig depends on one master\n"+
+				"try: --write FILE, for this machine; or frontDoor.vip or frontDoor.host in cluster.yaml")
 		}
 	}
 	_, err = e.stdout.Write(data)

@@ -18,7 +18,8 @@ func lbPodsCommand(e *env) *cli.Command {
 			adminFlag(),
 			envStringOr("service", "10.96.0.1:443", "`IP:PORT` of the kubernetes Service; none: leave it to the service proxy"),
 			envStringOr("balancer", "127.0.0.1:6443", "`IP:PORT` where the balancer listens"),
-			&cli.StringSliceFlag{Name: "from", EnvVars: []string{"HACTL_POD_RANGE"}, Usage: "a `RANGE` of pods' addresses; without one, only the host's network is served"},
+			&cli.StringSliceFlag{Name: "from", EnvVars: []string{"HACTL_POD_RANGE"},
+				Usage: "a `RANGE` of pods' addresses; without one, only the host's network is served"},
 			&cli.BoolFlag{Name: "filter-vxlan", Usage: "let only the cluster's nodes send VXLAN to flannel's devices"},
 		}, logFlags()...),
 		Action: func(c *cli.Context) error {

@@ -49,7 +49,8 @@ func lbRunCommand(e *env) *cli.Command {
 		Description: "SIGTERM stops gracefully, SIGHUP reads the list of backends again, SIGUSR2 starts the binary again\n" +
 			"(after an upgrade, the new one) and hands over the listening sockets. Sockets from systemd are used if --listen names them.",
 		Flags: append([]cli.Flag{
-			list("listen", "IP:port, :port or unix:/PATH; may be repeated; default with --from-masters: the master's address and the port of the control-plane endpoint"),
+			list("listen", "IP:port, :port or unix:/PATH; may be repeated; "+
+				"default with --from-masters: the master's address and the port of the control-plane endpoint"),
 			list("backend", "ADDR[,name=N][,weight=N][,zone=Z]; ADDR is IP:port, name:port or unix:/PATH; may be repeated"),
 			envString("backends-file", "file with one backend on each line; changes are picked up while running"),
 			envBool("from-masters", "the backends are the API servers of the masters in cluster.yaml; changes are picked up while running"),

@@ -56,8 +56,9 @@ func resetCommand(e *env) *cli.Command {
 	}
 }
 
-// runRetire runs leave or reset. farewell is what it says afterwards about a master.
-func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error), otherwise unattended, farewell func(*converge.Result) string) error {
+// runRetire runs leave or reset. farewell is what the command says afterwards about a master.
+func runRetire(c *cli.Context, e *env, do func(context.Context, retire.Options) (retire.Result, error),
+	otherwise unattended, farewell func(*converge.Result) string) error {
 	l := layoutOf(c)
 	r, err := do(c.Context, retire.Options{
 		Layout: l, DryRun: c.Bool("dry-run"), Drain: c.Bool("drain"), Timeout: c.Duration("timeout"),

@@ -32,6 +32,7 @@ func refuseWithoutLinux(system, path string, c *cli.Command) {
 		if strings.HasPrefix(path, "dev ") {
 			hint = "type it in a virtual machine with Linux"
 		}
-		return exitcode.Errorf(exitcode.Refused, "hactl %s only runs on Linux, and this is %s", path, strings.Replace(system, "darwin", "macOS", 1)).WithHint("%s", hint)
+		return exitcode.Errorf(exitcode.Refused, "hactl %s only runs on Linux, and this is %s", path, strings.Replace(system, "darwin", "macOS", 1)).
+			WithHint("%s", hint)
 	}
 }

@@ -22,7 +22,8 @@ func logsCommand(e *env) *cli.Command {
 			rootFlag(),
 			&cli.StringFlag{Name: "name", Usage: "in a dev cluster: the master's `NAME`; default: the first one that runs"},
 			&cli.BoolFlag{Name: "follow", Aliases: []string{"f"}, EnvVars: []string{"HACTL_FOLLOW"}, Usage: "keep printing new lines until Ctrl-C"},
-			&cli.IntFlag{Name: "lines", Aliases: []string{"n"}, Value: 100, EnvVars: []string{"HACTL_LINES"}, DefaultText: "100; 0 with --since", Usage: "only the last `N` lines (in a dev cluster: of each unit); 0: all"},
+			&cli.IntFlag{Name: "lines", Aliases: []string{"n"}, Value: 100, EnvVars: []string{"HACTL_LINES"}, DefaultText: "100; 0 with --since",
+				Usage: "only the last `N` lines (in a dev cluster: of each unit); 0: all"},
 			envString("since", "how far back: a duration, or a time such as '2026-12-29 14:02'"),
 		},
 		Action: func(c *cli.Context) (err error) {

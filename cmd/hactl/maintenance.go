@@ -79,8 +79,10 @@ func deleteUnmanagedFlag() cli.Flag {
 }
 
 // runMaintenance runs begin, end, renew or check. success returns what to say, as a format for the machine's name.
-func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance.Options) (*maintenance.Result, error), success func(*maintenance.Result) string) error {
-	if optional := c.Command.Name == "check" && c.NArg() == 0; !optional && (c.NArg() != 1 || c.Args().First() == "") {
+func runMaintenance(c *cli.Context, e *env, do func(context.Context, maintenance.Options) (*maintenance.Result, error),
+	success func(*maintenance.Result) string) error {
+	named := c.NArg() == 1 && c.Args().First() != ""
+	if optional := c.Command.Name == "check" && c.NArg() == 0; !optional && !named {
 		return exitcode.Errorf(exitcode.Usage, "want the name of one master or node").WithHint("hactl maintenance ls --all")
 	}
 	for _, flag := range []string{"timeout", "lapse"} {

@@ -79,7 +79,7 @@ func runPreflight(c *cli.Context, e *env) error {
 		return printFirewall(e, cfg, asJSON(c))
 	}
 	var report *preflight.Report
-	if c.Bool("worker") || c.String("config")+cfg.Name == "" && worker.IsOnlyWorker(cfg.Layout) {
+	if checksWorker(c, cfg) {
 		report, err = workerPreflight(c, cfg, ignore)
 	} else {
 		report = preflight.NewReport(preflight.Gather(c.Context, cfg), ignore)
@@ -116,7 +116,8 @@ func workerPreflight(c *cli.Context, cfg preflight.Config, ignore []string) (*pr
 	report, err := worker.Preflight(c.Context, worker.Config{Layout: cfg.Layout, Name: cfg.Name, Ignore: ignore}, cfg.Cluster)
 	if err == nil && cfg.ClusterErr != nil {
 		report.Findings = append(report.Findings, preflight.Finding{
-			Check: preflight.CheckConfig, Level: preflight.Warning, Problem: cfg.ClusterErr.Error(), Fix: "hactl config validate; until then, the add-ons' needs are not checked",
+			Check: preflight.CheckConfig, Level: preflight.Warning, Problem: cfg.ClusterErr.Error(),
+			Fix: "hactl config validate; until then, the add-ons' needs are not checked",
 		})
 	}
 	return report, err
@@ -145,4 +146,12 @@ func loadCluster(file string, l layout.Layout) (*config.Cluster, error) {
 		file = l.ConfigFile()
 	}
 	return local.LoadConfig(file, l)
+}
+
+// checksWorker reports whether the checks are a worker's: on request, or on a worker if no flag names a master.
+func checksWorker(c *cli.Context, cfg preflight.Config) bool {
+	if c.Bool("worker") {
+		return true
+	}
+	return c.String("config")+cfg.Name == "" && worker.IsOnlyWorker(cfg.Layout)
 }

@@ -25,7 +25,8 @@ var changing = []string{
 	"etcd alarm disarm", "etcd alarm repair", "etcd defrag", "etcd member add", "etcd member promote", "etcd member remove",
 	"etcd member replace", "etcd move-leader", "join", "lb drain", "lb undrain", "leave", "recover", "reset", "restore",
 	"secrets rotate", "singleton move", "singleton pause", "singleton resume", "singleton rm", "token create", "token revoke",
-	"token rotate", "undelete", "upgrade apply", "upgrade finalize", "upgrade pause", "upgrade rollback", "volume discard", "volume restore", "watchdog pause", "watchdog resume",
+	"token rotate", "undelete", "upgrade apply", "upgrade finalize", "upgrade pause", "upgrade rollback",
+	"volume discard", "volume restore", "watchdog pause", "watchdog resume",
 	"maintenance begin", "maintenance end", "reboot", "adopt apply", "adopt undo", "adopt commit",
 }
 
@@ -70,7 +71,7 @@ func record(c *cli.Context, e *env, name string, began time.Time, err error) {
 		l = devLayout(f, c.Args().First())
 	}
 	// A successful reset has deleted the machine's events, and must not leave a new file.
-	if !ondisk.Exists(l.State()) || name == "reset" && err == nil {
+	if wiped := name == "reset" && err == nil; wiped || !ondisk.Exists(l.State()) {
 		return
 	}
 	ev := event.Event{Action: name, Reason: c.String("reason"), Detail: wordsOf(c, name), Result: "ok", Took: time.Since(began).Seconds()}

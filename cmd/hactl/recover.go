@@ -63,7 +63,8 @@ func recoverFlags() []cli.Flag {
 	return []cli.Flag{
 		envList("lost", "`MASTERS` that are unreachable and permanently lost"),
 		envBool("use-damaged", "accept this master's data although it differs from that of other members"),
-		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"}, Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
+		&cli.StringFlag{Name: "keep", EnvVars: []string{"HACTL_KEEP_MASTER"},
+			Usage: "if the masters have different histories: keep that of `MASTER`, and make the others join it"},
 		envBool("bump-revision", "if etcd's revision has gone back: raise it, as a restore does"),
 		envDuration("backup-wait", time.Minute, "how long the backup before the recovery may take; 0: make none"),
 		envDuration("timeout", 30*time.Minute, "give up after this long"),
@@ -77,7 +78,7 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 		return err
 	}
 	bump := c.Bool("bump-revision")
-	if bump && (c.IsSet("keep") || c.IsSet("lost")) {
+	if bumpsAnyway := c.IsSet("keep") || c.IsSet("lost"); bump && bumpsAnyway {
 		return exitcode.Errorf(exitcode.Usage, "--keep and --lost raise the revision themselves").WithHint("the same command without --bump-revision")
 	}
 	cfg, err := withOutput(cfg, e)
@@ -87,7 +88,10 @@ func runRecover(c *cli.Context, e *env, cfg recovery.Config, wake func(context.C
 	cfg.Lost, cfg.BackupWait, cfg.UseDamaged = c.StringSlice("lost"), c.Duration("backup-wait"), overrides(c, e, "use-damaged")
 	cfg.Reached = killAt(e)
 	resumes := recovery.BumpBegun(cfg.Layout) && !c.IsSet("lost")
-	merge := resumes || (bump || c.IsSet("keep")) && !recovery.Begun(cfg.Layout)
+	merge := resumes
+	if asked := bump || c.IsSet("keep"); asked && !resumes {
+		merge = !recovery.Begun(cfg.Layout)
+	}
 	o := recovery.Options{Config: cfg, DryRun: c.Bool("dry-run"), Confirm: confirmer(c, e, refuseUnattended)}
 	o.Connect = func(ctx context.Context, l layout.Layout) (recovery.Manager, func(), error) {
 		if wake != nil && !merge {

@@ -24,7 +24,9 @@ import (
 
 var (
 	// relayed are the commands, with their subcommands, that run on a master when they are typed on the administrator's machine.
-	relayed = []string{"addon", "backup", "cert renew-ca", "cert rotate-all", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade", "volume"}
+	relayed = []string{
+		"addon", "backup", "cert renew-ca", "cert rotate-all", "dashboard", "drill", "events", "logs", "maintenance", "status", "undelete", "upgrade", "volume",
+	}
 	// notRelayed are those among them that agents run, or that need no cluster.
 	notRelayed = []string{"addon sync", "backup copy", "backup stream", "drill list", "upgrade work"}
 )
@@ -45,8 +47,7 @@ func relayFromDesk(e *env, path string, command *cli.Command) {
 	via := &cli.StringFlag{Name: "via", Usage: "with a context: run on this `MACHINE`; empty: on the first master that responds"}
 	command.Flags = slices.Concat(own, deskFlags(), []cli.Flag{via}, sshFlags())
 	command.Action = func(c *cli.Context) error {
-		// The first needs every context, the second none.
-		if path == "status" && c.Bool("all") || path == "backup ls" && c.Args().Present() && contextName(c, e) == "" && !c.IsSet("context") && !c.IsSet("via") {
+		if runsHere(c, e, path) {
 			return action(c)
 		}
 		switch desk, err := onDesk(c, e); {
@@ -126,17 +127,27 @@ func timeForMaster(text string, at time.Time) string {
 	return at.Format(time.RFC3339Nano)
 }
 
+// runsHere reports whether a command is not relayed after all: status --all needs every context, and listing a named destination needs none.
+func runsHere(c *cli.Context, e *env, path string) bool {
+	if path == "status" {
+		return c.Bool("all")
+	}
+	return path == "backup ls" && c.Args().Present() && contextName(c, e) == "" && !c.IsSet("context") && !c.IsSet("via")
+}
+
 // flagWords returns a flag for the master's command line, if it is set there or in the environment.
 func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []string, err error) {
 	name := f.Names()[0]
 	values := []string{fmt.Sprint(c.Value(name))}
 	file, _ := f.(*cli.StringFlag)
+	choosesBackup := name == "at" || name == "from"
+	onMaster := c.String("via") != "" && path.IsAbs(values[0])
 	switch _, isList := f.(*cli.StringSliceFlag); {
 	case !c.IsSet(name), values[0] == "", name == "report", name == "name" && command == "logs":
 		return nil, nil
 	case isList:
 		values = c.StringSlice(name)
-	case (name == "at" || name == "from") && slices.Contains([]string{"undelete", "backup get", "backup history", "volume restore"}, command):
+	case choosesBackup && slices.Contains([]string{"undelete", "backup get", "backup history", "volume restore"}, command):
 		if values[0], err = pastFlagForMaster(c, name); err != nil {
 			return nil, err
 		}
@@ -152,7 +163,7 @@ func flagWords(c *cli.Context, e *env, command string, f cli.Flag) (words []stri
 			return nil, err
 		}
 		values[0] = timeForMaster(values[0], since)
-	case name == "hactl" && c.Bool(name) && c.String("via") == "", file != nil && file.TakesFile && (c.String("via") == "" || !path.IsAbs(values[0])):
+	case name == "hactl" && c.Bool(name) && c.String("via") == "", file != nil && file.TakesFile && !onMaster:
 		hint := "--via MASTER, to use the files on that master, with absolute paths"
 		if strings.HasPrefix(command, "upgrade") {
 			hint = "hactl apply, which uploads the version in cluster.yaml; or " + hint
@@ -188,7 +199,8 @@ func carryFiles(c *cli.Context, e *env, command string, job *relay.Job) (args []
 		}
 	case "backup verify", "backup config":
 		_, isName := backup.ParseName(c.Args().First(), 0)
-		if here, _ := there(c.Args().First()); isFile && (here || !isName) {
+		here, _ := there(c.Args().First())
+		if namesBackup := isName && !here; isFile && !namesBackup {
 			return nil, exitcode.Errorf(exitcode.Usage, "a backup on this machine is read here, which takes its key").
 				WithHint("hactl %s --identity KEY FILE, without --context; hactl backup key prints the key", command)
 		}

@@ -47,12 +47,14 @@ func restoreCommand(e *env) *cli.Command {
 
 // encryptionFlag names the file with the key that encrypts Secrets.
 func encryptionFlag() cli.Flag {
-	return envFile("encryption-config", "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; default: encryption.yaml in or next to --pki")
+	return envFile("encryption-config", "for an etcd snapshot with encrypted Secrets: the `FILE` with their key, as API servers read it; "+
+		"default: encryption.yaml in or next to --pki")
 }
 
 // toFlag has no variable in the environment, because HACTL_TO names a master.
 func toFlag(verb string) cli.Flag {
-	return &cli.StringFlag{Name: "to", Usage: verb + " the changes after the backup, too, up to a `MOMENT`: latest, '10m ago', '2026-12-29 14:02:11' in local time, or a revision"}
+	return &cli.StringFlag{Name: "to",
+		Usage: verb + " the changes after the backup, too, up to a `MOMENT`: latest, '10m ago', '2026-12-29 14:02:11' in local time, or a revision"}
 }
 
 // momentOf checks --to or --at; nil: it was not given. An empty one is an error, since a script may have lost the moment.
@@ -84,12 +86,13 @@ func fallbackKubeDir(e *env) string {
 
 func runRestore(c *cli.Context, e *env) error {
 	l, aside := layoutOf(c), c.String("put-back")
-	if c.Bool("undo") && (aside != "" || c.Args().Present()) {
-		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").WithHint("hactl restore --undo, or hactl restore --put-back DIR")
+	if hasSource := aside != "" || c.Args().Present(); c.Bool("undo") && hasSource {
+		return exitcode.Errorf(exitcode.Usage, "--undo finds the old data itself, and takes no backup or directory").
+			WithHint("hactl restore --undo, or hactl restore --put-back DIR")
 	}
 	if to, err := momentOf(c, "to"); err != nil {
 		return err
-	} else if to != nil && (c.Bool("undo") || aside != "") {
+	} else if goesBack := c.Bool("undo") || aside != ""; to != nil && goesBack {
 		return exitcode.Errorf(exitcode.Usage, "--undo and --put-back return to old data as it is, and take no --to").WithHint("hactl restore --to MOMENT")
 	}
 	machine, closeHost, err := bootstrapConfig(c, e, l, preflight.CheckToken)

@@ -162,7 +162,7 @@ func singletonLs(c *cli.Context, e *env) error {
 func singletonRm(c *cli.Context, e *env) error {
 	return withSingleton(c, e, func(a singleton.Admin, name string) error {
 		switch removed, err := a.Remove(c.Context, name); {
-		case err != nil || !removed && !a.DryRun:
+		case err != nil, !removed && !a.DryRun:
 			return err
 		case asJSON(c):
 			return writeJSON(e.stdout, map[string]any{"name": name, "removed": removed})

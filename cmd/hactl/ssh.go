@@ -17,7 +17,8 @@ import (
 
 // sshFlags are those of commands that log in to other machines.
 func sshFlags() []cli.Flag {
-	return []cli.Flag{envFile("sudo-password-file", "`FILE` whose first line is sudo's password, and whose second is the workers' with ssh.sudoPassword: perRole; empty: ask if it is needed")}
+	return []cli.Flag{envFile("sudo-password-file",
+		"`FILE` whose first line is sudo's password, and whose second is the workers' with ssh.sudoPassword: perRole; empty: ask if it is needed")}
 }
 
 // openSSH returns a session that asks on the terminal, if there is one. The caller must close it.

@@ -4,13 +4,10 @@ import (
 	"context"
 	"errors"
 	"net"
-	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/urfave/cli/v2"
-	"golang.org/x/term"
 
 	"github.com/hactl/hactl/internal/api/observe"
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -155,8 +152,3 @@ func statusError(r *status.Report) error {
 
 // errUnhealthy ends a command with that exit code and without a message.
 var errUnhealthy error = &exitcode.Error{Code: exitcode.Unhealthy, Err: errors.New("")}
-
-func isTerminal(e *env) bool {
-	f, ok := e.stdout.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd())) || strings.Contains(os.Getenv(terminalEnv), "stdout")
-}

@@ -53,7 +53,9 @@ func runSupport(c *cli.Context, e *env) error {
 	}
 	dir := fmt.Sprintf("hactl-support-%s-%s", cluster.Name, time.Now().UTC().Format("20060102T150405Z"))
 	to := cmp.Or(c.Args().First(), dir+".tar.gz")
-	files, missing, slow := observe.Cluster{Config: cluster, Layout: l}.Support(c.Context, patience, func(command string) []byte { return answerOf(c.Context, e, l, command) })
+	files, missing, slow := observe.Cluster{Config: cluster, Layout: l}.Support(c.Context, patience, func(command string) []byte {
+		return answerOf(c.Context, e, l, command)
+	})
 	if err := c.Err(); err != nil {
 		return err
 	}

@@ -115,7 +115,7 @@ func tokenCreate(c *cli.Context, e *env, o jointoken.Options) error {
 	switch {
 	case !c.Bool("worker") && c.Bool("discovery-file"):
 		return exitcode.Errorf(exitcode.Usage, "--discovery-file only goes with --worker").WithHint("hactl token create --worker --discovery-file")
-	case c.IsSet("node") && (!c.Bool("worker") || o.Node == ""):
+	case c.IsSet("node") && !c.Bool("worker"), c.IsSet("node") && o.Node == "":
 		return exitcode.Errorf(exitcode.Usage, "--node needs a name, and only goes with --worker").WithHint("hactl token create --worker --node w1")
 	case !c.Bool("worker"): // nothing is stored, so a dry run is the same
 		_, err := fmt.Fprintln(e.stdout, pki.NewToken(o.Until))

@@ -26,8 +26,10 @@ func undeleteCommand(e *env) *cli.Command {
 		Flags: pastFlags("default", jsonFlag("table"), dryRunFlag(), yesFlag(),
 			&cli.StringFlag{Name: "at", Usage: "bring back what is missing since this " + momentUsage},
 			&cli.StringSliceFlag{Name: "without", Usage: "leave out `TYPE` or TYPE/NAME (repeatable)"},
-			&cli.StringSliceFlag{Name: "operator-stopped", Usage: "the operator of `TYPE` or TYPE/NAME is stopped, so the status may follow in a second write (repeatable)"},
-			&cli.StringSliceFlag{Name: "without-status", Usage: "bring back the custom resources of `TYPE` or TYPE/NAME as new ones; their operator can then overwrite data (repeatable)"},
+			&cli.StringSliceFlag{Name: "operator-stopped",
+				Usage: "the operator of `TYPE` or TYPE/NAME is stopped, so the status may follow in a second write (repeatable)"},
+			&cli.StringSliceFlag{Name: "without-status",
+				Usage: "bring back the custom resources of `TYPE` or TYPE/NAME as new ones; their operator can then overwrite data (repeatable)"},
 			&cli.BoolFlag{Name: "all-backups", Usage: "read every backup, even if the newest ones and a sample of the others lack the name"},
 			&cli.DurationFlag{Name: "wait", Value: 2 * time.Minute, Usage: "how long to wait for a deletion to end, or for a webhook to answer"},
 		),
@@ -44,7 +46,8 @@ func undeleteCommand(e *env) *cli.Command {
 			case asJSON(c):
 				return errors.Join(err, writeJSON(forTerminal(e), plan))
 			case err == nil && plan.Changed:
-				fmt.Fprintf(e.stdout, "%s is back: %d created, %d updated, %d lost\n", plain.Text(plan.Object), plan.Count(undelete.Create), plan.Count(undelete.Update), plan.Count(undelete.Lost))
+				fmt.Fprintf(e.stdout, "%s is back: %d created, %d updated, %d lost\n",
+					plain.Text(plan.Object), plan.Count(undelete.Create), plan.Count(undelete.Update), plan.Count(undelete.Lost))
 			}
 			return err
 		},

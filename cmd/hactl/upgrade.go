@@ -110,7 +110,8 @@ func followFlag() cli.Flag {
 func planFlags() []cli.Flag {
 	return []cli.Flag{
 		envFile("from", "`DIR` with Kubernetes' new binaries, or kubernetes-server-linux-*.tar.gz; empty: the newest from hactl-kube or hactl kube get"),
-		envBool("hactl", "upgrade hactl itself, and etcd with it, to the version of this binary; upgrade apply takes --from, too, and upgrades Kubernetes afterwards"),
+		envBool("hactl", "upgrade hactl itself, and etcd with it, to the version of this binary; "+
+			"upgrade apply takes --from, too, and upgrades Kubernetes afterwards"),
 		envFile("package", "with --hactl: the .deb or .rpm `FILE` from which this binary was installed; the other masters install it, too"),
 		envInt("steps", 1, "`N` steps for a minor release: 2 emulates the old one until hactl upgrade finalize, 1 has no safe rollback"),
 		ignoreCheckFlag(), nameFlag(), rootFlag(),
@@ -167,7 +168,8 @@ func upgradePlan(c *cli.Context, e *env) error {
 		return err
 	}
 	if o.Hactl && o.From != "" {
-		return exitcode.Errorf(exitcode.Usage, "one plan covers either hactl or Kubernetes").WithHint("hactl upgrade plan --hactl, then hactl upgrade plan --from DIR")
+		return exitcode.Errorf(exitcode.Usage, "one plan covers either hactl or Kubernetes").
+			WithHint("hactl upgrade plan --hactl, then hactl upgrade plan --from DIR")
 	}
 	p, err := control.Plan(c.Context, o)
 	if err != nil {

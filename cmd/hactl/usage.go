@@ -102,7 +102,8 @@ func unknownCommand(commands []*cli.Command, typed, parent, all string) error {
 	}
 	below := slices.DeleteFunc(slices.Clone(commands), func(c *cli.Command) bool { return c.Hidden || c.Command(typed) == nil || c.Command(typed).Hidden })
 	if len(below) == 1 {
-		return exitcode.Errorf(exitcode.Usage, "no command %q%s, but there is \"%s %s\"", typed, where, below[0].Name, typed).WithHint("%s %s %s --help", parent, below[0].Name, typed)
+		return exitcode.Errorf(exitcode.Usage, "no command %q%s, but there is \"%s %s\"", typed, where, below[0].Name, typed).
+			WithHint("%s %s %s --help", parent, below[0].Name, typed)
 	}
 	return exitcode.Errorf(exitcode.Usage, "no command %q%s", typed, where).WithHint("%s", all)
 }

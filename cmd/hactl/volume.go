@@ -58,7 +58,8 @@ func volumeCommand(e *env) *cli.Command {
 				&cli.StringFlag{Name: "claim", Usage: "take the volume of `NAMESPACE/NAME` back to an earlier copy; its present directory is renamed"},
 				&cli.StringFlag{Name: "at", Usage: "with --claim: the copy that was the latest at this `TIME`: '2h ago', or '2026-12-29 14:02:11' in local time"},
 				&cli.StringFlag{Name: "namespace", Aliases: []string{"n"}, Usage: "only the volumes of this `NAMESPACE`"},
-				&cli.StringFlag{Name: "copies", Usage: "if the latest copies of a namespace are not of one instant, `WHICH` to take: set (the last ones that are) or latest"},
+				&cli.StringFlag{Name: "copies",
+					Usage: "if the latest copies of a namespace are not of one instant, `WHICH` to take: set (the last ones that are) or latest"},
 				rootFlag(), jsonFlag("text"), volumeTimeout(24 * time.Hour), dryRunFlag(), yesFlag(),
 			},
 			Action: withAPI(func(ctx context.Context, c *cli.Context, api *apiclient.Client) error {
@@ -100,8 +101,9 @@ func volumeRestoreOptions(c *cli.Context, e *env) (o volume.Options, err error) 
 		}
 	}
 	return volume.Options{
-		Claim: c.String("claim"), At: at.Time, Namespace: c.String("namespace"), Copies: c.String("copies"), Every: cluster.Addons.Storage.Backup.WithDefaults().Every,
-		Lost: c.StringSlice("lost"), To: c.String("to"), All: c.Bool("all"), Dir: cluster.Addons.Storage.Dir(), Progress: e.stderr,
+		Claim: c.String("claim"), At: at.Time, Namespace: c.String("namespace"), Copies: c.String("copies"),
+		Every: cluster.Addons.Storage.Backup.WithDefaults().Every,
+		Lost:  c.StringSlice("lost"), To: c.String("to"), All: c.Bool("all"), Dir: cluster.Addons.Storage.Dir(), Progress: e.stderr,
 		Confirm: func(plan []*volume.Step) (bool, error) {
 			for _, s := range plan {
 				fmt.Fprintln(e.stderr, plain.Text(s.String()))

@@ -27,7 +27,8 @@ func workerFlags() []cli.Flag {
 		envList("taint", "with --worker: a taint of the new node, `KEY=VALUE:EFFECT` (repeatable)"),
 		envString("node-ip", "with --worker: the node's `IP`, or two with a comma; empty: the one in cluster.yaml, else the one that reaches the masters"),
 		envFile("runtime-socket", "with --worker: the container runtime's `SOCKET`; empty: the one found"),
-		&cli.StringFlag{Name: "kubelet", Usage: "with --worker: switch to the kubelet of `VERSION`, from hactl-node or hactl kube get --kubelet; drain the node first"},
+		&cli.StringFlag{Name: "kubelet",
+			Usage: "with --worker: switch to the kubelet of `VERSION`, from hactl-node or hactl kube get --kubelet; drain the node first"},
 		envBool("no-wait", "with --worker: do not wait until the node is ready"),
 		&cli.BoolFlag{Name: "register-only", Hidden: true, Usage: "for hactl apply: only wait until the node is registered"},
 	}

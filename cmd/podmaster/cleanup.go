@@ -138,15 +138,14 @@ func stopped(ctx context.Context) error {
 		err = json.Unmarshal(raw, &w)
 	}
 	left := err == nil && w.Run == os.Getenv("INVOCATION_ID")
-	if !left { // podmaster ended normally
-		w = cleanup{}
-	}
 	var alone error
 	if left { // this comes first, because the command may still be working
 		alone = systemd.EndOthers(ctx, group)
+	} else { // podmaster ended normally
+		w = cleanup{}
 	}
 	ended := errors.Join(w.end(ctx), systemd.EndBound(ctx))
-	if w.Unit && ended != nil || !left {
+	if unitMayRun := w.Unit && ended != nil; unitMayRun || !left {
 		return ended
 	}
 	if alone != nil {

@@ -225,7 +225,7 @@ func (o *options) dropPresetQuickTTL() {
 	}
 	without := o.lease
 	without.QuickTTL, without.Suspends = 0, false
-	if o.lease.Suspends && len(o.command) == 0 || len(asFlags(o.lease)) > len(asFlags(without)) {
+	if nothingToSuspend := o.lease.Suspends && len(o.command) == 0; nothingToSuspend || len(asFlags(o.lease)) > len(asFlags(without)) {
 		o.droppedQuickTTL, o.lease = preset, without
 	}
 }
@@ -276,7 +276,8 @@ func (o *options) mode(c *cli.Context) error {
 	if o.kubelet.URL != "" && src == "" {
 		return errors.New("--kubelet-url: is for --source-file")
 	}
-	if k := o.kubelet; k.URL == "" && (k.CAFile != "" || k.CertFile != "" || k.KeyFile != "" || k.Insecure) {
+	k := o.kubelet
+	if setsTLS := k.CAFile != "" || k.CertFile != "" || k.KeyFile != "" || k.Insecure; setsTLS && k.URL == "" {
 		return errors.New("--kubelet-cafile, --kubelet-certfile, --kubelet-keyfile and --kubelet-insecure: need --kubelet-url")
 	}
 	o.health = singleton.HealthConfig{

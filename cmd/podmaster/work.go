@@ -93,7 +93,8 @@ func (p *podmaster) makeCommand(e *env, probe *singleton.Health, events singleto
 	cfg := singleton.ChildConfig{
 		Command: o.command, Stdin: e.stdin, Key: o.key, Holder: o.whoami, StopTime: p.elector.Config().StopTime, StopGrace: o.stopGrace,
 		Suspend: suspend, OneShot: o.oneShot, CrashBudget: o.crashBudget, CrashWindow: o.crashWindow,
-		OverloadHistory: p.notifier.OverloadHistory, Health: probe, Orphan: func(token int64) json.RawMessage { return o.cleanup(token, nil) }, Logger: o.log, Events: events,
+		OverloadHistory: p.notifier.OverloadHistory, Health: probe,
+		Orphan: func(token int64) json.RawMessage { return o.cleanup(token, nil) }, Logger: o.log, Events: events,
 	}
 	p.child, err = singleton.NewChild(cfg)
 	if pod, other := staticpod.Parse(o.command); other == nil {

@@ -95,7 +95,8 @@ func (k *checker) idleProtection(s LocalStorage, b Backup) {
 	if s.Tended() && !s.Enabled {
 		k.bad("addons.storage", "", "it is off, so it makes no volumes to keep or to copy: add enabled: true")
 	} else if s.KeepDeleted.Hours() > reach {
-		k.bad("addons.storage.keepDeleted", formatDuration(s.KeepDeleted), "hactl undelete also needs a backup that is as old: add daily: %.0f below etcd.backup", s.KeepDeleted.Hours()/24+1)
+		k.bad("addons.storage.keepDeleted", formatDuration(s.KeepDeleted),
+			"hactl undelete also needs a backup that is as old: add daily: %.0f below etcd.backup", s.KeepDeleted.Hours()/24+1)
 	}
 }
 

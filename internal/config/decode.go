@@ -206,7 +206,8 @@ func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 				}
 				msg = name + " is built in: give your own add-on another name; a chart's release keeps this one with release: " + name
 			} else if first, rest, dotted := strings.Cut(key.Value, "."); dotted && slices.Contains(names, first) {
-				msg += "; a dot stands for nesting: write " + first + ": {" + strings.ReplaceAll(rest, ".", ": {") + ": …" + strings.Repeat("}", strings.Count(key.Value, "."))
+				msg += "; a dot stands for nesting: write " + first + ": {" + strings.ReplaceAll(rest, ".", ": {") +
+					": …" + strings.Repeat("}", strings.Count(key.Value, "."))
 			} else if advice := foreignAddonField(key.Value); advice != "" && v.Type() == reflect.TypeFor[OwnAddon]() {
 				msg += "; " + advice
 			} else if near := nearest(key.Value, names); near != "" {
@@ -358,7 +359,9 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 		set(asn, n.Value, err)
 	case v.Kind() == reflect.Int:
 		i, err := strconv.Atoi(n.Value) // also accepts quotes
-		if (n.ShortTag() != "!!str" || err != nil) && (n.ShortTag() != "!!int" || n.Decode(&i) != nil) {
+		quoted := n.ShortTag() == "!!str" && err == nil
+		plainNumber := n.ShortTag() == "!!int" && n.Decode(&i) == nil
+		if !quoted && !plainNumber {
 			d.mismatch(n, path, want)
 			return
 		}

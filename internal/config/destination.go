@@ -44,7 +44,7 @@ func ParseDestination(text string) (d Destination, err error) {
 		return d, fmt.Errorf("unknown kind of backup destination %s:; supported are dir: and s3:, whose server goes into etcd.backup.s3.endpoint", scheme)
 	case err != nil || strings.ContainsAny(host+m[3], "?#") || strings.Contains(host, "%"):
 		return d, errors.New("write ? and # in a name as %3F and %23, and % as %25; a region or an endpoint goes into etcd.backup.s3")
-	case scheme == "dir" && (host != "" || !path.IsAbs(name)):
+	case scheme == "dir" && host != "", scheme == "dir" && !path.IsAbs(name):
 		return d, errors.New("must be dir:// and an absolute directory, three slashes in all: dir://" + path.Join("/", host, m[3]))
 	case scheme == "dir":
 		return Destination{Path: path.Clean(name)}, nil
@@ -60,7 +60,7 @@ func ParseEndpoint(text string) (*url.URL, error) {
 	switch {
 	case strings.Contains(text, "@"):
 		return nil, ErrLogin
-	case err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http":
+	case err != nil || u.Host == "" || !isHTTP(u):
 		return nil, errors.New("must be https://HOST[:PORT]")
 	}
 	return u, nil
@@ -74,10 +74,10 @@ func (k *checker) badURL(field, text string, err error) {
 	k.bad(field, text, "%w", err)
 }
 
-// backupURL checks a destination. It leaves to Unusable what earlier releases have loaded.
+// backupURL checks a destination. What earlier releases have loaded is left to Unusable.
 func (k *checker) backupURL(field, to string) {
 	u, err := url.Parse(to)
-	loaded := err == nil && u.User == nil && (u.Scheme == "s3" && u.Host != "" || u.Scheme == "dir" && u.Host == "" && path.IsAbs(u.Path))
+	loaded := err == nil && loadedEarlier(u)
 	switch d, err := ParseDestination(to); {
 	case err != nil && !loaded:
 		k.badURL(field, to, err)
@@ -97,10 +97,20 @@ func (k *checker) s3Endpoint(at, text string) {
 	}
 }
 
+// loadedEarlier reports whether earlier releases have accepted a backup destination.
+func loadedEarlier(u *url.URL) bool {
+	if u.Scheme == "s3" {
+		return u.User == nil && u.Host != ""
+	}
+	return u.Scheme == "dir" && u.User == nil && u.Host == "" && path.IsAbs(u.Path)
+}
+
 // unusableBackups reports the addresses with which no backup could be stored.
 func (k *checker) unusableBackups(b Backup) {
 	for _, f := range [][2]string{{"endpoint", b.S3.Endpoint}, {"proxy", b.S3.Proxy}} {
-		if u, err := ParseEndpoint(f[1]); err == nil && (!isReachable(u.Hostname()) || u.Port() != "" && !isPort(u.Port())) {
+		switch u, err := ParseEndpoint(f[1]); {
+		case err != nil:
+		case !isReachable(u.Hostname()), hasBadPort(u):
 			k.bad("etcd.backup.s3."+f[0], f[1], "must have a DNS name or an IP address, and a port from 1 to 65535 or none")
 		}
 	}

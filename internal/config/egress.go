@@ -31,7 +31,8 @@ const EgressFlag = "egress-selector-config-file"
 func (c *Cluster) Tunnels() bool {
 	mode := c.APIServer.Egress.Mode
 	_, theirs := c.APIServer.ExtraArgs[EgressFlag]
-	return mode == EgressTunnel || mode == EgressAuto && c.APIVersion == V1 && !c.MastersAreNodes() && !theirs
+	byDefault := mode == EgressAuto && c.APIVersion == V1 && !c.MastersAreNodes() && !theirs
+	return mode == EgressTunnel || byDefault
 }
 
 // TunnelAddress is host:port where m accepts nodes' tunnels.

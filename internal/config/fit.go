@@ -52,7 +52,8 @@ func (k *checker) maxPods(c *Cluster, nodes []machine, addresses int) {
 			if m.Kubelet["maxPods"] != nil {
 				at = m.at + "." + at
 			}
-			k.bad(at, int(limit), "a node has addresses for %d pods, and further ones do not start; lower it, or kube-controller-manager's node-cidr-mask-size", addresses)
+			k.bad(at, int(limit),
+				"a node has addresses for %d pods, and further ones do not start; lower it, or kube-controller-manager's node-cidr-mask-size", addresses)
 			return
 		}
 	}

@@ -43,7 +43,8 @@ func (i Images) Sources(registry string) (mirrors []*url.URL, itself bool, err e
 		}
 		mirrors = append(mirrors, u)
 	}
-	return mirrors, len(mirrors) == 0 || i.Mirror == "" && !i.NoFallback, nil
+	fallsBack := i.Mirror == "" && !i.NoFallback
+	return mirrors, len(mirrors) == 0 || fallsBack, nil
 }
 
 // IsZero reports whether nothing is set.
@@ -63,7 +64,7 @@ func mirrorURL(text string) (*url.URL, error) {
 	switch {
 	case strings.Contains(text, "@"):
 		return nil, errors.New("must not contain a login, which every node could read: images.credentialsFile names a file for it")
-	case err == nil && (strings.HasSuffix(u.Host, ":") || u.Port() != "" && !isPort(u.Port())):
+	case err == nil && strings.HasSuffix(u.Host, ":"), err == nil && hasBadPort(u):
 		return nil, errors.New("its port must be a number from 1 to 65535")
 	case err != nil || !isServer(u) || strings.ContainsAny(text, "?#%"):
 		return nil, errors.New("must be a registry: HOST[:PORT][/PREFIX], with http:// before it if it has no TLS")
@@ -90,8 +91,12 @@ func (i Images) CheckMirror() error {
 
 // isServer reports whether u begins with http[s]://HOST[:PORT].
 func isServer(u *url.URL) bool {
-	return (u.Scheme == "https" || u.Scheme == "http") && isHost(u.Hostname()) && !strings.HasPrefix(u.Host, "*") && (u.Port() == "" || isPort(u.Port()))
+	return isHTTP(u) && isHost(u.Hostname()) && !strings.HasPrefix(u.Host, "*") && !hasBadPort(u)
 }
+
+func isHTTP(u *url.URL) bool { return u.Scheme == "https" || u.Scheme == "http" }
+
+func hasBadPort(u *url.URL) bool { return u.Port() != "" && !isPort(u.Port()) }
 
 func isPort(text string) bool {
 	n, err := strconv.ParseUint(text, 10, 16)
@@ -102,7 +107,7 @@ func isPort(text string) bool {
 func CheckRegistry(name string) error {
 	u, err := mirrorURL(name)
 	switch {
-	case err != nil || u.Host != name || name != strings.ToLower(name) || !strings.ContainsAny(name, ".:") && name != "localhost":
+	case err != nil, u.Host != name, name != strings.ToLower(name), !strings.ContainsAny(name, ".:") && name != "localhost":
 		return errors.New(`must be a registry as it is in the name of an image, such as docker.io or registry.example.com:5000; or "*" for all others`)
 	case name == "index.docker.io" || name == "hub.docker.com":
 		return errors.New("the registry of Docker Hub's images is docker.io")

@@ -138,7 +138,8 @@ func (k Kubernetes) linked(l layout.Layout) (oldest string) {
 	}
 	for _, name := range []string{"kube-apiserver", KubeControllerManager} {
 		to, err := os.Readlink(filepath.Join(k.BinDir, name))
-		if v := filepath.Dir(to); err == nil && kubeVersion.MatchString(v) && (oldest == "" || semver.Compare(v, oldest) < 0) {
+		v := filepath.Dir(to)
+		if older := oldest == "" || semver.Compare(v, oldest) < 0; err == nil && kubeVersion.MatchString(v) && older {
 			oldest = v
 		}
 	}

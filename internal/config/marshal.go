@@ -125,9 +125,13 @@ func encodeStruct(v reflect.Value, defaults []reflect.Value) *yaml.Node {
 		below, isDefault := make([]reflect.Value, len(defaults)), len(defaults) > 0
 		for i, def := range defaults {
 			below[i] = def.FieldByIndex(field.Index)
-			isDefault = isDefault && (reflect.DeepEqual(f.Interface(), below[i].Interface()) || empty(f) && empty(below[i]))
+			bothEmpty := empty(f) && empty(below[i])
+			if !bothEmpty && !reflect.DeepEqual(f.Interface(), below[i].Interface()) {
+				isDefault = false
+			}
 		}
-		if field.option == "omitempty" && empty(f) || field.option == "omitdefault" && isDefault {
+		omitEmpty, omitDefault := field.option == "omitempty" && empty(f), field.option == "omitdefault" && isDefault
+		if omitEmpty || omitDefault {
 			continue
 		}
 		n.Content = append(n.Content, scalarNode("!!str", field.key), encode(f, below...))
@@ -136,7 +140,10 @@ func encodeStruct(v reflect.Value, defaults []reflect.Value) *yaml.Node {
 }
 
 func empty(v reflect.Value) bool {
-	return v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
+	if v.Kind() == reflect.Map || v.Kind() == reflect.Slice {
+		return v.Len() == 0
+	}
+	return v.IsZero()
 }
 
 func scalarNode(tag, value string) *yaml.Node {

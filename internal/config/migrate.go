@@ -48,7 +48,8 @@ func differences(c *Cluster) []KeptDefault {
 		enabled(AddonKubeProxy, "true runs kube-proxy with nftables on every node; remove your own kube-proxy or its replacement first"),
 		enabled(AddonDNS, "true runs CoreDNS at the tenth address of the service range; remove your own DNS first"),
 		enabled(AddonMetrics, "true runs metrics-server, for kubectl top and autoscaling; remove your own first"),
-		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs only through nodes on which this release has run hactl join --worker"},
+		{"apiServer.egress.mode", egress, "auto makes masters that are not nodes reach webhooks and aggregated APIs " +
+			"only through nodes on which this release has run hactl join --worker"},
 		{"kubernetes.schedulerStandby", standby, "auto runs kube-scheduler on every master, which takes its memory there, so that it fails over faster"},
 		{"kubernetes.version", c.Kubernetes.Version, "leave it, hactl upgrade changes a running cluster's version"},
 		{"kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "leave it, a running cluster cannot change its range"},

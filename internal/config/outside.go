@@ -169,7 +169,8 @@ func (c *Cluster) taken() (all []takenRange) {
 func (k *checker) serviceBalancer(c *Cluster) {
 	const at = "addons.loadBalancer.addresses"
 	b, taken, services := c.Addons.LoadBalancer, c.taken(), c.Kubernetes.ServiceRanges()
-	if len(b.Addresses) == 0 && (b.On() || b.Enabled == nil && len(b.BGP.Peers) > 0) {
+	impliedByPeers := b.Enabled == nil && len(b.BGP.Peers) > 0
+	if wanted := b.On() || impliedByPeers; wanted && len(b.Addresses) == 0 {
 		k.bad(at, "", "missing: free addresses for Services, such as [10.0.0.50-10.0.0.60]")
 	}
 	for i, text := range b.Addresses {
@@ -241,7 +242,8 @@ func (k *checker) addonPorts(c *Cluster) {
 	}
 	for _, p := range c.ownPorts(Master{}) {
 		// Workers, too, have a balancer at frontDoor.port.
-		if addon := users[p.Port]; addon != "" && (c.MastersAreNodes() || p.Path == "frontDoor.port") {
+		onNodes := c.MastersAreNodes() || p.Path == "frontDoor.port"
+		if addon := users[p.Port]; addon != "" && onNodes {
 			way := map[string]string{AddonIngress: ", or give ingress an address with addons.loadBalancer"}[addon]
 			k.bad(p.Path, p.Port, "addons.%s takes this port on every node: choose another%s", addon, way)
 		}

@@ -80,8 +80,9 @@ func (d *decoder) ownAddon(key, val *yaml.Node, a *Addons, builtIn []string, pat
 	case val.Kind != yaml.MappingNode && val.ShortTag() != "!!null" && len(placesOf(path)) > 0:
 		d.fault(key, path, "", errors.New("unknown field; indent it below the name of its add-on"))
 		return true
-	case val.Kind != yaml.MappingNode || valueOf(val, "enabled") != nil && len(val.Content) == 2:
-		d.fault(key, path, "", errors.New("unknown field; built in are "+strings.Join(builtIn, ", ")+"; for an add-on of your own, write {files: [PATH]} or {helm: CHART}"))
+	case val.Kind != yaml.MappingNode, valueOf(val, "enabled") != nil && len(val.Content) == 2:
+		d.fault(key, path, "", errors.New("unknown field; built in are "+strings.Join(builtIn, ", ")+
+			"; for an add-on of your own, write {files: [PATH]} or {helm: CHART}"))
 		return true
 	default:
 		i, a.Own = len(a.Own), append(a.Own, OwnAddon{Name: key.Value})
@@ -109,7 +110,7 @@ func (k *checker) ownAddons(all []OwnAddon) {
 			k.bad(path, "", "an add-on of your own needs files or a chart: write {files: [PATH]} or {helm: CHART}")
 		case len(a.Files) > 0 && a.Chart != "":
 			k.bad(path+".chart", a.Chart, "an add-on has files or a chart, not both: make it two")
-		case a.Helm != "" && (len(a.Files) > 0 || a.Chart != ""):
+		case a.Helm != "" && len(a.Files) > 0, a.Helm != "" && a.Chart != "":
 			k.bad(path+".helm", "", "an add-on has only one of helm, files and chart")
 		case a.Helm != "":
 			k.helmRelease(path, a, all[:i])

@@ -57,8 +57,8 @@ func OnMachine(file string) string {
 
 func (k *checker) proxy(p Proxy) {
 	u, err := url.Parse(strings.TrimSuffix(p.URL, "/"))
-	switch {
-	case p.URL == "" && (len(p.NoProxy) > 0 || p.CredentialsFile != "" || p.APIServer):
+	switch needsURL := len(p.NoProxy) > 0 || p.CredentialsFile != "" || p.APIServer; {
+	case p.URL == "" && needsURL:
 		k.bad("proxy.url", "", "missing: the proxy, as http://HOST:PORT")
 	case p.URL == "":
 	case strings.Contains(p.URL, "@"): // the value is not printed
@@ -116,7 +116,8 @@ var (
 // isReachable reports whether a client could connect to host. Resolvers take more names than certificates do.
 func isReachable(host string) bool {
 	name := strings.ReplaceAll(strings.TrimSuffix(host, "."), "_", "a")
-	return net.ParseIP(host) != nil || isHost(name) && !strings.HasPrefix(name, "*") && !addressPattern.MatchString(name)
+	isName := isHost(name) && !strings.HasPrefix(name, "*") && !addressPattern.MatchString(name)
+	return net.ParseIP(host) != nil || isName
 }
 
 // splitExceptions returns one entry of NO_PROXY for each exception in texts, which may be copied from other programs.

@@ -12,7 +12,8 @@ const oldestTested, newestTested = 35, 37
 
 // Untested returns a warning if hactl's tests do not run a version's minor release; empty: they do.
 func Untested(version string) string {
-	if minor := (Kubernetes{Version: version}).Minor(); minor > 0 && (minor < oldestTested || minor > newestTested) {
+	minor := (Kubernetes{Version: version}).Minor()
+	if tested := oldestTested <= minor && minor <= newestTested; minor > 0 && !tested {
 		return fmt.Sprintf("this hactl was tested with Kubernetes v1.%d to v1.%d, and not with v1.%d", oldestTested, newestTested, minor)
 	}
 	return ""

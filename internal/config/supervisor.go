@@ -33,7 +33,8 @@ const (
 // WarmScheduler reports whether kube-scheduler also runs on the masters that do not hold its lease.
 func (c *Cluster) WarmScheduler() bool {
 	mode := c.Kubernetes.SchedulerStandby
-	return mode == StandbyWarm || mode == StandbyAuto && c.APIVersion == V1 && c.several() && !c.StaticPods()
+	byDefault := mode == StandbyAuto && c.APIVersion == V1 && c.several() && !c.StaticPods()
+	return mode == StandbyWarm || byDefault
 }
 
 func (k *checker) schedulerStandby(mode string) {

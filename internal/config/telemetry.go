@@ -94,8 +94,7 @@ func (k *checker) elasticsearch(l Logging) {
 	switch u, err := url.Parse(e.URL); {
 	case err == nil && u.User != nil:
 		k.bad(path+".url", "", "must not contain credentials: put them into a Secret, and name it in credentialsSecret")
-	case err != nil || u.Scheme != "https" && u.Scheme != "http" || !hostOrIP.MatchString(u.Hostname()) ||
-		!plainPath.MatchString(u.Path) || u.RawQuery != "" || u.Fragment != "":
+	case err != nil || !isHTTP(u) || !hostOrIP.MatchString(u.Hostname()) || !plainPath.MatchString(u.Path) || u.RawQuery != "" || u.Fragment != "":
 		k.bad(path+".url", "", "must be https://HOST[:PORT][/PATH], or the same with http")
 	case u.Scheme == "http" && e.CASecret != "":
 		k.bad(path+".caSecret", e.CASecret, "needs an https URL")
@@ -112,7 +111,7 @@ func (k *checker) elasticsearch(l Logging) {
 
 // object checks the name of an optional Kubernetes object.
 func (k *checker) object(path, name, what string) {
-	if name != "" && (len(name) > 253 || !objectName.MatchString(name)) {
+	if valid := len(name) <= 253 && objectName.MatchString(name); name != "" && !valid {
 		k.bad(path, name, "must be the name of %s: lower-case letters, digits, hyphens and dots", what)
 	}
 }

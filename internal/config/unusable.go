@@ -68,9 +68,10 @@ func (c *Cluster) FlagFault(component, name, value string) string {
 	}
 	i := c.singletonIndex(component)
 	ownProbe := i >= 0 && c.Singletons[i].HealthURL != ""
+	probedElsewhere := ownProbe && !c.several()
 	port := map[string]int{KubeScheduler: SchedulerPort, KubeControllerManager: ControllerManagerPort}[component]
 	switch a, _ := netip.ParseAddr(value); {
-	case name == "bind-address" && !a.IsUnspecified() && !a.IsLoopback() && (!ownProbe || c.several()):
+	case name == "bind-address" && !a.IsUnspecified() && !a.IsLoopback() && !probedElsewhere:
 		return "it runs on any master, and its health is checked on loopback: write 0.0.0.0, or leave it out"
 	case name == "secure-port" && value != strconv.Itoa(port) && !ownProbe:
 		return fmt.Sprintf("its health is checked on port %d: leave it out, or set healthURL", port)
@@ -82,16 +83,19 @@ func (c *Cluster) apiServerFlagFault(name, value string) string {
 	_, ownAuthentication := c.APIServer.ExtraArgs["authentication-config"]
 	a, _ := netip.ParseAddr(value)
 	aMaster := slices.ContainsFunc(c.Masters, func(m Master) bool { own, err := netip.ParseAddr(m.Address); return err == nil && own == a })
+	ofCloud := name == "cloud-provider" || name == "cloud-config"
+	advertises := name == "advertise-address" || name == "peer-advertise-ip"
+	ofOneMachine, ofOnlyMaster := aMaster || c.isSeed(a), aMaster && !c.several()
 	switch {
 	case strings.HasPrefix(name, "oidc-"):
 		return "kube-apiserver accepts no --oidc-* flags together with an authentication file; use apiServer.oidc or apiServer.authenticationFile"
-	case (name == "cloud-provider" || name == "cloud-config") && c.Kubernetes.Minor() >= 33:
+	case ofCloud && c.Kubernetes.Minor() >= 33:
 		return "kube-apiserver no longer has this flag"
 	case name == "anonymous-auth" && !ownAuthentication:
 		return "hactl limits anonymous requests to the health checks; apiServer.authenticationFile can allow more"
-	case (name == "advertise-address" || name == "peer-advertise-ip") && c.several() && (aMaster || c.isSeed(a)):
+	case advertises && c.several() && ofOneMachine:
 		return "all masters would advertise the address of one; without the flag, each has its own"
-	case name == "bind-address" && !a.IsUnspecified() && (c.several() || !aMaster):
+	case name == "bind-address" && !a.IsUnspecified() && !ofOnlyMaster:
 		return "each API server must listen on its own master's address; without the flag, it does"
 	case name == "secure-port" && value != strconv.Itoa(c.APIServer.Port):
 		return fmt.Sprintf("the balancers connect to apiServer.port, %d; set that instead", c.APIServer.Port)
@@ -110,5 +114,6 @@ func (c *Cluster) isSeed(a netip.Addr) bool {
 
 // several reports whether the cluster has more than one machine.
 func (c *Cluster) several() bool {
-	return len(c.Masters) > 1 || c.Discovery != nil && c.Discovery.Expect > 1
+	discoversSeveral := c.Discovery != nil && c.Discovery.Expect > 1
+	return len(c.Masters) > 1 || discoversSeveral
 }

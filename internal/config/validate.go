@@ -196,7 +196,8 @@ func (k *checker) loops(c *Cluster) {
 	if wd.Window <= 0 {
 		k.bad("watchdog.window", formatDuration(wd.Window), "must be more than 0")
 	} else if sound && wd.Window < need {
-		k.bad("watchdog.window", formatDuration(wd.Window), "the budget could never be used up: finding a hang %d times takes at least %s (budget x fall x the longer of every and timeout)",
+		k.bad("watchdog.window", formatDuration(wd.Window),
+			"the budget could never be used up: finding a hang %d times takes at least %s (budget x fall x the longer of every and timeout)",
 			wd.Budget, formatDuration(need))
 	}
 }

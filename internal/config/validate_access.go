@@ -37,7 +37,8 @@ func (k *checker) apiServer(a APIServer) {
 	if a.OIDC != nil {
 		k.oidc(*a.OIDC)
 	}
-	if _, theirs := a.ExtraArgs["authentication-config"]; a.AuthenticationFile != "" && (theirs || a.OIDC != nil) {
+	_, theirs := a.ExtraArgs["authentication-config"]
+	if hasOther := theirs || a.OIDC != nil; a.AuthenticationFile != "" && hasOther {
 		other := "apiServer.oidc: its issuer can be one of the file's"
 		if theirs {
 			other = "apiServer.extraArgs.authentication-config"
@@ -85,7 +86,8 @@ func (k *checker) authorizers(a APIServer) {
 	}
 	switch file := a.ExtraArgs[webhookFile]; {
 	case webhook && file == "":
-		k.bad("apiServer.extraArgs."+webhookFile, "", "missing: %s has Webhook, which needs a kubeconfig that says whom to ask; or name the webhook in apiServer.authorizationFile", modes)
+		k.bad("apiServer.extraArgs."+webhookFile, "",
+			"missing: %s has Webhook, which needs a kubeconfig that says whom to ask; or name the webhook in apiServer.authorizationFile", modes)
 	case !webhook && file != "":
 		k.bad("apiServer.extraArgs."+webhookFile, file, "kube-apiserver refuses it without its authorizer: add Webhook to %s", modes)
 	}

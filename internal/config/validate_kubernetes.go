@@ -38,7 +38,8 @@ func (k *checker) kubernetes(c *Cluster) {
 		k.bad("kubernetes.shutdownGracePeriod", formatDuration(d), "must be at least 6s, or 0 for pods that restart in place")
 	}
 	if len(validation.IsDNS1123Subdomain(kube.ClusterDomain)) > 0 || !isHost(kube.ClusterDomain) || strings.Trim(kube.ClusterDomain, "0123456789.") == "" {
-		k.bad("kubernetes.clusterDomain", kube.ClusterDomain, "must be a DNS name in lower case, without a dot at its beginning or end, as in %s", DefaultClusterDomain)
+		k.bad("kubernetes.clusterDomain", kube.ClusterDomain,
+			"must be a DNS name in lower case, without a dot at its beginning or end, as in %s", DefaultClusterDomain)
 	}
 	services, pods := k.cidrs("kubernetes.serviceCIDR", kube.ServiceCIDR), k.cidrs("kubernetes.clusterCIDR", kube.ClusterCIDR)
 	for _, service := range services {
@@ -86,7 +87,7 @@ func (k *checker) cidrs(field, list string) []netip.Prefix {
 		}
 		all = append(all, p)
 	}
-	if len(all) > 2 || len(all) == 2 && all[0].Addr().Is4() == all[1].Addr().Is4() {
+	if dualStack := len(all) == 2 && all[0].Addr().Is4() != all[1].Addr().Is4(); len(all) > 1 && !dualStack {
 		k.bad(field, list, "one range, or for dual stack one of IPv4 and one of IPv6")
 		return nil
 	}
@@ -157,7 +158,8 @@ func (k *checker) serviceFamily(c *Cluster, service netip.Prefix) {
 		k.bad("kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "the %s range must come first, because the masters' addresses have that family", want)
 		return
 	}
-	k.bad("kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR, "must be %s, as the masters' addresses are, or kube-apiserver does not start; for example %s", want, example)
+	k.bad("kubernetes.serviceCIDR", c.Kubernetes.ServiceCIDR,
+		"must be %s, as the masters' addresses are, or kube-apiserver does not start; for example %s", want, example)
 }
 
 // otherFamily returns the masters whose addresses have another family than the service range: an
@@ -217,6 +219,7 @@ func (k *checker) podRange(c *Cluster, pods netip.Prefix) {
 	case pods.Bits() > part:
 		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too small: kube-controller-manager gives each node a /%d of it; %s", part, fix)
 	case pods.Addr().Is6() && part-pods.Bits() > most:
-		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR, "too large: kube-controller-manager gives each node a /%d of it, and takes at most a /%d then; %s", part, part-most, fix)
+		k.bad("kubernetes.clusterCIDR", c.Kubernetes.ClusterCIDR,
+			"too large: kube-controller-manager gives each node a /%d of it, and takes at most a /%d then; %s", part, part-most, fix)
 	}
 }

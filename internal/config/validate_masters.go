@@ -145,7 +145,7 @@ func (k *checker) frontDoor(f FrontDoor) {
 		a, err := netip.ParseAddr(f.Host)
 		_, _, split := net.SplitHostPort(f.Host)
 		switch {
-		case err == nil && (a.IsUnspecified() || a.IsMulticast()):
+		case a.IsUnspecified(), a.IsMulticast():
 			k.bad("frontDoor.host", f.Host, "not an address that a client can dial")
 		case bare(f.Host) != "":
 			k.bad("frontDoor.host", f.Host, "leave the brackets out: %s", bare(f.Host))

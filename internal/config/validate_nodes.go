@@ -161,12 +161,14 @@ func (k *checker) addons(c *Cluster) {
 	if _, ok := kube.DNSAddress(); !ok && c.Addons.DNS.Enabled {
 		k.bad("kubernetes.serviceCIDR", kube.ServiceCIDR, "too small for addons.dns, whose Service has the tenth address")
 	}
-	if (c.Addons.Network.Enabled || c.Addons.KubeProxy.Enabled) && len(pods) == 1 && len(services) == 1 && pods[0].Addr().Is4() != services[0].Addr().Is4() {
+	familiesDiffer := len(pods) == 1 && len(services) == 1 && pods[0].Addr().Is4() != services[0].Addr().Is4()
+	if routes := c.Addons.Network.Enabled || c.Addons.KubeProxy.Enabled; routes && familiesDiffer {
 		k.bad("kubernetes.clusterCIDR", kube.ClusterCIDR, "must be %s, as kubernetes.serviceCIDR is: services could not reach their pods", family(services[0].Addr()))
 	}
 	for i, s := range c.Singletons {
 		if s.Name == KubeControllerManager && s.ExtraArgs["allocate-node-cidrs"] == "false" && c.Addons.Network.Enabled {
-			k.bad(fmt.Sprintf("singletons[%d].extraArgs.allocate-node-cidrs", i), "false", "addons.network needs a range for each node; turn it off if your own network assigns the addresses")
+			k.bad(fmt.Sprintf("singletons[%d].extraArgs.allocate-node-cidrs", i), "false",
+				"addons.network needs a range for each node; turn it off if your own network assigns the addresses")
 		}
 	}
 }

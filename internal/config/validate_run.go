@@ -23,13 +23,15 @@ func (k *checker) singletons(c *Cluster) {
 		}
 		switch {
 		case s.TTL < least:
-			k.bad(at+".ttl", formatDuration(s.TTL), "at least %s, to outlast an etcd election (one and a half times etcd.election %s, in whole seconds, and at least 2s)", least, formatDuration(c.Etcd.Election))
+			k.bad(at+".ttl", formatDuration(s.TTL),
+				"at least %s, to outlast an etcd election (one and a half times etcd.election %s, in whole seconds, and at least 2s)",
+				least, formatDuration(c.Etcd.Election))
 		case s.TTL%time.Second != 0:
 			k.bad(at+".ttl", formatDuration(s.TTL), "want whole seconds: %s or %s", s.TTL.Truncate(time.Second), s.TTL.Truncate(time.Second)+time.Second)
 		}
 		k.singletonCommand(at, s)
 		if s.HealthURL != "" {
-			if u, err := url.Parse(s.HealthURL); err != nil || u.Host == "" || (u.Scheme != "http" && u.Scheme != "https") {
+			if u, err := url.Parse(s.HealthURL); err != nil || u.Host == "" || !isHTTP(u) {
 				k.bad(at+".healthURL", s.HealthURL, "must be an http:// or https:// URL")
 			}
 		}
@@ -80,21 +82,27 @@ func (k *checker) backupMore(b Backup) {
 	}
 	for i, r := range b.Recipients {
 		if strings.HasPrefix(strings.ToUpper(r), "AGE-SECRET-KEY-") { // do not print it
-			k.bad(fmt.Sprintf("etcd.backup.recipients[%d]", i), "", "is a secret key; give the public key that belongs to it (age-keygen -y), and keep the secret one elsewhere")
+			k.bad(fmt.Sprintf("etcd.backup.recipients[%d]", i), "",
+				"is a secret key; give the public key that belongs to it (age-keygen -y), and keep the secret one elsewhere")
 		} else if !recipient.MatchString(r) {
 			k.bad(fmt.Sprintf("etcd.backup.recipients[%d]", i), r, "must be a public key of age's, as age-keygen prints it: age1 and 58 letters and digits")
 		}
 	}
-	if every, err := b.TestRestoreEvery(); err != nil || every != 0 && every < time.Hour || every == 0 && b.Rehearse != RehearseNever {
+	every, err := b.TestRestoreEvery()
+	never := every == 0 && b.Rehearse == RehearseNever
+	if allowed := never || every >= time.Hour; err != nil || !allowed {
 		k.bad("etcd.backup.rehearse", b.Rehearse, "must be a duration of at least 1h, or %s", RehearseNever)
 	}
 	k.s3("etcd.backup.s3.", b.S3)
 }
 
 func (k *checker) s3(at string, s S3) {
-	if p := s.Proxy; strings.Contains(p, "@") { // do not print it
+	p := s.Proxy
+	u, err := url.Parse(p)
+	valid := err == nil && u.Host != "" && isHTTP(u) && strings.Trim(u.Path, "/") == ""
+	if strings.Contains(p, "@") { // do not print the password
 		k.bad(at+"proxy", "", "must hold no user and password; they belong in %scredentialsFile, as proxy_user and proxy_password", at)
-	} else if u, err := url.Parse(p); p != "" && (err != nil || u.Host == "" || u.Scheme != "https" && u.Scheme != "http" || strings.Trim(u.Path, "/") != "") {
+	} else if p != "" && !valid {
 		k.bad(at+"proxy", p, "must be http://HOST:PORT")
 	}
 	k.s3Endpoint(at, s.Endpoint)

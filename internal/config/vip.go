@@ -98,7 +98,7 @@ func (k *checker) vip(c *Cluster) {
 		return
 	case len(vips) != strings.Count(f.VIP, ",")+1:
 		k.bad(field, f.VIP, "must be an IP address without prefix length and port; a DNS name for it goes into frontDoor.host")
-	case len(vips) > 2 || len(vips) == 2 && vips[0].Is4() == vips[1].Is4():
+	case len(vips) > 2, len(vips) == 2 && vips[0].Is4() == vips[1].Is4():
 		k.bad(field, f.VIP, "at most one IPv4 and one IPv6 address")
 	case f.Virtual:
 		k.bad(field, f.VIP, "hactl moves this address, and frontDoor.virtual says that something else moves one: remove either")
@@ -127,10 +127,10 @@ func (k *checker) vipHooks(h VIPHooks) {
 	}
 	absolute("take", h.Take)
 	absolute("release", h.Release)
-	if len(h.Take) == 0 && (len(h.Release) > 0 || h.Timeout != 0 || h.Repeat) {
+	if needsTake := len(h.Release) > 0 || h.Timeout != 0 || h.Repeat; needsTake && len(h.Take) == 0 {
 		k.bad(at+"take", "", "missing: the command that brings the address to a master")
 	}
-	if h.Timeout != 0 && (h.Timeout < time.Second || h.Timeout > maxHookTimeout) {
+	if inRange := time.Second <= h.Timeout && h.Timeout <= maxHookTimeout; h.Timeout != 0 && !inRange {
 		k.bad(at+"timeout", formatDuration(h.Timeout), "must be from 1s to %s", formatDuration(maxHookTimeout))
 	}
 }

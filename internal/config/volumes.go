@@ -3,6 +3,7 @@ package config
 import (
 	"cmp"
 	"path"
+	"slices"
 	"strings"
 	"time"
 )
@@ -48,8 +49,9 @@ func (k *checker) volumeBackup(c *Cluster) {
 		return
 	case to.overlaps(Destination{Path: c.Addons.Storage.Dir()}):
 		k.bad(at+"to", b.To, "must be apart from the volumes' own directory")
-	case to.Bucket != "" && (b.S3.CredentialsFile == "" || b.S3.CredentialsFile == c.Etcd.Backup.S3.CredentialsFile):
-		k.bad(at+"s3.credentialsFile", b.S3.CredentialsFile, "must name a file with keys of its own: the nodes get them, and must not reach the control plane's backups")
+	case to.Bucket != "" && slices.Contains([]string{"", c.Etcd.Backup.S3.CredentialsFile}, b.S3.CredentialsFile):
+		k.bad(at+"s3.credentialsFile", b.S3.CredentialsFile,
+			"must name a file with keys of its own: the nodes get them, and must not reach the control plane's backups")
 	}
 	for _, text := range c.Etcd.Backup.To {
 		if other, err := ParseDestination(text); err == nil && to.overlaps(other) {
@@ -58,9 +60,10 @@ func (k *checker) volumeBackup(c *Cluster) {
 	}
 }
 
-// overlaps reports whether one of the two is in the other.
+// overlaps reports whether either destination is inside the other.
 func (d Destination) overlaps(other Destination) bool {
 	folder := func(p string) string { return strings.TrimSuffix(path.Join("/", p), "/") + "/" }
 	a, b := folder(d.Path), folder(other.Path)
-	return d.Bucket == other.Bucket && (strings.HasPrefix(a, b) || strings.HasPrefix(b, a))
+	nested := strings.HasPrefix(a, b) || strings.HasPrefix(b, a)
+	return d.Bucket == other.Bucket && nested
 }

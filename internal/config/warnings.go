@@ -35,7 +35,8 @@ func (c *Cluster) Warnings() []*FieldError {
 		k.bad("kubernetes.clusterCIDR", pods, "another address family than kubernetes.serviceCIDR %s: services could not reach their pods", service)
 	}
 	for _, i := range c.otherFamily(service) {
-		k.bad(fmt.Sprintf("masters[%d].address", i), c.Masters[i].Address, "another address family than kubernetes.serviceCIDR %s: kube-apiserver does not start there", service)
+		k.bad(fmt.Sprintf("masters[%d].address", i), c.Masters[i].Address,
+			"another address family than kubernetes.serviceCIDR %s: kube-apiserver does not start there", service)
 	}
 	if c.Etcd.Election < 10*c.Etcd.Heartbeat {
 		k.bad("etcd.election", formatDuration(c.Etcd.Election), "etcd suggests at least 10 times etcd.heartbeat %s", formatDuration(c.Etcd.Heartbeat))

@@ -69,7 +69,8 @@ func checkExtraArgs(a config.APIServer) error {
 	for _, name := range slices.Sorted(maps.Keys(a.ExtraArgs)) {
 		switch {
 		case name == "anonymous-auth":
-			return fmt.Errorf("apiServer.extraArgs.%s: anonymous requests are limited to the health paths by %s; to change that, set extraArgs.authentication-config to your own file", name, authenticationName)
+			return fmt.Errorf("apiServer.extraArgs.%s: anonymous requests are limited to the health paths by %s; "+
+				"to change that, set extraArgs.authentication-config to your own file", name, authenticationName)
 		case strings.HasPrefix(name, "oidc-"):
 			return fmt.Errorf("apiServer.extraArgs.%s: kube-apiserver accepts no --oidc-* flags together with an authentication file; use apiServer.oidc", name)
 		}
@@ -140,7 +141,8 @@ func (h host) authorization(f *flags) {
 // needsPolicy reports whether ABAC can be among the authorizers, with the policy from the
 // configuration. It does not look into the user's own authorization file.
 func needsPolicy(a config.APIServer) bool {
-	return a.ABACPolicyFile != "" && (a.OwnAuthorization() != "" || slices.Contains(a.Authorizers(), "ABAC"))
+	mayUseABAC := a.OwnAuthorization() != "" || slices.Contains(a.Authorizers(), "ABAC")
+	return a.ABACPolicyFile != "" && mayUseABAC
 }
 
 // RBAC reports whether the API servers of c use role-based access control. If the authorization
@@ -172,7 +174,8 @@ func (h host) outgoing(f *flags) {
 	}
 	// While masters are upgraded, API servers forward requests for resources that only another
 	// version knows.
-	if a, err := netip.ParseAddr(h.master.Address); err == nil && !a.IsLoopback() && len(h.cluster.Masters) > 1 && h.cluster.Kubernetes.Served().Minor() >= forwards {
+	hasPeers := len(h.cluster.Masters) > 1 && h.cluster.Kubernetes.Served().Minor() >= forwards
+	if a, err := netip.ParseAddr(h.master.Address); err == nil && !a.IsLoopback() && hasPeers {
 		f.set("peer-ca-file", h.pki("ca.crt"))
 	}
 }

@@ -82,6 +82,7 @@ func toCome(l, machine layout.Layout, file string) bool {
 	}
 	return slices.ContainsFunc(pki.Secrets(machine.PKI(), machine.Kubernetes()), func(s pki.Secret) bool {
 		leaf, key := strings.CutSuffix(s.Path, ".key")
-		return key && filepath.Base(leaf) != "sa" && (file == s.Path || file == leaf+".crt")
+		ofPair := file == s.Path || file == leaf+".crt"
+		return key && filepath.Base(leaf) != "sa" && ofPair
 	})
 }

@@ -60,9 +60,10 @@ func onlyHealth() anonymous {
 
 // health reports whether anonymous requests for the health paths are allowed.
 func (a anonymous) health() bool {
-	return a.Enabled && (len(a.Conditions) == 0 || !slices.ContainsFunc(healthPaths, func(p string) bool {
-		return !slices.Contains(a.Conditions, condition{Path: p})
-	}))
+	closed := func(p string) bool {
+		return len(a.Conditions) > 0 && !slices.Contains(a.Conditions, condition{Path: p})
+	}
+	return a.Enabled && !slices.ContainsFunc(healthPaths, closed)
 }
 
 func authenticationConfig(c *config.Cluster) ([]byte, error) {

@@ -121,7 +121,8 @@ func abacPolicy(a config.APIServer) ([]byte, error) {
 	}
 	for _, group := range []string{"system:authenticated", "system:unauthenticated"} {
 		for _, path := range healthPaths {
-			data = fmt.Appendf(data, `{"apiVersion":"abac.authorization.kubernetes.io/v1beta1","kind":"Policy","spec":{"group":%q,"readonly":true,"nonResourcePath":%q}}`+"\n", group, path)
+			data = fmt.Appendf(data, `{"apiVersion":"abac.authorization.kubernetes.io/v1beta1","kind":"Policy",`+
+				`"spec":{"group":%q,"readonly":true,"nonResourcePath":%q}}`+"\n", group, path)
 		}
 	}
 	return data, nil

@@ -30,7 +30,9 @@ func (h host) ownFile(name string) string {
 	path, a := h.file(name), h.cluster.APIServer
 	taken := sameFile(a.AuthenticationFile, path) || sameFile(a.ABACPolicyFile, path) || sameFile(a.AuthorizationFile, path)
 	for flag, value := range a.ExtraArgs {
-		taken = taken || flag != flagOf[name] && sameFile(value, path)
+		if flag != flagOf[name] && !taken {
+			taken = sameFile(value, path)
+		}
 	}
 	if taken {
 		return h.file(otherName + name)
@@ -80,13 +82,15 @@ func (w written) has(path string) bool {
 	}
 	// Older releases kept no record.
 	first, _, _ := bytes.Cut(data, []byte("\n"))
-	return bytes.Equal(data, auditPolicy) || filepath.Base(path) == authenticationName && bytes.HasSuffix(first, []byte("; made by hactl."))
+	marked := filepath.Base(path) == authenticationName && bytes.HasSuffix(first, []byte("; made by hactl."))
+	return marked || bytes.Equal(data, auditPolicy)
 }
 
-// write brings a file up to date, and reports whether that changed it. It first keeps a copy of
+// write brings a file up to date, and reports whether that changed the file. It first keeps a copy of
 // anybody else's content.
 func (w written) write(l layout.Layout, path string, data []byte) (changed bool, err error) {
-	if old, err := os.ReadFile(path); !w.has(path) && (err != nil || !bytes.Equal(old, data)) {
+	old, readErr := os.ReadFile(path)
+	if upToDate := readErr == nil && bytes.Equal(old, data); !w.has(path) && !upToDate {
 		if err := atomicfile.KeepCopy(path); err != nil {
 			return false, err
 		}
@@ -102,7 +106,8 @@ func (w written) write(l layout.Layout, path string, data []byte) (changed bool,
 // edited a file.
 func OwnFiles(l layout.Layout) (paths []string) {
 	w := readWritten(l)
-	for _, name := range []string{authenticationName, auditPolicyName, abacName, egressName, otherName + authenticationName, otherName + auditPolicyName, otherName + abacName, otherName + egressName} {
+	for _, name := range []string{authenticationName, auditPolicyName, abacName, egressName,
+		otherName + authenticationName, otherName + auditPolicyName, otherName + abacName, otherName + egressName} {
 		if path := filepath.Join(l.Kubernetes(), name); w.has(path) || !ondisk.Exists(path) {
 			paths = append(paths, path)
 		}

@@ -17,7 +17,8 @@ import (
 // never becomes ready, and exits. So does a controller manager without its service accounts.
 func BrokenWebhook(ctx context.Context, api *apiclient.Client) *apiclient.Obstacle {
 	// Kinds without a roleRef ignore it.
-	o := rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "hactl-dry-run"}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "none"}}
+	o := rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "hactl-dry-run"},
+		RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "none"}}
 	for _, r := range []apiclient.Resource{
 		apiclient.ClusterRoles, apiclient.ClusterRoleBindings, apiclient.Roles.System(), apiclient.RoleBindings.System(),
 		apiclient.ConfigMaps.System(), apiclient.ServiceAccounts.System(),

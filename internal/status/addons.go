@@ -54,7 +54,8 @@ func (a Addon) Words() string {
 // are a warning, however long a roll-out takes or a node is down.
 func (a Addon) level(now time.Time) Level {
 	lasts := !a.Since.IsZero() && now.Sub(a.Since) > addonGrace // a record of a newer hactl has no time
-	if a.BuiltIn && slices.Contains(config.EssentialAddons(), a.Name) && (a.State == addons.Failed && lasts || a.State == addons.Degraded && a.Outage) {
+	failed, out := a.State == addons.Failed && lasts, a.State == addons.Degraded && a.Outage
+	if broken := failed || out; broken && a.BuiltIn && slices.Contains(config.EssentialAddons(), a.Name) {
 		return LevelDegraded
 	}
 	return Warning
@@ -68,7 +69,8 @@ func (x Reason) Blocks() bool {
 
 // ControlPlaneHealthy reports whether the cluster is healthy, or would be without its add-ons.
 func (r *Report) ControlPlaneHealthy() bool {
-	return r.Verdict == Healthy || r.Verdict == Degraded && len(r.Reasons) > 0 && !slices.ContainsFunc(r.Reasons, Reason.Blocks)
+	nothingBlocks := r.Verdict == Degraded && len(r.Reasons) > 0 && !slices.ContainsFunc(r.Reasons, Reason.Blocks)
+	return r.Verdict == Healthy || nothingBlocks
 }
 
 func (j *judge) addons() {

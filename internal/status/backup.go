@@ -39,7 +39,8 @@ type ContinuousBackup struct {
 func (b *Backups) Unsaved() ContinuousBackup {
 	best := b.Continuous[0]
 	for _, c := range b.Continuous[1:] {
-		if best.OwnDisk && !c.OwnDisk || best.OwnDisk == c.OwnDisk && c.Unsaved < best.Unsaved {
+		safer, fresher := best.OwnDisk && !c.OwnDisk, best.OwnDisk == c.OwnDisk && c.Unsaved < best.Unsaved
+		if safer || fresher {
 			best = c
 		}
 	}

@@ -49,7 +49,12 @@ func DescribeStage(stage string) string {
 }
 
 // Calm reports whether no node is silent. f may be nil.
-func (f *Failover) Calm() bool { return f == nil || len(f.Silent) == 0 && f.Held == 0 }
+func (f *Failover) Calm() bool {
+	if f == nil {
+		return true
+	}
+	return len(f.Silent) == 0 && f.Held == 0
+}
 
 // IsSilent reports whether hactl has acted on the node. f may be nil.
 func (f *Failover) IsSilent(node string) bool {

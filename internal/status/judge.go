@@ -137,17 +137,19 @@ func (j *judge) silent(m *Master) bool {
 	return !m.Agent.Reachable && m.ProcessesFrom == "" &&
 		!slices.ContainsFunc(j.r.Etcd.Members, func(e Member) bool { return e.Name == m.Name && e.Reachable }) &&
 		!slices.ContainsFunc(j.r.APIServers, func(a APIServer) bool {
-			return a.Master == m.Name && (a.Ready != No || a.Live != No || a.Latency > 0)
+			heard := a.Ready != No || a.Live != No || a.Latency > 0
+			return a.Master == m.Name && heard
 		}) &&
 		!slices.ContainsFunc(j.r.Balancers, func(b Balancer) bool {
-			return b.Name == m.Name && (b.Serving != No || b.Latency > 0 || len(b.Backends) > 0)
+			heard := b.Serving != No || b.Latency > 0 || len(b.Backends) > 0
+			return b.Name == m.Name && heard
 		})
 }
 
 // answered reports whether any part of the cluster answered. A supervisor's socket does not
 // count, since it belongs to this machine.
 func answered(r *Report) bool {
-	if r.Etcd.Quorum == Yes || r.FrontDoor != nil && r.FrontDoor.Serving == Yes {
+	if endpointServes := r.FrontDoor != nil && r.FrontDoor.Serving == Yes; endpointServes || r.Etcd.Quorum == Yes {
 		return true
 	}
 	return slices.ContainsFunc(r.Etcd.Members, func(m Member) bool { return m.Reachable }) ||

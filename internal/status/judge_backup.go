@@ -104,7 +104,7 @@ func (j *judge) backupsFailing(b *Backups) {
 		last = b.Began
 	}
 	// A backup from the future was made while a clock was wrong.
-	if late := j.r.Time.Sub(last); !told && !last.IsZero() && (late > limit || late < -limit) {
+	if late := j.r.Time.Sub(last); !told && !last.IsZero() && late.Abs() > limit {
 		text := "the newest backup is from " + b.Made.UTC().Format(time.RFC3339)
 		if b.Made.IsZero() {
 			text = "there has never been a backup"

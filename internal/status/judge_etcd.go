@@ -119,7 +119,8 @@ func (j *judge) noSpace(who string) {
 			"etcd refuses every write: its database is full (alarm NOSPACE of %s). Delete something, and hactl clears the alarm", who)
 	case fullOfData:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("etcd usage"),
-			"etcd refuses every write: its database is full (alarm NOSPACE of %s). hactl is dropping old revisions; if that is not enough, something must be deleted", who)
+			"etcd refuses every write: its database is full (alarm NOSPACE of %s). "+
+				"hactl is dropping old revisions; if that is not enough, something must be deleted", who)
 	case agents:
 		j.add(LevelDown, CodeEtcdAlarm, "etcd", j.hint.anywhere("events --unit hactl-etcd"),
 			"etcd refuses every write: its database was full (alarm NOSPACE of %s). hactl is freeing space, and then clears the alarm", who)

@@ -236,7 +236,8 @@ func (j *judge) watchdog(m *Master) {
 			}
 		case CodeLegacySecurity:
 			if !j.has(n.Code) {
-				j.add(Warning, n.Code, n.Name, "once every master runs this release, write strict (or legacy) in cluster.yaml; docs/security.md says what changes", "%s", n.Text)
+				j.add(Warning, n.Code, n.Name,
+					"once every master runs this release, write strict (or legacy) in cluster.yaml; docs/security.md says what changes", "%s", n.Text)
 			}
 			continue
 		case CodeCertificateOverdue:

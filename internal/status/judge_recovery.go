@@ -38,13 +38,15 @@ func (j *judge) onlyRecovery() (on string, silent []string, only bool) {
 		}
 	}
 	enough := majority.Of(len(voters))
-	return on, silent, there > 0 && there < enough && (there+len(silent) < enough || alone >= RecoverAfter)
+	hopeless := there+len(silent) < enough || alone >= RecoverAfter
+	return on, silent, there > 0 && there < enough && hopeless
 }
 
 // onlyRestore reports whether every master has lost its data. Spares have none to lose.
 func (j *judge) onlyRestore() bool {
 	return len(j.r.Masters) > 0 && !slices.ContainsFunc(j.r.Masters, func(m Master) bool {
-		return standsBy(&m) == nil && (m.OwnEtcd == nil || m.OwnEtcd.Data != DataLost)
+		lost := m.OwnEtcd != nil && m.OwnEtcd.Data == DataLost
+		return standsBy(&m) == nil && !lost
 	})
 }
 

@@ -26,7 +26,8 @@ func (j *judge) restores() {
 			continue
 		}
 		j.lost[m.Name] = true
-		undo, again, start := j.hint.hactl(m.Name, "restore --undo"), "repeat the command that began it, for every master", "at the same time, on every master: hactl bootstrap"
+		undo := j.hint.hactl(m.Name, "restore --undo")
+		again, start := "repeat the command that began it, for every master", "at the same time, on every master: hactl bootstrap"
 		if j.r.Dev {
 			again, start = j.hint.devCommand("up"), j.hint.devCommand("up")
 		}

@@ -127,7 +127,8 @@ func (j *judge) quarantined(name string) bool {
 // apiServerReady reports whether we saw the backend ready ourselves.
 func (j *judge) apiServerReady(k Backend) bool {
 	return slices.ContainsFunc(j.r.APIServers, func(a APIServer) bool {
-		return (a.Master == k.Name || a.Address == k.Address) && a.Ready == Yes
+		same := a.Master == k.Name || a.Address == k.Address
+		return same && a.Ready == Yes
 	})
 }
 

@@ -32,8 +32,9 @@ func (j *judge) task(master string, n WatchNotice) {
 // Started reports whether the cluster is healthy except for what its own contents can cause. A start
 // must not wait for that, because it can only be repaired while the cluster runs.
 func (r *Report) Started() bool {
-	return r.Verdict == Healthy || r.Verdict == Degraded && len(r.Unknown) == 0 &&
-		!slices.ContainsFunc(r.Reasons, func(x Reason) bool {
-			return x.Blocks() && x.Code != CodeServingCertificates && x.Code != CodeEtcdRewound
-		})
+	blocksStart := func(x Reason) bool {
+		return x.Blocks() && x.Code != CodeServingCertificates && x.Code != CodeEtcdRewound
+	}
+	goodEnough := r.Verdict == Degraded && len(r.Unknown) == 0 && !slices.ContainsFunc(r.Reasons, blocksStart)
+	return r.Verdict == Healthy || goodEnough
 }

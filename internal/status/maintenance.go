@@ -36,7 +36,8 @@ const (
 
 // Withdrawn reports whether the machine is a master that should not serve.
 func (m Maintenance) Withdrawn() bool {
-	return m.Role == AsMaster && (m.State == Withdrawing || m.State == ReadyToGo)
+	away := m.State == Withdrawing || m.State == ReadyToGo
+	return m.Role == AsMaster && away
 }
 
 // String describes it in a sentence.
@@ -71,7 +72,8 @@ func (j *judge) maintenance() {
 			level = LevelDegraded
 			j.reasons = slices.DeleteFunc(j.reasons, func(x Reason) bool {
 				unit, there := strings.CutPrefix(x.Object, m.Machine+"/")
-				return there && Withdraws(unit) && (x.Code == CodeProcessNotActive || x.Code == CodeAPIServerNotReady)
+				stopped := x.Code == CodeProcessNotActive || x.Code == CodeAPIServerNotReady
+				return there && Withdraws(unit) && stopped
 			})
 		}
 		j.add(level, CodeMaintenance, m.Machine, "when the work is done: "+j.hint.anywhere("maintenance end "+plain.Word(m.Machine)), "%s", m)

@@ -208,7 +208,8 @@ func reasons(b *strings.Builder, r *Report) {
 	try := func(indent, hint string) {
 		isNew := false
 		for command := range strings.SplitSeq(hint, "; ") {
-			isNew = isNew || command != "" && !told[command]
+			untold := command != "" && !told[command]
+			isNew = isNew || untold
 			told[command] = true
 		}
 		if isNew {

@@ -6,7 +6,7 @@ import "time"
 func (r *Report) Since(x Reason) time.Time {
 	var first time.Time
 	earlier := func(t time.Time) {
-		if first.IsZero() || !t.IsZero() && t.Before(first) {
+		if sooner := !t.IsZero() && t.Before(first); first.IsZero() || sooner {
 			first = t
 		}
 	}
@@ -25,12 +25,13 @@ func (r *Report) Since(x Reason) time.Time {
 	for _, m := range r.Masters {
 		if m.Watchdog != nil {
 			for _, n := range m.Watchdog.Notices {
-				if n.Code == x.Code && (x.Object == n.Name || x.Object == m.Name+"/"+n.Name) {
+				if sameObject := x.Object == n.Name || x.Object == m.Name+"/"+n.Name; n.Code == x.Code && sameObject {
 					earlier(n.Since)
 				}
 			}
 		}
-		alone := x.Code == CodeEtcdNoQuorum || x.Code == CodeEtcdNoLeader && x.Object == "etcd/"+m.Name
+		leaderless := x.Code == CodeEtcdNoLeader && x.Object == "etcd/"+m.Name
+		alone := x.Code == CodeEtcdNoQuorum || leaderless
 		if alone && m.OwnEtcd != nil {
 			earlier(m.OwnEtcd.AloneSince)
 		}

@@ -37,7 +37,8 @@ func (j *judge) storage() {
 		hint, text := j.hint.process(p.Node, "hactl-volumes")+"; see docs/volumes.md", "the volume of %s on %s is not being copied%s"
 		switch p.Code {
 		case CodeVolumeGivenUp:
-			hint, text = "free some space on "+p.Node+"; all such volumes are in "+j.hint.anywhere("events"), "the deleted volume of %s was given up early, because the disk of %s ran short%s"
+			hint = "free some space on " + p.Node + "; all such volumes are in " + j.hint.anywhere("events")
+			text = "the deleted volume of %s was given up early, because the disk of %s ran short%s"
 		case CodeVolumeMissing:
 			hint, text = "mount its disk; or if the data is gone: "+j.hint.anywhere("volume restore"), "the volume of %s has no directory on %s, or an empty one%s"
 		case CodeVolumeBackupBroken:
@@ -46,7 +47,8 @@ func (j *judge) storage() {
 			hint = j.hint.anywhere("volume ls") + "; until all have a new copy together, a restore goes back to their last set, if they have one"
 			text = "the latest copies of %s on %s and of the other volumes in its namespace are not of one instant%s"
 		case CodeVolumeBackupLate:
-			hint, text = j.hint.anywhere("volume ls")+"; if "+p.Node+" is gone for good: "+j.hint.anywhere("volume restore --lost "+p.Node), "the volume of %s on %s has no recent copy%s"
+			hint = j.hint.anywhere("volume ls") + "; if " + p.Node + " is gone for good: " + j.hint.anywhere("volume restore --lost "+p.Node)
+			text = "the volume of %s on %s has no recent copy%s"
 		}
 		j.add(Warning, p.Code, "volume/"+p.Claim, hint, text, p.Claim, p.Node, because(p.Why))
 	}

@@ -37,7 +37,10 @@ func vipLine(r *Report) string {
 }
 
 func sameVIP(a, b *VIP) bool {
-	return (a == nil) == (b == nil) && (a == nil || sameSingleton(a.Singleton, b.Singleton))
+	if a == nil || b == nil {
+		return a == b
+	}
+	return sameSingleton(a.Singleton, b.Singleton)
 }
 
 func (j *judge) vip() {

@@ -20,7 +20,8 @@ type Watch struct {
 
 // Run writes reports until ctx ends, which is no error.
 func (o Watch) Run(ctx context.Context, w io.Writer, report func(context.Context) *Report) error {
-	redraw := o.Terminal && (o.Format == FormatTable || o.Format == FormatWide)
+	isTable := o.Format == FormatTable || o.Format == FormatWide
+	redraw := o.Terminal && isTable
 	var last *Report
 	for r := report(ctx); ctx.Err() == nil; r = report(ctx) {
 		var err error

@@ -61,7 +61,7 @@ func (h hints) process(master, unit string) string {
 func (h hints) paused(master, unit string) string {
 	for _, m := range h.masters {
 		for _, process := range m.Paused {
-			if m.Name == master && (process == unit || "podmaster@"+process == unit) {
+			if ofUnit := process == unit || "podmaster@"+process == unit; m.Name == master && ofUnit {
 				return process
 			}
 		}

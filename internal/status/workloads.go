@@ -25,7 +25,8 @@ func (j *judge) workloads() {
 		j.add(Warning, CodeWorkloadWaits, "workload:"+w.Name, w.Hint, "%s", w.Text)
 	}
 	if why := j.r.Workloads.Incomplete; why != "" {
-		j.add(Warning, CodeWorkloadWaits, "workloads", "kubectl get pods --all-namespaces -o wide", "not all workloads were checked for lost nodes and volumes: %s", why)
+		j.add(Warning, CodeWorkloadWaits, "workloads", "kubectl get pods --all-namespaces -o wide",
+			"not all workloads were checked for lost nodes and volumes: %s", why)
 	}
 }
 

@@ -136,11 +136,12 @@ func (o *Outsider) stopRunning(ctx context.Context, known collect.Outside) {
 	}
 }
 
-// stop stops a unit, and first the socket that would start it again.
+// stop stops a unit, and first the socket that would start the unit again.
 func (o *Outsider) stop(ctx context.Context, unit string) error {
+	hasSocket := unit == master.Balancer || unit == master.Egress
 	if m, ok := o.Manager.(interface {
 		StopSocket(ctx context.Context, unit string) error
-	}); ok && (unit == master.Balancer || unit == master.Egress) {
+	}); ok && hasSocket {
 		if err := m.StopSocket(ctx, unit); err != nil {
 			return err
 		}

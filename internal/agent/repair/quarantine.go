@@ -148,8 +148,9 @@ func (q *Quarantine) step(ctx context.Context, now time.Time) {
 		_ = q.save()
 	}
 	confirmed := q.confirm(ctx, now)
-	current := mark.On && (q.published || confirmed) && q.publish(ctx, now)
-	if !mark.On && (q.published || len(q.state.Stopped) > 0) {
+	mayPublish := q.published || confirmed
+	current := mark.On && mayPublish && q.publish(ctx, now)
+	if inEffect := q.published || len(q.state.Stopped) > 0; inEffect && !mark.On {
 		q.withdraw(ctx)
 	}
 	if mark.On && q.published {
@@ -300,8 +301,8 @@ func (q *Quarantine) hasOtherCandidate(ctx context.Context, name string) bool {
 	if len(infos) == 0 {
 		return false
 	}
-	return infos[0].Holder != "" && infos[0].Holder != q.Self ||
-		slices.ContainsFunc(infos[0].Waiting, func(c etcdlock.Candidate) bool { return c.Name != q.Self })
+	heldByOther := infos[0].Holder != "" && infos[0].Holder != q.Self
+	return heldByOther || slices.ContainsFunc(infos[0].Waiting, func(c etcdlock.Candidate) bool { return c.Name != q.Self })
 }
 
 // withdraw removes the mark from etcd.

@@ -49,7 +49,8 @@ func noticeCode(r watchdog.Reason) string {
 // held reports whether the watchdog wants to restart a unit but may not. Waiting for a failed
 // dependency, or for the supervisor's answer, does not count.
 func held(a watchdog.Action) bool {
-	return a.Kind == watchdog.Hold && (a.Reason == watchdog.BudgetUsed || a.Reason == watchdog.Refused || a.Reason == watchdog.Paused)
+	forbidden := a.Reason == watchdog.BudgetUsed || a.Reason == watchdog.Refused || a.Reason == watchdog.Paused
+	return a.Kind == watchdog.Hold && forbidden
 }
 
 // decided turns a watchdog decision into an event.

@@ -77,15 +77,15 @@ func (d *Door) serverPort() (port int) {
 	return port
 }
 
-// setHost sets the address that clients use. The previous one, and all other addresses that move
+// setHost sets the address that clients use. The previous address, and all other addresses that move
 // between machines, become names in the API servers' certificates.
 func (d *Door) setHost(c *config.Cluster) (doubts []string) {
 	f, moves := &c.FrontDoor, len(d.Virtual) > 0
-	if d.Host == "" || masterAt(c.Masters, d.Host) != "" || f.Host != "" && !moves {
+	if keepsOwn := f.Host != "" && !moves; keepsOwn || d.Host == "" || masterAt(c.Masters, d.Host) != "" {
 		return nil
 	}
 	before, api := f.Host, d.bound
-	if slices.Contains(d.Virtual, before) || isAddress(before) && masterAt(c.Masters, before) == "" {
+	if ofNoMaster := isAddress(before) && masterAt(c.Masters, before) == ""; ofNoMaster || slices.Contains(d.Virtual, before) {
 		api = before
 	}
 	switch {
@@ -96,7 +96,8 @@ func (d *Door) setHost(c *config.Cluster) (doubts []string) {
 	default:
 		f.Host = d.Host
 		if d.anyVirtual && slices.ContainsFunc(d.Virtual[1:], func(a string) bool { return isIPv6(a) == isIPv6(d.Host) }) {
-			doubts = []string{fmt.Sprintf("it moves %s, and does not say which is the API's; correct frontDoor.host if that is not the first", strings.Join(d.Virtual, ", "))}
+			doubts = []string{fmt.Sprintf("it moves %s, and does not say which is the API's; correct frontDoor.host if that is not the first",
+				strings.Join(d.Virtual, ", "))}
 		}
 	}
 	f.Virtual = f.Virtual || moves

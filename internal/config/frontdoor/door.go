@@ -43,7 +43,8 @@ func Read(data []byte) (*Door, error) {
 		return nil, err
 	}
 	api, err := findAPI(frontends)
-	if err != nil && (len(d.Virtual) == 0 || !errors.Is(err, errNoAPI)) { // keepalived may only move the address of another balancer
+	onlyMoves := len(d.Virtual) > 0 && errors.Is(err, errNoAPI) // keepalived may only move the address of another balancer
+	if err != nil && !onlyMoves {
 		return nil, err
 	}
 	d.HostPort, d.Servers, d.Ignored = api.at, api.servers, append(d.Ignored, api.ignored...)
@@ -56,7 +57,7 @@ func Read(data []byte) (*Door, error) {
 		}
 	}
 	d.keepOneFamily()
-	if a, err := netip.ParseAddr(d.Host); d.Host == "localhost" || err == nil && a.IsLoopback() {
+	if a, _ := netip.ParseAddr(d.Host); d.Host == "localhost" || a.IsLoopback() {
 		d.Ignored, d.Host = append(d.Ignored, fmt.Sprintf("line %d: the address %s, which no other machine reaches", api.line, d.Host)), ""
 	}
 	if len(d.Virtual) > 0 && !slices.Contains(d.Virtual, d.Host) {
@@ -146,7 +147,8 @@ func (f frontend) leadsTo(port int) bool {
 
 // web reports whether f is for plain HTTP or leads to node ports, as the way to an ingress controller does.
 func (f frontend) web() bool {
-	return f.at.Port == 80 || slices.ContainsFunc(f.servers, func(s Server) bool { return s.Port == 80 || s.Port >= 30000 && s.Port <= 32767 })
+	isNodePort := func(s Server) bool { return s.Port >= 30000 && s.Port <= 32767 }
+	return f.at.Port == 80 || f.leadsTo(80) || slices.ContainsFunc(f.servers, isNodePort)
 }
 
 // findAPI returns the API's frontend: the only one that uses apiPort, itself or for its servers. If none does,
@@ -162,7 +164,8 @@ func findAPI(frontends []frontend) (frontend, error) {
 	}
 	candidates := where(func(f frontend) bool {
 		sibling := func(other frontend) bool { return other.line == f.line && other.leadsTo(apiPort) }
-		return f.leadsTo(apiPort) || f.at.Port == apiPort && !slices.ContainsFunc(frontends, sibling)
+		onlyListens := f.at.Port == apiPort && !slices.ContainsFunc(frontends, sibling)
+		return f.leadsTo(apiPort) || onlyListens
 	})
 	if len(candidates) == 0 {
 		web := where(frontend.web)

@@ -32,7 +32,7 @@ func readHAProxy(lines []string) []frontend {
 		}
 		if kind := words[0]; slices.Contains(sectionWords, kind) {
 			current = nil
-			if len(words) > 1 && (kind == "frontend" || kind == "backend" || kind == "listen") {
+			if isProxy := kind == "frontend" || kind == "backend" || kind == "listen"; isProxy && len(words) > 1 {
 				current = &section{frontend: frontend{name: kind + " " + words[1], line: i + 1}}
 				sections = append(sections, current)
 				if len(words) > 2 { // until HAProxy 1.9 the address could be here

@@ -102,7 +102,8 @@ func (i *Importer) Print(stdout, stderr io.Writer) error {
 		fmt.Fprintf(stderr, "missing: the addresses of %s; add them, or remove these masters\n", strings.Join(names, ", "))
 	}
 	if i.cluster.FrontDoor.Virtual {
-		fmt.Fprintf(stderr, "keepalived still moves %s between the masters: let it ask hactl's balancer which of them are ready (docs/load-balancer.md)\n", i.cluster.FrontDoor.Host)
+		fmt.Fprintf(stderr, "keepalived still moves %s between the masters: let it ask hactl's balancer which of them are ready (docs/load-balancer.md)\n",
+			i.cluster.FrontDoor.Host)
 	}
 	return nil
 }

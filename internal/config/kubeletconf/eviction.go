@@ -25,7 +25,8 @@ func LostThresholds(settings Settings) []string {
 	if len(hard) == 0 || len(lost) == 0 || settings["mergeDefaultEvictionSettings"] != nil {
 		return nil
 	}
-	return []string{"evictionHard turns eviction off for " + strings.Join(lost, ", ") + "; add mergeDefaultEvictionSettings: true to keep their defaults, or false if you mean it"}
+	return []string{"evictionHard turns eviction off for " + strings.Join(lost, ", ") +
+		"; add mergeDefaultEvictionSettings: true to keep their defaults, or false if you mean it"}
 }
 
 // CheckThresholds returns an error for the thresholds with which the kubelet does not start.

@@ -38,13 +38,14 @@ func File(name string, addresses []string, example bool) ([]byte, *config.Cluste
 		a, err := netip.ParseAddr(text)
 		switch {
 		case err != nil || a.Zone() != "":
-			return nil, nil, exitcode.Errorf(exitcode.Usage, "%q is not an IP address", text).WithHint("one argument for each machine, without a user or a port: hactl config init 10.0.0.11 10.0.0.12 10.0.0.13")
+			return nil, nil, exitcode.Errorf(exitcode.Usage, "%q is not an IP address", text).
+				WithHint("one argument for each machine, without a user or a port: hactl config init 10.0.0.11 10.0.0.12 10.0.0.13")
 		case a.Is6():
 			text = `"` + text + `"`
 		case defaults.ServiceRanges()[0].Contains(a), defaults.PodRanges()[0].Contains(a):
 			values.OtherRanges = true
 		}
-		if i == 0 || i < 3 && len(addresses) >= 3 {
+		if ofFirstThree := i < 3 && len(addresses) >= 3; i == 0 || ofFirstThree {
 			values.Masters = append(values.Masters, machine{fmt.Sprintf("m%d", i+1), text})
 		} else {
 			values.Workers = append(values.Workers, machine{fmt.Sprintf("w%d", len(values.Workers)+1), text})

@@ -50,7 +50,8 @@ func Follow[T any, P Object[T]](ctx context.Context, c *Client, r Resource, list
 // ListAndWatch runs client-go's reflector. It calls listed with the objects of r, and then changed for each event,
 // both in the caller's goroutine, and keeps no object. A broken watch resumes from its last event. ListAndWatch
 // returns when ctx ends, or when a new list is needed.
-func ListAndWatch[T any, P Object[T]](ctx context.Context, c *Client, r Resource, listed func(version string, all []*T), changed func(watch.EventType, *T)) error {
+func ListAndWatch[T any, P Object[T]](ctx context.Context, c *Client, r Resource,
+	listed func(version string, all []*T), changed func(watch.EventType, *T)) error {
 	var discard klog.Logger
 	source := &listWatch[T, P]{client: c, resource: r, redials: backoff.Backoff{Base: minBackoff, Max: maxRedialBackoff, Jitter: -1}}
 	funcs := &cache.ListWatch{ListWithContextFunc: source.list, WatchFuncWithContext: source.watch}

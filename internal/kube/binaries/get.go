@@ -80,7 +80,8 @@ func (req *Request) Check() error {
 				WithHint("an https address, with %% escapes for / ? # and %% in a password; or a directory")
 		}
 		if strings.HasSuffix(req.From, ".tar.gz") {
-			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(req.From), officialRelease).WithHint("download it, and use --from FILE")
+			return exitcode.Errorf(exitcode.Usage, "%s is an archive, not a mirror of %s", Redacted(req.From), officialRelease).
+				WithHint("download it, and use --from FILE")
 		}
 		if req.Version == "" {
 			return exitcode.Errorf(exitcode.Usage, "which version from %s?", Redacted(req.From))

@@ -49,11 +49,12 @@ func (k Kubelets) Find(ctx context.Context, version string) string {
 	return ""
 }
 
-// Choose makes the kubelet at path, which Find has returned, the machine's. It removes the downloaded ones other
-// than that and the one before. No unit may name those any more.
+// Choose makes the kubelet at path, which Find has returned, the machine's. It removes all downloaded kubelets but
+// the chosen and the previous one. No unit may name the removed kubelets any more.
 func (k Kubelets) Choose(path string) error {
 	before := k.Chosen()
-	if path == before || path == k.Packaged && pinnedTo(k.Dir, kubelet) == "" {
+	switch {
+	case path == before, path == k.Packaged && pinnedTo(k.Dir, kubelet) == "":
 		return nil
 	}
 	unlock, err := alone(k.Dir)
@@ -119,7 +120,8 @@ func (s *Store) GetKubelet(ctx context.Context, k Kubelets, req Request) (path s
 		err = s.copyKubelet(req)
 	}
 	if err != nil {
-		return "", exitcode.Errorf(exitcode.Failed, "%w", err).WithHint("run the same command again, or use --from with a directory or a mirror; nothing was installed")
+		return "", exitcode.Errorf(exitcode.Failed, "%w", err).
+			WithHint("run the same command again, or use --from with a directory or a mirror; nothing was installed")
 	}
 	got := filepath.Join(req.To, kubelet)
 	if err := Component(kubelet).Check(ctx, got, req.Version); errors.Is(err, fs.ErrPermission) {

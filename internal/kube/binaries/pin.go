@@ -43,7 +43,7 @@ func (b Bin) Source(ctx context.Context, version string) string {
 	if kept := Kept(b.Dir, version); Look(ctx, kept).Version() == version {
 		return kept
 	}
-	if (!b.Member || !has) && Look(ctx, b.Packaged).Version() == version {
+	if keepsOwn := b.Member && has; !keepsOwn && Look(ctx, b.Packaged).Version() == version {
 		return b.Packaged
 	}
 	return b.Dir

@@ -39,7 +39,8 @@ func secure(address string) bool {
 		return false
 	}
 	// An unescaped / ? or # in a password would make its first part the host, and the rest a path.
-	return !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") || u.User == nil && !strings.Contains(u.Host, ":")
+	bareHost := u.User == nil && !strings.Contains(u.Host, ":")
+	return bareHost || !strings.Contains(u.Path+u.RawQuery+u.Fragment, "@")
 }
 
 // Download puts the named binaries of a release into req.To, and verifies their checksums. req must be

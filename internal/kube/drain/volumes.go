@@ -20,7 +20,8 @@ type Volume = corev1.PersistentVolume
 // ClaimsOn returns the claims, as NAMESPACE/NAME, whose volumes only that node can reach.
 func ClaimsOn(volumes []Volume, node string) (claims []string) {
 	only := func(r corev1.NodeSelectorRequirement) bool {
-		return (r.Key == corev1.LabelHostname || r.Key == "metadata.name") && r.Operator == corev1.NodeSelectorOpIn && slices.Equal(r.Values, []string{node})
+		byName := r.Key == corev1.LabelHostname || r.Key == "metadata.name"
+		return byName && r.Operator == corev1.NodeSelectorOpIn && slices.Equal(r.Values, []string{node})
 	}
 	elsewhere := func(t corev1.NodeSelectorTerm) bool {
 		return !slices.ContainsFunc(slices.Concat(t.MatchExpressions, t.MatchFields), only)

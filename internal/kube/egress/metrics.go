@@ -26,8 +26,9 @@ func newMetrics(reg prometheus.Registerer, tunnels func() int) (*metrics, error)
 		connections: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "hactl_egress_connections", Help: "Open connections of the API server.",
 		}, []string{"route"}),
-		closed:  prometheus.NewCounter(prometheus.CounterOpts{Name: "hactl_egress_tunnels_closed_total", Help: "Tunnels that were lost or replaced."}),
-		refused: prometheus.NewCounter(prometheus.CounterOpts{Name: "hactl_egress_tunnels_refused_total", Help: "Connections that did not prove to be a node's or a master's."}),
+		closed: prometheus.NewCounter(prometheus.CounterOpts{Name: "hactl_egress_tunnels_closed_total", Help: "Tunnels that were lost or replaced."}),
+		refused: prometheus.NewCounter(prometheus.CounterOpts{Name: "hactl_egress_tunnels_refused_total",
+			Help: "Connections that did not prove to be a node's or a master's."}),
 	}
 	for _, route := range []string{routeNode, routeDirect} {
 		m.connections.WithLabelValues(route)

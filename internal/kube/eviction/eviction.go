@@ -25,7 +25,7 @@ var defaults = map[string]string{"memory.available": "100Mi", "nodefs.available"
 // evictionHard of the user's replaces all defaults, unless it is to be merged.
 func (s Settings) Hard(signal string, capacity uint64) uint64 {
 	text := s.value("evictionHard", signal)
-	if text == "" && (s["evictionHard"] == nil || s["mergeDefaultEvictionSettings"] == true) {
+	if defaultsApply := s["evictionHard"] == nil || s["mergeDefaultEvictionSettings"] == true; text == "" && defaultsApply {
 		text = defaults[signal]
 	}
 	return bytesOf(text, capacity)

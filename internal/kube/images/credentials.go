@@ -67,8 +67,9 @@ func ParseLogins(text []byte) (map[string]Login, error) {
 		if login.IdentityToken != "" {
 			login = Login{IdentityToken: login.IdentityToken} // containerd would prefer the user, who has no password
 		}
+		hasPassword := login.Username != "" && login.Password != ""
 		switch earlier, twice := logins[Host(host)]; {
-		case login.IdentityToken == "" && (login.Username == "" || login.Password == ""):
+		case login.IdentityToken == "" && !hasPassword:
 			return nil, fmt.Errorf("it has no user and password for %q, and nodes cannot ask a credential helper: want %s", host, loginsFormat)
 		case strings.ContainsAny(login.Password, "\r\n") && login.Username != "_json_key": // Google's password is a file
 			return nil, fmt.Errorf("the password for %q has a line break, as echo adds it without -n", host)

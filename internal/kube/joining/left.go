@@ -40,7 +40,8 @@ func RemoveLeft(ctx context.Context, api *apiclient.Client, lasting time.Duratio
 
 // reconcile calls each for the objects that match the query, and again when they change, until the
 // time lasting has passed.
-func reconcile[T any, P apiclient.Object[T]](ctx context.Context, api *apiclient.Client, r apiclient.Resource, query url.Values, lasting time.Duration, each func(context.Context, T) error) error {
+func reconcile[T any, P apiclient.Object[T]](ctx context.Context, api *apiclient.Client, r apiclient.Resource, query url.Values,
+	lasting time.Duration, each func(context.Context, T) error) error {
 	ctx, cancel := context.WithTimeout(ctx, lasting+10*time.Second) // in case the connection is dead
 	defer cancel()
 	query.Set("timeoutSeconds", fmt.Sprint(int(lasting.Seconds())))

@@ -50,6 +50,6 @@ var kubeletLabels = []string{
 func restricted(label string) bool {
 	domain, _, qualified := strings.Cut(label, "/")
 	in := func(parent string) bool { return strings.HasSuffix("."+domain, "."+parent) }
-	return qualified && (in("kubernetes.io") || in("k8s.io")) &&
-		!in("node.kubernetes.io") && !in("kubelet.kubernetes.io") && !slices.Contains(kubeletLabels, label)
+	reserved := in("kubernetes.io") || in("k8s.io")
+	return qualified && reserved && !in("node.kubernetes.io") && !in("kubelet.kubernetes.io") && !slices.Contains(kubeletLabels, label)
 }

@@ -85,7 +85,8 @@ func Tokens(ctx context.Context, api *apiclient.Client) ([]Token, error) {
 	tokens := []Token{}
 	for _, s := range all {
 		groups := strings.Split(string(s.Data["auth-extra-groups"]), ",")
-		if !slices.Contains(groups, group) && !slices.Contains(groups, oneNodeGroup) || string(s.Data["usage-bootstrap-authentication"]) != "true" {
+		ours := slices.Contains(groups, group) || slices.Contains(groups, oneNodeGroup)
+		if !ours || string(s.Data["usage-bootstrap-authentication"]) != "true" {
 			continue
 		}
 		t := Token{ID: string(s.Data["token-id"]), Note: string(s.Data["description"]), Node: s.Annotations[nodeAnnotation]}

@@ -47,7 +47,7 @@ const ours = "-changed-"
 func Renew(ctx context.Context, api *apiclient.Client, dir string, ca *x509.Certificate) error {
 	for _, k := range kinds {
 		have, err := cert.CertsFromFile(k.current(dir))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && have[0].CheckSignatureFrom(ca) == nil {
+		if signed := err == nil && have[0].CheckSignatureFrom(ca) == nil; signed || errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
 		if err == nil {

@@ -20,7 +20,8 @@ type Problem struct {
 const pullHint = "let this machine reach the registry, or set images.mirror, or bring the images along: docs/images.md"
 
 // pullPrefix is what the kubelet, gRPC and containerd put before the cause, naming the image each time.
-var pullPrefix = regexp.MustCompile(`^((Back-off pulling image|failed to (get sandbox image|pull image|pull and unpack image|resolve reference)) "[^"]*": |ErrImagePull: |rpc error: code = \w+ desc = )*`)
+var pullPrefix = regexp.MustCompile(`^((Back-off pulling image|failed to (get sandbox image|pull image|pull and unpack image|resolve reference)) "[^"]*": |` +
+	`ErrImagePull: |rpc error: code = \w+ desc = )*`)
 
 // logs has what the API does not know of a pod. Both return "" if they have nothing.
 type logs interface {
@@ -51,7 +52,7 @@ func problemOf(p *corev1.Pod, l logs) Problem {
 			if conditions.OfPod(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
 				return sandboxProblem(name, l.sandboxError(p))
 			}
-		case waiting.Reason == "CrashLoopBackOff" || c.State.Terminated != nil && ended.ExitCode != 0 && c.RestartCount > 0:
+		case waiting.Reason == "CrashLoopBackOff", c.State.Terminated != nil && ended.ExitCode != 0 && c.RestartCount > 0:
 			text := name + " keeps crashing"
 			if ended != nil {
 				text += fmt.Sprintf(", with exit code %d: %s", ended.ExitCode, cmp.Or(ended.Message, l.lastLine(p, c), ended.Reason))
@@ -96,8 +97,11 @@ func unschedulable(pods []corev1.Pod, n *corev1.Node) (found []Problem) {
 		app := p.Labels["k8s-app"]
 		daemon := len(p.OwnerReferences) > 0 && p.OwnerReferences[0].Kind == "DaemonSet"
 		placed := slices.ContainsFunc(pods, func(other corev1.Pod) bool { return other.Labels["k8s-app"] == app && other.Spec.NodeName != "" })
-		if c := conditions.OfPod(&p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable && app != "" && (daemon || !placed && !isNew) {
-			found = append(found, Problem{"no node takes the pod of " + app + ": " + c.Message, "add a node, or remove the taint or the shortage: kubectl describe nodes"})
+		unserved := !placed && !isNew
+		needsNode := daemon || unserved
+		if c := conditions.OfPod(&p, corev1.PodScheduled); c.Reason == corev1.PodReasonUnschedulable && app != "" && needsNode {
+			found = append(found, Problem{"no node takes the pod of " + app + ": " + c.Message,
+				"add a node, or remove the taint or the shortage: kubectl describe nodes"})
 		}
 	}
 	return found

@@ -61,7 +61,9 @@ func eachSecret(field string, value any, found func(name string)) {
 		}
 	case map[string]any:
 		for key, inner := range v {
-			if name, ok := inner.(string); ok && (key == "secretName" || key == "name" && strings.Contains(strings.ToLower(field), "secret")) {
+			inSecretRef := key == "name" && strings.Contains(strings.ToLower(field), "secret")
+			namesSecret := key == "secretName" || inSecretRef
+			if name, ok := inner.(string); ok && namesSecret {
 				found(name)
 			}
 			eachSecret(key, inner, found)
@@ -81,7 +83,8 @@ func Node(ctx context.Context, api *apiclient.Client, servers map[string]*apicli
 	}
 	for master, server := range servers {
 		err := awaitDenial(ctx, server, node)
-		if connection, ok := errors.AsType[*net.OpError](err); err != nil && (!ok || connection.Op != "dial") {
+		connection, ok := errors.AsType[*net.OpError](err)
+		if down := ok && connection.Op == "dial"; err != nil && !down {
 			return fmt.Errorf("check that the API server of %s denies node %s: %w", master, node, err)
 		}
 	}
@@ -124,7 +127,8 @@ func removePods(ctx context.Context, api *apiclient.Client, node string) error {
 			WithHint("kubectl patch node %s %s; then the same command again", node, noFinalizers)
 	case len(e.Pods) > 0:
 		namespace, name, _ := strings.Cut(e.Pods[0], "/")
-		return exitcode.Errorf(exitcode.Failed, "node %s can still read the Secrets of %s: finalizers keep them, or they were created again", node, strings.Join(e.Pods, ", ")).
+		return exitcode.Errorf(exitcode.Failed, "node %s can still read the Secrets of %s: finalizers keep them, or they were created again",
+			node, strings.Join(e.Pods, ", ")).
 			WithHint("kubectl -n %s patch pod %s %s; then the same command again", namespace, name, noFinalizers)
 	}
 	return nil

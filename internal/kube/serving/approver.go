@@ -123,7 +123,7 @@ func (a *Approver) report(err error) {
 	_, away := errors.AsType[*net.OpError](err)
 	busy := apiclient.Is(err, http.StatusTooManyRequests, http.StatusServiceUnavailable)
 	a.failures++
-	if err == nil || away || errors.Is(err, io.EOF) || busy && !a.waited {
+	if harmlessBusy := busy && !a.waited; err == nil || away || errors.Is(err, io.EOF) || harmlessBusy {
 		a.failures = 0
 	}
 	if a.failures <= toleratedFailures {

@@ -40,7 +40,8 @@ func (f Facts) checkShortName(dns string) error {
 		return fmt.Errorf("%s is also a name of the service %s", dns, f.AllServices[i])
 	}
 	// SERVICE.NAMESPACE, of a service that may come later, and ADDRESS.NAMESPACE.pod[.DOMAIN].
-	if (len(labels) == 2 || len(labels) > 2 && labels[2] == "pod") && slices.Contains(f.Namespaces, labels[1]) {
+	ofService, ofPod := len(labels) == 2, len(labels) > 2 && labels[2] == "pod"
+	if namespaced := ofService || ofPod; namespaced && slices.Contains(f.Namespaces, labels[1]) {
 		return fmt.Errorf("%s is also a name in the namespace %s", dns, labels[1])
 	}
 	return nil

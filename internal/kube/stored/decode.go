@@ -159,7 +159,8 @@ func (f fields) within(other fields) bool {
 func definitionToV1(o *unstructured.Unstructured) {
 	o.SetAPIVersion(extensionsGroup + "/v1")
 	spec, _ := o.Object["spec"].(map[string]any)
-	shared := map[string]string{"validation": "schema", "subresources": "subresources", "additionalPrinterColumns": "additionalPrinterColumns", "selectableFields": "selectableFields"}
+	shared := map[string]string{"validation": "schema", "subresources": "subresources",
+		"additionalPrinterColumns": "additionalPrinterColumns", "selectableFields": "selectableFields"}
 	for _, version := range Items(spec, "versions") {
 		for from, to := range shared {
 			if spec[from] != nil {

@@ -23,7 +23,7 @@ type Selector struct {
 // ParseSelector parses TYPE or TYPE/NAME.
 func ParseSelector(text, namespace string) (Selector, error) {
 	kind, name, named := strings.Cut(text, "/")
-	if named && (kind == "" || name == "" || strings.Contains(name, "/")) {
+	if malformed := kind == "" || name == "" || strings.Contains(name, "/"); named && malformed {
 		return Selector{}, fmt.Errorf("%q is not TYPE/NAME, such as deployment/web", text)
 	}
 	return Selector{Type: strings.ToLower(kind), Name: name, Namespace: namespace}, nil
@@ -75,10 +75,12 @@ func (t Types) Define(definition *unstructured.Unstructured) {
 	t[definition.GetName()] = append(short, singular, strings.ToLower(kind))
 }
 
-// Matches reports whether s selects k. As with kubectl, a built-in resource precedes a custom one, and a whole
-// group precedes those that begin with it.
+// Matches reports whether s selects k. As with kubectl, a built-in resource precedes a custom resource, and a whole
+// group precedes the groups that begin with its name.
 func (s Selector) Matches(k Key) bool {
-	if s.Name != "" && s.Name != k.Name || s.Namespace != "" && k.Namespace != "" && s.Namespace != k.Namespace {
+	otherName := s.Name != "" && s.Name != k.Name
+	otherNamespace := s.Namespace != "" && k.Namespace != "" && s.Namespace != k.Namespace
+	if otherName || otherNamespace {
 		return false
 	}
 	word, group, _ := strings.Cut(s.Type, ".")

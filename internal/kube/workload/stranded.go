@@ -72,7 +72,8 @@ func (s Stranded) builtInVolumeHint() string {
 	if !s.Gone {
 		restore += " --lost " + plain.Word(s.Node)
 	}
-	return fmt.Sprintf("if you have addons.storage.backup: %s; or else, to start with an empty volume: kubectl -n %s delete pvc/%s pod/%s, and have the claim created again", restore, s.Namespace, s.Claim, s.Pod)
+	return fmt.Sprintf("if you have addons.storage.backup: %s; or else, to start with an empty volume: "+
+		"kubectl -n %s delete pvc/%s pod/%s, and have the claim created again", restore, s.Namespace, s.Claim, s.Pod)
 }
 
 // Stranded returns up to MaxStranded workloads; with an error, those that it has found until then. It reads only
@@ -83,7 +84,8 @@ func (v *View) Stranded(ctx context.Context) (found []Stranded, err error) {
 	}
 	var onNodes []string
 	for _, name := range slices.Sorted(maps.Keys(v.ready)) {
-		if name == v.self || len(onNodes) < MaxStranded && (!v.ready[name] || v.silent[name]) {
+		troubled := !v.ready[name] || v.silent[name]
+		if listed := troubled && len(onNodes) < MaxStranded; name == v.self || listed {
 			onNodes = append(onNodes, "spec.nodeName="+name)
 		}
 	}
@@ -125,8 +127,11 @@ func workloadOf(p *corev1.Pod) string {
 func (v *View) stranded(ctx context.Context, p *corev1.Pod) (Stranded, bool) {
 	s := Stranded{Workload: workloadOf(p), Namespace: p.Namespace, Pod: p.Name, Node: cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p))}
 	owner, lost := ownerOf(p), v.lost(ctx, s.Node)
-	if p.DeletionTimestamp != nil && (!lost || owner.Kind != "StatefulSet") || lost && (owner.Kind == "DaemonSet" || owner.Kind == "Node") {
-		return s, false // it has a successor, or belongs to its node
+	blocksSuccessor := lost && owner.Kind == "StatefulSet"
+	ofNode := owner.Kind == "DaemonSet" || owner.Kind == "Node"
+	hasSuccessor, goneWithNode := p.DeletionTimestamp != nil && !blocksSuccessor, lost && ofNode
+	if hasSuccessor || goneWithNode {
+		return s, false
 	}
 	for _, volume := range p.Spec.Volumes {
 		if claim := volume.PersistentVolumeClaim; claim != nil {
@@ -135,10 +140,11 @@ func (v *View) stranded(ctx context.Context, p *corev1.Pod) (Stranded, bool) {
 			}
 		}
 	}
-	if lost && owner.Kind == "ReplicaSet" { // its pod will be replaced, which only matters if no other serves
+	if lost && owner.Kind == "ReplicaSet" { // its pod will be replaced, which only matters if no other pod serves
 		var set appsv1.ReplicaSet
 		err := v.api.Get(ctx, apiclient.ReplicaSets.In(p.Namespace), owner.Name, &set)
-		return s, err == nil && (set.Status.ReadyReplicas == 0 || set.Status.Replicas == 1)
+		noOtherServes := set.Status.ReadyReplicas == 0 || set.Status.Replicas == 1
+		return s, err == nil && noOtherServes
 	}
 	return s, lost
 }
@@ -162,7 +168,8 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 		return s, false
 	case claim.Spec.VolumeName == "": // a claim may in turn wait for a pod that no node has room for
 		s.Missing = "none has been provided"
-		return s, overdue && (claim.Annotations["volume.kubernetes.io/selected-node"] != "" || strings.Contains(conditions.OfPod(p, corev1.PodScheduled).Message, "unbound"))
+		awaited := claim.Annotations["volume.kubernetes.io/selected-node"] != "" || strings.Contains(conditions.OfPod(p, corev1.PodScheduled).Message, "unbound")
+		return s, overdue && awaited
 	case v.lost(ctx, s.Node):
 		return s, home != ""
 	}
@@ -170,7 +177,10 @@ func (v *View) strandedByClaim(ctx context.Context, p *corev1.Pod, s Stranded, n
 	if p.Spec.NodeName != "" && !Serves(p) && conditions.OfPod(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
 		failure = v.lastWarning(ctx, p, `"`+volume.Name+`"`, "FailedMount", "FailedAttachVolume").Message
 	}
-	if local := volume.Spec.Local; local != nil && (v.notOnDisk(s.Node, local.Path) || strings.Contains(failure, "does not exist")) {
+	gone := func(path string) bool {
+		return v.notOnDisk(s.Node, path) || strings.Contains(failure, "does not exist")
+	}
+	if local := volume.Spec.Local; local != nil && gone(local.Path) {
 		s.Gone, s.Missing = true, fmt.Sprintf("%s does not exist on %s", local.Path, s.Node)
 		return s, true
 	}
@@ -185,7 +195,8 @@ func (v *View) homeOf(ctx context.Context, volume *corev1.PersistentVolume) stri
 		return name
 	}
 	// The node was deleted, or its name is not its host's.
-	nodes, err := apiclient.List[metav1.PartialObjectMetadata](ctx, v.api, apiclient.Nodes, map[string][]string{"labelSelector": {corev1.LabelHostname + "=" + name}})
+	nodes, err := apiclient.List[metav1.PartialObjectMetadata](ctx, v.api, apiclient.Nodes,
+		map[string][]string{"labelSelector": {corev1.LabelHostname + "=" + name}})
 	if len(nodes) > 0 {
 		return nodes[0].Name
 	} else if err != nil {

@@ -89,7 +89,8 @@ func (v *View) explain(ctx context.Context, kind string, c controller) (u Unread
 		if Serves(&p) {
 			continue
 		}
-		if s, is := v.stranded(ctx, &p); is && s.Claim != "" && (s.Gone || s.Missing == "") {
+		s, is := v.stranded(ctx, &p)
+		if volumeLost := s.Gone || s.Missing == ""; is && s.Claim != "" && volumeLost {
 			return Unready{Cause: VolumeLost, Text: s.String(), Hint: s.Hint()}, nil
 		}
 		if next := v.judge(ctx, &p); next.Cause > u.Cause {
@@ -142,7 +143,8 @@ func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
 	if uninitialized {
 		return Unready{Cause: NoNode, Text: "the nodes wait for the cloud controller", Hint: "hactl status"}
 	}
-	return Unready{Cause: cmp.Or(cause, NoNode), Text: "all nodes are tainted or not ready", Hint: "add a worker, or set mastersAsNodes: schedulable; kubectl get nodes"}
+	return Unready{Cause: cmp.Or(cause, NoNode), Text: "all nodes are tainted or not ready",
+		Hint: "add a worker, or set mastersAsNodes: schedulable; kubectl get nodes"}
 }
 
 // tolerates leaves out the taint that a node keeps for a moment after it has become ready.

@@ -74,7 +74,13 @@ func (v *View) lacksNetwork(ctx context.Context, name string) bool {
 
 // lost reports whether a node is off, cut off, broken or deleted.
 func (v *View) lost(ctx context.Context, name string) bool {
-	return name != "" && (v.silent[name] || !v.ready[name] && !v.lacksNetwork(ctx, name))
+	if name == "" {
+		return false
+	}
+	if v.silent[name] {
+		return true
+	}
+	return !v.ready[name] && !v.lacksNetwork(ctx, name)
 }
 
 // lostChoice returns the node to which an unscheduled pod is pinned by name, if that is lost.
@@ -95,7 +101,8 @@ func onlyNode(s *corev1.NodeSelector) string {
 		return ""
 	}
 	for _, r := range slices.Concat(s.NodeSelectorTerms[0].MatchExpressions, s.NodeSelectorTerms[0].MatchFields) {
-		if (r.Key == corev1.LabelHostname || r.Key == metav1.ObjectNameField) && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
+		byName := r.Key == corev1.LabelHostname || r.Key == metav1.ObjectNameField
+		if byName && r.Operator == corev1.NodeSelectorOpIn && len(r.Values) == 1 {
 			return r.Values[0]
 		}
 	}

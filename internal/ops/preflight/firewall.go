@@ -211,7 +211,8 @@ func (r rules) firewalld() string {
 	for _, s := range r.sources {
 		for _, f := range families {
 			s.loop(&b, f.among(s.addresses), func(o opening) string {
-				return fmt.Sprintf("  for port in %s; do\n    firewall-cmd --permanent --add-rich-rule=\"rule family=%s source address=$%s port port=$port protocol=%s accept\"\n  done\n",
+				return fmt.Sprintf("  for port in %s; do\n    firewall-cmd --permanent --add-rich-rule=\"rule family=%s "+
+					"source address=$%s port port=$port protocol=%s accept\"\n  done\n",
 					join(o.ports, " "), f.firewalld, s.name, o.protocol)
 			})
 		}

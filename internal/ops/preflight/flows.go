@@ -26,7 +26,7 @@ func Flows(c *config.Cluster, from, to config.Machine) (flows []Flow) {
 	if m, ok := c.MasterByName(to.Name); ok {
 		forNodes := []int{c.FrontDoor.Port, c.APIServer.Port, c.APIServer.Egress.Port, config.MasterWitnessPort}
 		for _, p := range c.Ports(m) {
-			if p.Address == m.Address && (from.Master || slices.Contains(forNodes, p.Port)) {
+			if needed := from.Master || slices.Contains(forNodes, p.Port); needed && p.Address == m.Address {
 				for _, network := range networks(p) {
 					add(network, targets[0], p.Port)
 				}
@@ -38,7 +38,9 @@ func Flows(c *config.Cluster, from, to config.Machine) (flows []Flow) {
 		return flows
 	}
 	_, ownEgress := c.APIServer.ExtraArgs[config.EgressFlag]
-	if from.Master && !c.Tunnels() && !ownEgress || isNode(from) && c.Addons.Metrics.Enabled {
+	fromAPIServer := from.Master && !c.Tunnels() && !ownEgress
+	fromMetricsServer := isNode(from) && c.Addons.Metrics.Enabled
+	if fromAPIServer || fromMetricsServer {
 		add("tcp", targets[0], kubeletPort)
 	}
 	if isNode(from) && c.Addons.LoadBalancer.On() {

@@ -55,7 +55,8 @@ func judgeConfig(f *Facts, v *verdict) {
 
 func judgeName(f *Facts, v *verdict) {
 	if f.Cluster.Discovery != nil {
-		v.Add(Warning, "hactl bootstrap checks the rest once it has found them", "the masters are not discovered yet, so this machine's name and address are not checked")
+		v.Add(Warning, "hactl bootstrap checks the rest once it has found them",
+			"the masters are not discovered yet, so this machine's name and address are not checked")
 		return
 	}
 	self, err := Self(f.Cluster, f.Wanted, f.Hostname, f.Addresses)
@@ -85,7 +86,8 @@ func judgeAddress(f *Facts, v *verdict) {
 	if !isLocal(m.Address, f.Addresses) {
 		fix := cmp.Or(translated(m.Address, f.Addresses), fmt.Sprintf("ip address add %s/… dev …, or correct masters in the configuration", m.Address))
 		if f.member() { // a copy must not get the original's address, which would take both down
-			fix = fmt.Sprintf("if the address of %s has changed, correct masters in the configuration; if this disk is a copy of its disk, give this machine its own name and address there, then hactl reset", m.Name)
+			fix = fmt.Sprintf("if the address of %s has changed, correct masters in the configuration; "+
+				"if this disk is a copy of its disk, give this machine its own name and address there, then hactl reset", m.Name)
 		}
 		v.Add(Error, fix,
 			"%s, the address of master %s, is on no interface of this machine (it has %s)", m.Address, m.Name, addressesInWords(f.Addresses))
@@ -229,7 +231,7 @@ func (f *Facts) copied(name string) bool {
 }
 
 func judgeToken(f *Facts, v *verdict) {
-	if f.TokenErr == nil || f.member() && errors.Is(f.TokenErr, pki.ErrTokenExpired) {
+	if spent := f.member() && errors.Is(f.TokenErr, pki.ErrTokenExpired); f.TokenErr == nil || spent {
 		return // after the cluster was created, the token may expire
 	}
 	v.Add(f.unlessMember(), hintOf(f.TokenErr, "hactl token create"), "%v", f.TokenErr)
@@ -304,9 +306,11 @@ func judgeKubernetes(f *Facts, v *verdict) {
 	}
 	switch {
 	case newerMinor(f.Kubelet, effective):
-		v.Add(Warning, "upgrade the API servers before kubelet", "kubelet is %s: newer than the API server %s, which Kubernetes does not support", f.Kubelet, effective)
+		v.Add(Warning, "upgrade the API servers before kubelet",
+			"kubelet is %s: newer than the API server %s, which Kubernetes does not support", f.Kubelet, effective)
 	case minor(f.Kubelet) > 0 && minor(f.Kubelet)+config.OldKubelets < next:
-		v.Add(Warning, "upgrade kubelet before the API servers", "kubelet is %s: more than %d minor releases older than the API server %s, which Kubernetes does not support", f.Kubelet, config.OldKubelets, want)
+		v.Add(Warning, "upgrade kubelet before the API servers",
+			"kubelet is %s: more than %d minor releases older than the API server %s, which Kubernetes does not support", f.Kubelet, config.OldKubelets, want)
 	}
 }
 
@@ -326,8 +330,7 @@ func judgeFlags(f *Facts, v *verdict) {
 	}
 }
 
-// newerMinor reports whether version a belongs to a later minor release than b; false if one is
-// invalid.
+// newerMinor reports whether version a belongs to a later minor release than b; false if either is invalid.
 func newerMinor(a, b string) bool {
 	var aMajor, aMinor, bMajor, bMinor int
 	if _, err := fmt.Sscanf(a, "v%d.%d", &aMajor, &aMinor); err != nil {
@@ -336,7 +339,7 @@ func newerMinor(a, b string) bool {
 	if _, err := fmt.Sscanf(b, "v%d.%d", &bMajor, &bMinor); err != nil {
 		return false
 	}
-	return aMajor > bMajor || aMajor == bMajor && aMinor > bMinor
+	return cmp.Or(cmp.Compare(aMajor, bMajor), cmp.Compare(aMinor, bMinor)) > 0
 }
 
 // hintOf returns the hint of an error.

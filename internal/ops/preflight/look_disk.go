@@ -71,7 +71,9 @@ func fsyncs(ctx context.Context, dir string, writes int, most time.Duration) Fsy
 	out.Err = file.Sync()
 	buf := make([]byte, fsyncBytes)
 	var took []time.Duration
-	for begin := time.Now(); out.Err == nil && len(took) < writes && ctx.Err() == nil && (len(took) == 0 || time.Since(begin) < most); {
+	begin := time.Now()
+	inTime := func() bool { return len(took) == 0 || time.Since(begin) < most }
+	for out.Err == nil && len(took) < writes && ctx.Err() == nil && inTime() {
 		sent := time.Now()
 		if _, out.Err = file.WriteAt(buf, int64(len(took))*fsyncBytes); out.Err == nil {
 			out.Err = linux.Fdatasync(int(file.Fd()))

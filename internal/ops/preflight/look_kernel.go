@@ -51,12 +51,11 @@ func readMounts(root string) []mounts.Mount {
 	return mounts.Parse(string(text))
 }
 
-// mountOf returns the mount that contains a path without links. Of several at the same place, it
-// is the last.
+// mountOf returns the mount that contains a path without links. Of several mounts at the same place, the last counts.
 func mountOf(all []mounts.Mount, path string) mounts.Mount {
 	var found mounts.Mount
 	for _, m := range all {
-		if (path == m.Dir || m.Dir == "/" || strings.HasPrefix(path, m.Dir+"/")) && len(m.Dir) >= len(found.Dir) {
+		if contains := path == m.Dir || m.Dir == "/" || strings.HasPrefix(path, m.Dir+"/"); contains && len(m.Dir) >= len(found.Dir) {
 			found = m
 		}
 	}

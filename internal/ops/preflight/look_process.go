@@ -56,7 +56,7 @@ func procValue(text []byte, label string) string {
 func unitOf(cgroups string) string {
 	for line := range strings.Lines(cgroups) {
 		parts := strings.SplitN(strings.TrimSpace(line), ":", 3)
-		if len(parts) != 3 || (parts[1] != "" && parts[1] != "name=systemd") {
+		if len(parts) != 3 || !slices.Contains([]string{"", "name=systemd"}, parts[1]) {
 			continue
 		}
 		elements := strings.Split(parts[2], "/")
@@ -129,7 +129,8 @@ func parseSockets(network string, text []byte) []bound {
 	var out []bound
 	for line := range strings.Lines(string(text)) {
 		f := strings.Fields(line)
-		if len(f) < 10 || (network == "tcp" && f[3] != "0A") {
+		switch {
+		case len(f) < 10, network == "tcp" && f[3] != "0A":
 			continue
 		}
 		if local, ok := parseHexAddrPort(f[1]); ok { // the header has no address

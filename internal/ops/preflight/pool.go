@@ -45,8 +45,9 @@ func judgePool(f *Facts, v *verdict) {
 		if i := slices.IndexFunc(f.Gateways, pool.Contains); i >= 0 {
 			v.Add(level, "leave that address out", "%s: %s has the gateway %s; a Service with that address would cut the network off", field, pool, f.Gateways[i])
 		}
-		if own >= 0 && (networkOf(pool.First.String()) < 0 || networkOf(pool.Last.String()) < 0) {
-			v.Add(Warning, "unless other nodes are in that network, or a router leads there: choose free addresses in the nodes' network, or set addons.loadBalancer.bgp",
+		if onLink := networkOf(pool.First.String()) >= 0 && networkOf(pool.Last.String()) >= 0; own >= 0 && !onLink {
+			v.Add(Warning, "unless other nodes are in that network, or a router leads there: "+
+				"choose free addresses in the nodes' network, or set addons.loadBalancer.bgp",
 				"%s: %s is not within a network of this machine, such as %s, so clients would not find it", field, pool, f.Networks[own].Masked())
 		}
 		for _, network := range f.Networks {

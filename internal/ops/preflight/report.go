@@ -71,7 +71,8 @@ func (r *Report) Merge(node *Report) {
 	}
 	all := slices.DeleteFunc(r.Findings, func(f Finding) bool {
 		same := f.Check == CheckSwap || f.Check == CheckCgroups
-		return slices.Contains(node.Findings, f) || same && f.Level == Warning && !f.Ignored && node.Findings.Has(f.Check)
+		superseded := same && f.Level == Warning && !f.Ignored && node.Findings.Has(f.Check)
+		return superseded || slices.Contains(node.Findings, f)
 	})
 	r.Findings, r.Ready = finding.NewList(append(all, node.Findings...), nil), r.Ready && node.Ready
 	for _, name := range node.Passed {

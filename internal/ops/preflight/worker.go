@@ -153,8 +153,9 @@ func ForAddons(cfg WorkerConfig, ignore []string) *Report {
 // judgeKubeProxy goes by the version, as kube-proxy does (pkg/proxy/nftables).
 func judgeKubeProxy(f *Facts, v *verdict) {
 	var x, y int
-	if _, err := fmt.Sscanf(f.Kernel.Release, "%d.%d", &x, &y); err == nil && (x < 5 || x == 5 && y < 13) {
-		v.Add(Error, "install a newer kernel; or add --proxy-mode=iptables with addons.kube-proxy.patches in cluster.yaml (docs/addons.md), and run hactl bootstrap on each master",
+	if _, err := fmt.Sscanf(f.Kernel.Release, "%d.%d", &x, &y); err == nil && slices.Compare([]int{x, y}, []int{5, 13}) < 0 {
+		v.Add(Error, "install a newer kernel; or add --proxy-mode=iptables with addons.kube-proxy.patches in cluster.yaml (docs/addons.md), "+
+			"and run hactl bootstrap on each master",
 			"kube-proxy's mode nftables needs Linux 5.13 or newer, and this is %s", f.Kernel.Release)
 	}
 }
@@ -192,7 +193,8 @@ func (w worker) judgeAddresses(f *Facts, v *verdict) {
 
 func (w worker) judgePlugins(_ *Facts, v *verdict) {
 	if len(w.missing) > 0 && w.cfg.Master.Addons.ByName(config.AddonNetwork).Enabled {
-		v.Add(Error, "install the package hactl-node"+noNode, "the pod network needs the CNI plugins %s, which are not in %s", strings.Join(w.missing, ", "), layout.CNIPlugins)
+		v.Add(Error, "install the package hactl-node"+noNode,
+			"the pod network needs the CNI plugins %s, which are not in %s", strings.Join(w.missing, ", "), layout.CNIPlugins)
 	}
 }
 
@@ -212,7 +214,8 @@ func (w worker) judgeKubelet(_ *Facts, v *verdict) {
 	case w.kubelet.Err != nil:
 		v.Add(Error, "install it again", "%v", w.kubelet.Err)
 	case w.cfg.Master != nil && newerMinor(w.kubelet.Version, w.cfg.Master.Kubernetes.Effective()):
-		v.Add(Error, "install an older hactl-node, or upgrade the masters first, including hactl upgrade finalize", "kubelet is %s, newer than the cluster's Kubernetes %s", w.kubelet.Version, w.cfg.Master.Kubernetes.Effective())
+		v.Add(Error, "install an older hactl-node, or upgrade the masters first, including hactl upgrade finalize",
+			"kubelet is %s, newer than the cluster's Kubernetes %s", w.kubelet.Version, w.cfg.Master.Kubernetes.Effective())
 	}
 }
 

@@ -19,7 +19,8 @@ var softNobootOption = regexp.MustCompile(`(?m)^[^#\n]*\bsoftdog\b.*\bsoft[_-]no
 
 // lookSoftNoboot returns the file that tells softdog not to reset the machine, if any. sysfs does not show that option.
 func lookSoftNoboot(root files) string {
-	for _, file := range root.glob("/proc/cmdline", "/etc/modprobe.d/*.conf", "/run/modprobe.d/*.conf", "/usr/local/lib/modprobe.d/*.conf", "/lib/modprobe.d/*.conf") {
+	for _, file := range root.glob("/proc/cmdline", "/etc/modprobe.d/*.conf", "/run/modprobe.d/*.conf",
+		"/usr/local/lib/modprobe.d/*.conf", "/lib/modprobe.d/*.conf") {
 		if softNobootOption.MatchString(root.text(file)) {
 			return file
 		}
@@ -29,7 +30,8 @@ func lookSoftNoboot(root files) string {
 
 func (w worker) judgeFencing(_ *Facts, v *verdict) {
 	if w.softNoboot != "" { // a fenceHook does not help: it is not run for a node that seems to have fenced itself
-		v.Add(Warning, "remove that option, and reboot", "%s sets soft_noboot, so softdog never resets this node: if fencing relies on it, a pod can run twice", w.softNoboot)
+		v.Add(Warning, "remove that option, and reboot",
+			"%s sets soft_noboot, so softdog never resets this node: if fencing relies on it, a pod can run twice", w.softNoboot)
 	}
 	if c := w.cfg.Cluster; c != nil && len(c.FenceHook) > 0 {
 		return

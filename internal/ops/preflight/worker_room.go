@@ -20,7 +20,8 @@ func (w worker) judgeMemory(f *Facts, v *verdict) {
 	if c.Master != nil {
 		fix += noNode
 	}
-	v.Add(w.unlessJoined(), fix, "%s of memory is too little for a node: kubelet keeps %s from pods, and the add-ons' pods need %s", size(f.Memory), size(kept), size(podsMemory))
+	v.Add(w.unlessJoined(), fix, "%s of memory is too little for a node: kubelet keeps %s from pods, and the add-ons' pods need %s",
+		size(f.Memory), size(kept), size(podsMemory))
 }
 
 // disk is a file system that the kubelet watches.

@@ -24,8 +24,9 @@ func lookBootSwap(root files) (all []bootSwap) {
 		return nil
 	}
 	for _, name := range swapServices {
-		if len(root.glob("/etc/systemd/system/*.wants/"+name+".service")) > 0 && !masked(root, name+".service") &&
-			(name != "armbian-zram-config" || !strings.Contains(root.text("/etc/default/"+name), "\nSWAP=false")) {
+		enabled := len(root.glob("/etc/systemd/system/*.wants/"+name+".service")) > 0 && !masked(root, name+".service")
+		turnedOff := enabled && name == "armbian-zram-config" && strings.Contains(root.text("/etc/default/"+name), "\nSWAP=false")
+		if enabled && !turnedOff {
 			all = append(all, bootSwap{source: name + ".service", fix: "systemctl disable " + name})
 		}
 	}
@@ -68,7 +69,8 @@ func fstabSwap(root files) (on, mentioned bool) {
 		}
 		noauto := len(row) > 3 && slices.Contains(strings.Split(row[3], ","), "noauto")
 		gone := strings.HasPrefix(row[0], "/") && !strings.HasPrefix(row[0], "/dev/") && !root.has(row[0])
-		on, mentioned = on || !noauto && !gone, true
+		atBoot := !noauto && !gone
+		on, mentioned = on || atBoot, true
 	}
 	return on, mentioned
 }

@@ -261,7 +261,8 @@ func (c credential) try(ctx context.Context, cluster *config.Cluster, ca []byte)
 	}
 	api, _, err := c.ask(ctx)
 	if err != nil {
-		return exitcode.Errorf(exitcode.Unreachable, "the masters and CAs in ConfigMap kube-system/%s do not lead to the cluster, so the old ones stay: %w", joining.ConfigMap, err)
+		return exitcode.Errorf(exitcode.Unreachable,
+			"the masters and CAs in ConfigMap kube-system/%s do not lead to the cluster, so the old ones stay: %w", joining.ConfigMap, err)
 	}
 	api.Close()
 	return nil
@@ -281,7 +282,8 @@ func (r *run) askCluster(ctx context.Context) (string, error) {
 	who, err := asNode(r.cfg.Layout)
 	joined := err == nil
 	if joined && r.cfg.Ticket != nil && !sameCA(who.CA, r.cfg.Ticket.CA) && !pki.SameCAs(who.CA, r.cfg.Ticket.CA) {
-		return "", exitcode.Errorf(exitcode.Refused, "this machine is a node of another cluster").WithHint("to leave that cluster: hactl reset; then run the same command again")
+		return "", exitcode.Errorf(exitcode.Refused, "this machine is a node of another cluster").
+			WithHint("to leave that cluster: hactl reset; then run the same command again")
 	}
 	if !joined {
 		if r.cfg.Ticket == nil {

@@ -29,7 +29,8 @@ func (r *run) drain(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("cordon node %s: %w", r.record.Node, err)
 	}
 	evicted := map[string]bool{}
-	err = r.until(ctx, "kubectl get pods -A --field-selector spec.nodeName="+r.record.Node+"; without --drain they are stopped", func(ctx context.Context) (string, error) {
+	hint := "kubectl get pods -A --field-selector spec.nodeName=" + r.record.Node + "; without --drain they are stopped"
+	err = r.until(ctx, hint, func(ctx context.Context) (string, error) {
 		pods, err := drain.Pods(ctx, api, r.record.Node)
 		if err != nil {
 			return "", err

@@ -58,7 +58,8 @@ func (r *run) pullSandbox(ctx context.Context, edit *containerd.Edit) {
 		return
 	}
 	if err := cri.Pull(ctx, r.record.Socket, edit.Sandbox); err != nil {
-		r.Say("warning: no pod can start without %s: %s\n  try: check images and proxy in cluster.yaml, and the files that they name; then run the same command again",
+		r.Say("warning: no pod can start without %s: %s\n"+
+			"  try: check images and proxy in cluster.yaml, and the files that they name; then run the same command again",
 			edit.Sandbox, plain.Text(err.Error()))
 	}
 }

@@ -111,7 +111,8 @@ func (r *run) settle() error {
 		return err
 	}
 	if r.known && !r.record.Left && name != r.record.Node {
-		return exitcode.Errorf(exitcode.Refused, "this machine is node %s, and a node keeps its name", r.record.Node).WithHint("hactl leave; then run the same command again")
+		return exitcode.Errorf(exitcode.Refused, "this machine is node %s, and a node keeps its name", r.record.Node).
+			WithHint("hactl leave; then run the same command again")
 	}
 	r.record.Node, r.record.Master, r.record.Left = name, r.cfg.master != nil, false
 	if r.cfg.Ticket != nil {
@@ -316,7 +317,7 @@ func (r *run) runKubelet(ctx context.Context) (string, error) {
 	case s.Active == units.Inactive:
 	case changedSince(s.Since, kubeletConfigFile(l), dropInFile(l), l.Kubeconfig("bootstrap-kubelet")):
 		return "restarted: its configuration changed", r.cfg.Host.Restart(ctx, kubeletUnit, false)
-	case r.restart || r.settings != nil && !r.nested && strings.HasSuffix(program, " (deleted)"): // bootstrap upgrades no kubelet
+	case r.restart, r.settings != nil && !r.nested && strings.HasSuffix(program, " (deleted)"): // bootstrap upgrades no kubelet
 		return r.kubelet + " " + r.version + " is restarted", r.cfg.Host.Restart(ctx, kubeletUnit, false)
 	}
 	return r.kubelet + " " + r.version + " runs", r.cfg.Host.Start(ctx, kubeletUnit)
@@ -356,7 +357,7 @@ func (r *run) kubeletText() ([]byte, error) {
 		m.reserved = reservation()
 	}
 	// The kubelet would stop a control plane of static pods before hactl has handed over its work.
-	if r.settings != nil && (r.cfg.master == nil || !r.cfg.master.cluster.StaticPods()) {
+	if staticPods := r.cfg.master != nil && r.cfg.master.cluster.StaticPods(); r.settings != nil && !staticPods {
 		m.grace = r.settings.ShutdownGrace
 	}
 	warn := func(where string, all []string) {
@@ -434,6 +435,7 @@ func (r *run) plan(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	note(StepKubelet, "write %s and %s; enable and start kubelet %s\n%s", kubeletConfigFile(r.cfg.Layout), dropInFile(r.cfg.Layout), r.version, strings.TrimSpace(string(text)))
+	note(StepKubelet, "write %s and %s; enable and start kubelet %s\n%s",
+		kubeletConfigFile(r.cfg.Layout), dropInFile(r.cfg.Layout), r.version, strings.TrimSpace(string(text)))
 	return nil
 }

@@ -172,7 +172,7 @@ func mayLabelItself(key string) bool {
 	prefix, _, ok := strings.Cut(key, "/")
 	of := func(domain string) bool { return prefix == domain || strings.HasSuffix(prefix, "."+domain) }
 	switch {
-	case !ok || !of("kubernetes.io") && !of("k8s.io"):
+	case !ok, !of("kubernetes.io") && !of("k8s.io"):
 		return true
 	case of("kubelet.kubernetes.io"), of("node.kubernetes.io"):
 		return true

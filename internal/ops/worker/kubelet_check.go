@@ -83,13 +83,15 @@ func overridden(cluster object, m machine, own object) (lost []string) {
 			continue
 		}
 		if got := kubeletconf.Merge(wanted, here); !reflect.DeepEqual(kubeletconf.Merge(got, wanted), got) {
-			lost = append(lost, fmt.Sprintf("hactl sets %s for this machine, in place of the value in the ConfigMap kubelet-config; to choose it, set it in /etc/hactl/kubelet.yaml", name))
+			lost = append(lost, fmt.Sprintf("hactl sets %s for this machine, in place of the value in the ConfigMap kubelet-config; "+
+				"to choose it, set it in /etc/hactl/kubelet.yaml", name))
 		}
 	}
 	if items, replaces := own["registerWithTaints"].([]any); replaces {
 		for _, t := range m.taints {
 			if !slices.ContainsFunc(items, func(item any) bool { o, _ := item.(object); return o["key"] == t.Key && o["effect"] == t.Effect }) {
-				lost = append(lost, fmt.Sprintf("registerWithTaints in /etc/hactl/kubelet.yaml replaces the taint %s:%s; to register with both, add it there", t.Key, t.Effect))
+				lost = append(lost, fmt.Sprintf("registerWithTaints in /etc/hactl/kubelet.yaml replaces the taint %s:%s; "+
+					"to register with both, add it there", t.Key, t.Effect))
 			}
 		}
 	}

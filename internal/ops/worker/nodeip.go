@@ -91,7 +91,7 @@ func parseNodeIPs(text string) (addresses []netip.Addr, err error) {
 		}
 		addresses = append(addresses, a)
 	}
-	if len(addresses) > 2 || len(addresses) == 2 && addresses[0].Is4() == addresses[1].Is4() {
+	if dualStack := len(addresses) == 2 && addresses[0].Is4() != addresses[1].Is4(); len(addresses) > 1 && !dualStack {
 		return nil, fmt.Errorf("%q: want at most one IPv4 and one IPv6 address", text)
 	}
 	return addresses, nil

@@ -74,7 +74,9 @@ func (r *run) checks() (preflight.WorkerConfig, error) {
 	own = kubeletconf.Merge(r.expectedTuning().Kubelet, own)
 	saved, _ := Read(l) // r.record already describes the node that this run makes
 	_, notNode := asNode(l)
-	joined := (saved.Node != "" || notNode == nil) && !saved.Left || journal.ReadSpare(l) != nil // a spare is part of the cluster, too
+	wasNode := saved.Node != "" || notNode == nil
+	isNode := wasNode && !saved.Left
+	joined := isNode || journal.ReadSpare(l) != nil // a spare is part of the cluster, too
 	c := preflight.WorkerConfig{
 		Layout: l, Joined: joined, Kubelet: r.kubelet, Port: r.port(),
 		Swap: own["failSwapOn"] == false, Cgroup1: own["failCgroupV1"] == false, Prepares: r.prepares(),

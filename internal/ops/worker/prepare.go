@@ -156,7 +156,10 @@ func (r *run) configureRuntime(ctx context.Context, edit *containerd.Edit) error
 // refreshRuntime restarts containerd if it runs with an older configuration. Its containers keep running.
 func (r *run) refreshRuntime(ctx context.Context) error {
 	s, err := r.cfg.Host.State(ctx, containerdUnit)
-	if errors.Is(err, units.ErrNoUnit) || err == nil && (s.Active != units.Active || !changedSince(s.Since, r.record.Containerd.ReadAtStart(r.cfg.Layout)...)) {
+	outdated := func() bool {
+		return s.Active == units.Active && changedSince(s.Since, r.record.Containerd.ReadAtStart(r.cfg.Layout)...)
+	}
+	if current := err == nil && !outdated(); current || errors.Is(err, units.ErrNoUnit) {
 		return nil
 	}
 	if err == nil && r.record.Containerd.Proxy {

@@ -46,7 +46,8 @@ func GetKubelet(ctx context.Context, l layout.Layout, store *binaries.Store, o b
 	if err = cmp.Or(err, refuseOwnKubelet()); err != nil {
 		return "", false, err
 	}
-	if path, err = store.GetKubelet(ctx, kubelets(l), o); err != nil || here != nil && !here.Left {
+	isNode := here != nil && !here.Left
+	if path, err = store.GetKubelet(ctx, kubelets(l), o); err != nil || isNode {
 		return path, false, err
 	}
 	return path, true, kubelets(l).Choose(path)

@@ -176,7 +176,7 @@ func (r *run) prove(ctx context.Context) (string, error) {
 // kubeletWaits says why the kubelet has not registered the node yet.
 func (r *run) kubeletWaits(ctx context.Context) string {
 	s, err := r.cfg.Host.State(ctx, kubeletUnit)
-	if err != nil || s.Active == units.Active && s.LastExit == "" {
+	if runs := s.Active == units.Active && s.LastExit == ""; err != nil || runs {
 		return "kubelet has not registered the node yet"
 	}
 	return fmt.Sprintf("kubelet has not registered the node yet; it is %s, and exited before: %s (journalctl -u kubelet)", s.Active, s.LastExit)

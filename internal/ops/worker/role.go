@@ -51,7 +51,7 @@ func ownMaster(l layout.Layout) (config.Master, *config.Cluster, error) {
 			WithHint("to make it a worker instead: hactl reset; then run the same command again")
 	}
 	intent, err := etcddata.ReadIntent(l.State())
-	if errors.Is(err, fs.ErrNotExist) || err == nil && intent.State == etcddata.Removed {
+	if removed := err == nil && intent.State == etcddata.Removed; removed || errors.Is(err, fs.ErrNotExist) {
 		return config.Master{}, nil, nil
 	}
 	if err != nil {
@@ -97,5 +97,6 @@ func IsOnlyWorker(l layout.Layout) bool {
 		return false
 	}
 	r, err := Read(l)
-	return errors.Is(err, fs.ErrPermission) || err == nil && !r.Master
+	isWorker := err == nil && !r.Master
+	return isWorker || errors.Is(err, fs.ErrPermission)
 }

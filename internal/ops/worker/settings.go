@@ -21,7 +21,8 @@ import (
 
 // prepares reports whether the cluster has settings, as far as that is known before its masters are asked.
 func (r *run) prepares() bool {
-	return r.settings != nil || r.record.Settings != nil || r.cfg.Ticket != nil && r.cfg.Ticket.Prepares
+	byTicket := r.cfg.Ticket != nil && r.cfg.Ticket.Prepares
+	return r.settings != nil || r.record.Settings != nil || byTicket
 }
 
 // learn takes the settings from what the masters have published, and finds this machine in them. A node

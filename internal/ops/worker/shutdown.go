@@ -20,5 +20,6 @@ func withShutdown(settings object, grace time.Duration) object {
 		slices.ContainsFunc(shutdownFields, func(field string) bool { return settings[field] != nil }) {
 		return settings
 	}
-	return kubeletconf.Merge(settings, object{"shutdownGracePeriod": grace.String(), "shutdownGracePeriodCriticalPods": (grace / 6).Truncate(time.Second).String()})
+	critical := (grace / 6).Truncate(time.Second)
+	return kubeletconf.Merge(settings, object{"shutdownGracePeriod": grace.String(), "shutdownGracePeriodCriticalPods": critical.String()})
 }

@@ -60,7 +60,8 @@ func Check(ctx context.Context, l layout.Layout, r Record, units Units) *Status 
 	s.checkNode(ctx, l, r.Settings)
 	s.checkUnit(ctx, units, follower+".timer", status.LevelDegraded)                    // without it, new masters and CAs are missed
 	if fault := podsFault(ctx, r, units); fault != "" && r.Settings.Service.IsValid() { // of the filter alone, the masters warn
-		s.add(status.LevelDegraded, status.CodePodAccess, "journalctl -u "+podsName+"; hactl join --worker", "pods do not use the balancer, or VXLAN is open: %s", fault)
+		s.add(status.LevelDegraded, status.CodePodAccess, "journalctl -u "+podsName+"; hactl join --worker",
+			"pods do not use the balancer, or VXLAN is open: %s", fault)
 	}
 	return s
 }
@@ -71,7 +72,7 @@ func Watch(ctx context.Context, l layout.Layout, r Record, units Units, every ti
 	var last *Status
 	for range sleep.Rounds(ctx, every) {
 		s := Check(ctx, l, r, units)
-		if ctx.Err() == nil && (last == nil || !slices.Equal(last.Reasons, s.Reasons)) {
+		if changed := last == nil || !slices.Equal(last.Reasons, s.Reasons); changed && ctx.Err() == nil {
 			if err := show(s); err != nil {
 				return err
 			}

@@ -23,11 +23,12 @@ var kubeletEntries = []string{
 	"cpu_manager_state", "memory_manager_state", "dra_manager_state", "allocated_pods_state", "actuated_pods_state",
 }
 
-// kubeletFiles is the kubelet's directory. If that is a link or a mount point, it is the kubelet's entries
+// kubeletFiles returns the kubelet's directory. If that is a link or a mount point, it returns the kubelet's entries
 // there: others may use that directory, too.
 func kubeletFiles(l layout.Layout) (paths []string) {
 	dir := l.Under("/var/lib/kubelet")
-	if info, err := os.Lstat(dir); err != nil || info.Mode()&fs.ModeSymlink == 0 && !etcddata.IsMount(dir) {
+	switch info, err := os.Lstat(dir); {
+	case err != nil, info.Mode()&fs.ModeSymlink == 0 && !etcddata.IsMount(dir):
 		return []string{dir}
 	}
 	for _, name := range kubeletEntries {

@@ -99,11 +99,14 @@ func continuousOf(url string, s ledger.State, now time.Time) status.ContinuousBa
 		if m.Writer == m.Master && !c.Current {
 			c.Master, c.Current, c.NoBase = m.Master, m.Current, m.NoBase
 		}
-		if m.Broke != nil && (c.Broke == nil || m.Broke.Since.After(c.Broke.Since)) {
+		switch {
+		case m.Broke == nil:
+		case c.Broke == nil, m.Broke.Since.After(c.Broke.Since):
 			c.Broke = &status.BackupFailure{Since: m.Broke.Since, Error: m.Master + ": " + m.Broke.Error}
 		}
 		// Another master's success makes up for a failure, unless each has its own directory.
-		if m.Failed != nil && now.Sub(m.At) < staleAfter && (m.OwnDisk || m.Writer == "" || m.Writer == m.Master) {
+		counts := m.OwnDisk || m.Writer == "" || m.Writer == m.Master
+		if m.Failed != nil && now.Sub(m.At) < staleAfter && counts {
 			c.Failed = &status.BackupFailure{Since: m.Failed.Since, Error: m.Master + ": " + m.Failed.Error, Hint: m.Failed.Hint}
 		}
 	}

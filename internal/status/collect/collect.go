@@ -1,6 +1,7 @@
 package collect
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -176,11 +177,10 @@ func fill(r *status.Report, i int, m config.Master, t masterFacts) {
 		master.Processes, master.Certificates = n.Processes, n.Certificates
 		master.Peers, master.Watchdog, master.Rendezvous, master.Outside = n.Peers, n.Watchdog, n.Rendezvous, n.Outside
 		master.OwnEtcd, master.Blocked, master.Cache = n.OwnEtcd, n.Blocked, n.Cache
-		if n.Volumes != nil && (r.Volumes == nil || m.Name == r.Etcd.Leader) {
-			r.Volumes = n.Volumes
-		}
-		if n.Failover != nil && (r.Failover == nil || m.Name == r.Etcd.Leader) { // the leader's agent acts
-			r.Failover = n.Failover
+		if m.Name == r.Etcd.Leader { // the leader's agent acts, so its view replaces the others'
+			r.Volumes, r.Failover = cmp.Or(n.Volumes, r.Volumes), cmp.Or(n.Failover, r.Failover)
+		} else {
+			r.Volumes, r.Failover = cmp.Or(r.Volumes, n.Volumes), cmp.Or(r.Failover, n.Failover)
 		}
 		if n.Balancer != nil {
 			r.Balancers[i].Backends, r.Balancers[i].Connections = n.Balancer.Backends, n.Balancer.Connections

@@ -36,7 +36,8 @@ type Local struct {
 // Sources returns the sources for a Node.
 func (l Local) Sources() Sources {
 	data, why := etcddata.InspectData(l.Layout.State(), l.Layout.EtcdData())
-	return Sources{Outside: ReadOutside(l.Layout).Why, OwnEtcd: &status.OwnEtcd{Data: string(data), Why: why}, Processes: l.Processes, Balancer: l.Balancer, Certificates: l.Certificates}
+	return Sources{Outside: ReadOutside(l.Layout).Why, OwnEtcd: &status.OwnEtcd{Data: string(data), Why: why},
+		Processes: l.Processes, Balancer: l.Balancer, Certificates: l.Certificates}
 }
 
 // Processes lists the supervisor's units.

@@ -109,7 +109,7 @@ func earliest(r *status.Report, reasons []status.Reason, open map[string]time.Ti
 		if t.IsZero() {
 			t = open[key(x)]
 		}
-		if first.IsZero() || !t.IsZero() && t.Before(first) {
+		if earlier := !t.IsZero() && t.Before(first); first.IsZero() || earlier {
 			first = t
 		}
 	}
@@ -139,7 +139,7 @@ func repair(r *status.Report, c status.Cause) string {
 			continue
 		}
 		for _, t := range m.Watchdog.Targets {
-			if t.Name == unit && (t.State == "failing" || t.State == "restart") {
+			if restarts := t.State == "failing" || t.State == "restart"; t.Name == unit && restarts {
 				return "hactl restarts it automatically."
 			}
 		}

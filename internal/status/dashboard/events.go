@@ -128,7 +128,8 @@ var holds = map[watchdog.Reason]string{
 
 func isNodeEvent(e event.Event) bool {
 	ofFailover := status.DescribeStage(e.Action) != "" || slices.Contains([]string{"back", "warn", "hold"}, e.Action)
-	return ofFailover && (e.Unit == "nodes" || strings.HasPrefix(e.Unit, "node/"))
+	ofNodes := e.Unit == "nodes" || strings.HasPrefix(e.Unit, "node/")
+	return ofFailover && ofNodes
 }
 
 // nodeEvent is describeEvent for what nodeFailover does to a node.

@@ -42,7 +42,7 @@ func gauges(r *status.Report) []gauge {
 	days, file := 0, ""
 	for _, m := range r.Masters {
 		for _, c := range m.Certificates {
-			if c.Error == "" && (file == "" || c.DaysLeft < days) {
+			if soonest := file == "" || c.DaysLeft < days; c.Error == "" && soonest {
 				days, file = c.DaysLeft, m.Name+"/"+c.File
 			}
 		}
@@ -76,7 +76,9 @@ func gauges(r *status.Report) []gauge {
 func timeLeft(r *status.Report) string {
 	var first time.Duration
 	for _, m := range r.Masters {
-		if m.OwnEtcd != nil && m.OwnEtcd.FullIn > 0 && (first == 0 || m.OwnEtcd.FullIn.Duration() < first) {
+		switch {
+		case m.OwnEtcd == nil, m.OwnEtcd.FullIn <= 0:
+		case first == 0, m.OwnEtcd.FullIn.Duration() < first:
 			first = m.OwnEtcd.FullIn.Duration()
 		}
 	}

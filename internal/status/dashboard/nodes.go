@@ -25,7 +25,7 @@ type nodeList struct {
 
 // renewed returns the list as ask has it now, unless it is fresh.
 func (l nodeList) renewed(ctx context.Context, r *status.Report, ask func(context.Context, *status.Report) ([]status.KubeNode, error)) nodeList {
-	if ask == nil || l.why == "" && time.Since(l.asked) < nodesFresh {
+	if fresh := l.why == "" && time.Since(l.asked) < nodesFresh; ask == nil || fresh {
 		return l
 	}
 	all, err := ask(ctx, r)

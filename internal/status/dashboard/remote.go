@@ -90,7 +90,7 @@ func AgentsIn(file, user string) ([]Agent, error) {
 		return nil, err
 	}
 	all, err := pki.ParseKubeconfigs(data)
-	if err == nil && (len(all) == 0 || all[0].User != user) {
+	if forUser := len(all) > 0 && all[0].User == user; err == nil && !forUser {
 		err = errors.New("it is for another user")
 	}
 	var agents []Agent
@@ -100,7 +100,8 @@ func AgentsIn(file, user string) ([]Agent, error) {
 		agents = append(agents, Agent{Master: k.Cluster, Address: strings.TrimPrefix(k.Server, "https://"), TLS: conf})
 	}
 	if err != nil {
-		return nil, exitcode.Errorf(exitcode.Usage, "%s is not a kubeconfig for the dashboard: %w", file, err).WithHint("on a master: hactl kubeconfig --user dashboard > FILE")
+		return nil, exitcode.Errorf(exitcode.Usage, "%s is not a kubeconfig for the dashboard: %w", file, err).
+			WithHint("on a master: hactl kubeconfig --user dashboard > FILE")
 	}
 	return agents, nil
 }

@@ -15,8 +15,9 @@ var (
 	// spans can always be chosen.
 	spans = []span{{"1h", time.Hour}, usualSpan, {"24h", 24 * time.Hour}, {"7d", Memory}}
 	// shortSpans replace usualSpan while one of them has room for all that is known.
-	shortSpans = []span{{"5m", 5 * time.Minute}, {"10m", 10 * time.Minute}, {"30m", 30 * time.Minute}, {"1h", time.Hour}, {"2h", 2 * time.Hour}, {"4h", 4 * time.Hour}}
-	usualSpan  = span{"6h", 6 * time.Hour}
+	shortSpans = []span{{"5m", 5 * time.Minute}, {"10m", 10 * time.Minute}, {"30m", 30 * time.Minute},
+		{"1h", time.Hour}, {"2h", 2 * time.Hour}, {"4h", 4 * time.Hour}}
+	usualSpan = span{"6h", 6 * time.Hour}
 )
 
 // spansOf returns the periods on offer, the shortest first, and the one with this name. For any other

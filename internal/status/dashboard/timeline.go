@@ -107,7 +107,7 @@ func timeline(events []event.Event, masters []string, from, to time.Time) drawin
 			same = strings.Join([]string{e.Master, e.Unit, e.Action, e.Reason}, "\x00")
 		}
 		d.Told = append(d.Told, eventView{Time: e.Time, Master: e.Master, Text: text, Tone: tone, same: same})
-		if sign == "" || next[i] > 0 && e.Action != "yields" && upgraded(e, upgrades) {
+		if ofUpgrade := next[i] > 0 && e.Action != "yields" && upgraded(e, upgrades); sign == "" || ofUpgrade {
 			continue // an upgrade restarts processes: its own mark says enough
 		}
 		l.add(mark{At: d.place(e.Time), Sign: sign, Tone: tone, Title: e.Time.Format("15:04:05 ") + text})
@@ -129,7 +129,8 @@ type sign struct{ Sign, Kind, Means string }
 
 var signs = []sign{
 	{"", "leads", "leads etcd"}, {"", "down", "a process was not running"}, {"", "dark", "unknown"},
-	{"★", "", "became etcd's leader"}, {"◆", "", "took over a singleton, such as the scheduler, or the virtual IP"}, {"▼", "", "stopped leading etcd or running a singleton"},
+	{"★", "", "became etcd's leader"}, {"◆", "", "took over a singleton, such as the scheduler, or the virtual IP"},
+	{"▼", "", "stopped leading etcd or running a singleton"},
 	{"✕", "", "a process exited"}, {"⟳", "", "hactl restarted a process"}, {"‖", "", "hactl did not restart a process"},
 	{"⊘", "", "load balancers avoided its API server"}, {"➜", "", "drained: clients go elsewhere"}, {"▣", "", "backup or test restore"},
 	{"✎", "", "new certificates or keys"}, {"⇧", "", "upgrade"}, {"△", "", "warning"}, {"!", "", "failed"}, {"●", "", "anything else"},

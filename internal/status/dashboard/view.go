@@ -65,7 +65,8 @@ type cellView struct {
 // draw turns a snapshot into the page's content. It is pure.
 func draw(l snapshot, spanName string) view {
 	r := l.report
-	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: faultTolerance(r), Tone: toneOf(r), At: r.Time, Gauges: gauges(r), Addons: r.Addons}
+	v := view{Cluster: r.Cluster, Verdict: string(r.Verdict), Means: meaning(r), Endures: faultTolerance(r), Tone: toneOf(r),
+		At: r.Time, Gauges: gauges(r), Addons: r.Addons}
 	v.Address, v.Nodes = address(r), l.nodes.view(r.Failover)
 	open := ongoing(l.events)
 	for _, c := range status.Causes(r.Reasons) {

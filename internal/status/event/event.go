@@ -37,7 +37,8 @@ func (q Query) Match(e Event) bool {
 	if prefix, ok := strings.CutSuffix(q.Unit, "*"); ok {
 		return strings.HasPrefix(e.Unit, prefix)
 	}
-	return q.Unit == "" || e.Unit == q.Unit || e.Source == "command" && strings.HasPrefix(e.Action, q.Unit+" ")
+	isCommand := e.Source == "command" && strings.HasPrefix(e.Action, q.Unit+" ")
+	return q.Unit == "" || e.Unit == q.Unit || isCommand
 }
 
 // Sort orders events of several masters by time.

@@ -31,7 +31,8 @@ func Table(w io.Writer, events []Event, head bool) error {
 		if ev.Took > 0 {
 			result += fmt.Sprintf(" after %.1fs", ev.Took)
 		}
-		rows.Add(ev.Time.UTC().Format("2006-01-02T15:04:05.000Z"), ev.Master, cmp.Or(ev.By, ev.Source, "-"), ev.Unit, ev.Action, dash(ev.Reason), result, dash(detail))
+		rows.Add(ev.Time.UTC().Format("2006-01-02T15:04:05.000Z"), ev.Master, cmp.Or(ev.By, ev.Source, "-"),
+			ev.Unit, ev.Action, dash(ev.Reason), result, dash(detail))
 	}
 	return plain.Table(w, rows)
 }

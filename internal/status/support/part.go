@@ -72,7 +72,8 @@ func (h Host) Part(ctx context.Context, w io.Writer) error {
 	errs = append(errs, add("flags.txt", flags, nil), add("hactl.txt", []byte(version.String()+"\n"), nil))
 	trends, err := os.ReadFile(h.Layout.TrendsFile())
 	errs = append(errs, add("trends.json", trends, err))
-	for _, file := range []string{"/etc/os-release", "/proc/version", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/mounts", "/proc/pressure/cpu", "/proc/pressure/io", "/proc/pressure/memory"} {
+	for _, file := range []string{"/etc/os-release", "/proc/version", "/proc/uptime", "/proc/loadavg", "/proc/meminfo", "/proc/mounts",
+		"/proc/pressure/cpu", "/proc/pressure/io", "/proc/pressure/memory"} {
 		text, err := os.ReadFile(file)
 		errs = append(errs, add("host"+file, text, err))
 	}
@@ -100,7 +101,8 @@ func (h Host) log(ctx context.Context, unit string) ([]byte, error) {
 	if _, err := os.Stat(h.Layout.UnitsFile()); err != nil {
 		ctx, cancel := context.WithTimeout(ctx, logTimeout)
 		defer cancel()
-		text, err := exec.CommandContext(ctx, "journalctl", "--unit="+unit, "--lines="+strconv.Itoa(logLines), "--no-pager", "--quiet", "--output=short-iso-precise").Output()
+		text, err := exec.CommandContext(ctx, "journalctl", "--unit="+unit, "--lines="+strconv.Itoa(logLines),
+			"--no-pager", "--quiet", "--output=short-iso-precise").Output()
 		if err != nil && ctx.Err() != nil {
 			err = ErrSlow
 		}

@@ -73,7 +73,8 @@ func (c *Client) Try(ctx context.Context, to *Client, f preflight.Flow) (why str
 }
 
 func (c *Client) tryUDP(ctx context.Context, to *Client, f preflight.Flow) (why string, err error) {
-	if to == nil || f.To.Addr().Is4() && !to.UDP4 || f.To.Addr().Is6() && !to.UDP6 {
+	switch {
+	case to == nil, f.To.Addr().Is4() && !to.UDP4, f.To.Addr().Is6() && !to.UDP6:
 		return "", nil
 	}
 	p := Packet{f, prefix + rand.Text()}

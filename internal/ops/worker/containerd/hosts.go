@@ -46,7 +46,8 @@ func (n Needs) registries() []string {
 func (e *Edit) planHosts(n Needs, dir string) error {
 	e.obsolete, e.Record.Hosts = ownHosts(e.layout, e.Record.Hosts), ""
 	if n.CAs != nil {
-		if err := e.planFile(file{caFile, append([]byte(ownMark+"images.caFile; changes are lost.\n"), n.CAs...), 0o644}, "it trusts the CAs of images.caFile"); err != nil {
+		cas := append([]byte(ownMark+"images.caFile; changes are lost.\n"), n.CAs...)
+		if err := e.planFile(file{caFile, cas, 0o644}, "it trusts the CAs of images.caFile"); err != nil {
 			return err
 		}
 	}

@@ -146,7 +146,8 @@ func (d *document) enableCRI() {
 
 func (d *document) usePause(image string, path []string) {
 	have := d.text(path...)
-	if have != image && (have == "" || strings.HasPrefix(have, "registry.k8s.io/pause:") || strings.HasPrefix(have, "k8s.gcr.io/pause:")) {
+	isDefault := have == "" || strings.HasPrefix(have, "registry.k8s.io/pause:") || strings.HasPrefix(have, "k8s.gcr.io/pause:")
+	if have != image && isDefault {
 		d.set(image, path...)
 	}
 }
@@ -171,7 +172,8 @@ func (d *document) useSystemd(runtime string) {
 		return append([]string{"plugins", runtime, "containerd", "runtimes", name}, keys...)
 	}
 	kind := d.text(in("runtime_type")...)
-	if d.get(in("options", "SystemdCgroup")...) != nil || kind != runc && (kind != "" || name != "runc") {
+	runcByDefault := kind == "" && name == "runc"
+	if isRunc := kind == runc || runcByDefault; d.get(in("options", "SystemdCgroup")...) != nil || !isRunc {
 		return
 	}
 	if kind == "" {
@@ -197,7 +199,8 @@ func (d *document) hostsDir(images string, needed bool) string {
 		conflict = conflict || d.get(append(in("configs"), host, "tls")...) != nil
 	}
 	if conflict {
-		d.err = cmp.Or(d.err, errors.New("mirrors and CAs need registry.config_path, which containerd refuses beside registry.mirrors and registry.configs.*.tls: move those to "+defaultHosts))
+		d.err = cmp.Or(d.err, errors.New("mirrors and CAs need registry.config_path, "+
+			"which containerd refuses beside registry.mirrors and registry.configs.*.tls: move those to "+defaultHosts))
 	}
 	d.set(defaultHosts, in("config_path")...)
 	return defaultHosts
