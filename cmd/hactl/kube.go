@@ -156,7 +156,7 @@ func kubeLs(c *cli.Context, e *env) error {
 	}
 	rows := plain.Rows{{"DIRECTORY", "VERSION", "USED BY", "NOTE"}}
 	for _, f := range found {
-		rows.Add(f.Path, dash(f.Version()), dash(strings.Join(f.UsedBy, ", ")), dash(kubeNote(f)))
+		rows.Add(f.Path, plain.OrDash(f.Version()), plain.OrDash(strings.Join(f.UsedBy, ", ")), plain.OrDash(kubeNote(f)))
 	}
 	return plain.Table(e.stdout, rows)
 }

@@ -128,7 +128,7 @@ func listMaintenance(c *cli.Context, e *env) error {
 	}
 	rows := plain.Rows{{"MACHINE", "ROLE", "STATE", "SINCE", "BY", "REASON"}}
 	for _, m := range l.Machines {
-		rows.Add(m.Machine, m.Role, cmp.Or(m.State, "in service"), since(m.Since, time.Now()), dash(m.By), dash(m.Reason))
+		rows.Add(m.Machine, m.Role, cmp.Or(m.State, "in service"), since(m.Since, time.Now()), plain.OrDash(m.By), plain.OrDash(m.Reason))
 	}
 	return plain.Table(e.stdout, rows)
 }

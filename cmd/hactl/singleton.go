@@ -176,7 +176,6 @@ func singletonRm(c *cli.Context, e *env) error {
 }
 
 // dash returns others' text as one line, or "-" if there is none.
-func dash(s string) string { return cmp.Or(plain.Text(s), "-") }
 
 // by is who gave an order, for those who read it later.
 func by() string {

@@ -78,7 +78,7 @@ func printFleet(e *env, sums []relay.Summary) error {
 		if len(s.Reasons) > 1 {
 			why += fmt.Sprintf(" (and %d more)", len(s.Reasons)-1)
 		}
-		rows.Add(s.Context, s.Verdict, masters, dash(why))
+		rows.Add(s.Context, s.Verdict, masters, plain.OrDash(why))
 	}
 	return plain.Table(e.stdout, rows)
 }

@@ -106,14 +106,14 @@ func printWatchdogs(w io.Writer, r watchdogs.Report, asJSON bool, now time.Time)
 			if !u.Since.IsZero() {
 				since = now.Sub(u.Since).Truncate(time.Second).String()
 			}
-			rows.Add(s.Master, u.Unit, u.Action, since, u.Fails, len(u.Restarts), dash(pauseNote(s, u.Unit)))
+			rows.Add(s.Master, u.Unit, u.Action, since, u.Fails, len(u.Restarts), plain.OrDash(pauseNote(s, u.Unit)))
 		}
 		for _, n := range s.Notices {
 			rows.Add(s.Master, n.Name, fmt.Sprintf("warn (%s)", n.Reason), now.Sub(n.Since).Truncate(time.Second), "-", "-", n.Detail)
 		}
 	}
 	for _, s := range r.Unreachable {
-		rows.Add(dash(s.Master), "-", "unknown", "-", "-", "-", s.Error)
+		rows.Add(plain.OrDash(s.Master), "-", "unknown", "-", "-", "-", s.Error)
 	}
 	return plain.Table(w, rows)
 }

@@ -8,6 +8,7 @@
 package plain
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -23,6 +24,9 @@ func Text(s string) string {
 	}
 	return strings.Join(strings.FieldsFunc(s, func(r rune) bool { return !shown(r) || r == ' ' }), " ")
 }
+
+// OrDash is like Text, but returns "-" for an empty text.
+func OrDash(s string) string { return cmp.Or(Text(s), "-") }
 
 // Line is like Text, but keeps repeated spaces.
 func Line(s string) string {

@@ -1,3 +1,4 @@
+// Package images names the container images that every node needs.
 package images
 
 // Pause is the image of every pod's sandbox. Nodes use it whatever their containerd's own default is,

@@ -28,7 +28,7 @@ func (a Admin) Move(ctx context.Context, name, to string) error {
 			return err
 		}
 		if a.DryRun {
-			fmt.Fprintf(a.Out, "would move %s from %s to %s\n", info.Name, dash(info.Holder), plain.Text(to))
+			fmt.Fprintf(a.Out, "would move %s from %s to %s\n", info.Name, plain.OrDash(info.Holder), plain.Text(to))
 			return nil
 		}
 		start := time.Now()
@@ -83,7 +83,7 @@ func (a Admin) moveTarget(info etcdlock.Info, to string) (string, error) {
 func (a Admin) Pause(ctx context.Context, name string) error {
 	return a.with(ctx, name, func(ctx context.Context, lock *etcdlock.Lock, info etcdlock.Info) error {
 		if a.DryRun {
-			fmt.Fprintf(a.Out, "would stop %s on %s and keep it off\n", info.Name, dash(info.Holder))
+			fmt.Fprintf(a.Out, "would stop %s on %s and keep it off\n", info.Name, plain.OrDash(info.Holder))
 			return nil
 		}
 		if ok, err := a.Confirm(fmt.Sprintf("Stop %s everywhere until `hactl singleton resume %s`?", info.Name, info.Name)); err != nil || !ok {
@@ -102,7 +102,7 @@ func (a Admin) Pause(ctx context.Context, name string) error {
 		switch {
 		case !ok:
 			return exitcode.Errorf(exitcode.TimedOut, "the pause of %s is set, but %s still held it after %v, token %d",
-				info.Name, dash(now.Holder), a.Timeout, now.Token).WithHint("%s", a.Command("ls", info.Name))
+				info.Name, plain.OrDash(now.Holder), a.Timeout, now.Token).WithHint("%s", a.Command("ls", info.Name))
 		case now.Holder != "":
 			fmt.Fprintf(a.Out, "%s is paused; its last holder %s has shown no sign of life for %v\n",
 				info.Name, plain.Text(now.Holder), watch.silence.Round(time.Second))

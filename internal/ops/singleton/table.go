@@ -1,7 +1,6 @@
 package singleton
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -24,7 +23,7 @@ func Table(w io.Writer, infos []etcdlock.Info, now time.Time) error {
 		if !i.Since.IsZero() {
 			since = now.Sub(i.Since).Truncate(time.Second).String()
 		}
-		rows.Add(i.Name, dash(i.Holder), i.Token, since, dash(strings.Join(waiting, ",")), dash(note(i, now)))
+		rows.Add(i.Name, plain.OrDash(i.Holder), i.Token, since, plain.OrDash(strings.Join(waiting, ",")), plain.OrDash(note(i, now)))
 	}
 	return plain.Table(w, rows)
 }
@@ -53,6 +52,3 @@ func note(i etcdlock.Info, now time.Time) string {
 	}
 	return strings.Join(notes, "; ")
 }
-
-// dash returns untrusted text as one line, or "-" if there is none.
-func dash(s string) string { return cmp.Or(plain.Text(s), "-") }

@@ -14,8 +14,6 @@ import (
 // message: it goes into the last column, where it does not push others out of sight.
 const longResult = 20
 
-func dash(s string) string { return cmp.Or(plain.Text(s), "-") }
-
 // Table writes events as a table, with or without its header.
 func Table(w io.Writer, events []Event, head bool) error {
 	var rows plain.Rows
@@ -27,12 +25,12 @@ func Table(w io.Writer, events []Event, head bool) error {
 		if utf8.RuneCountInString(result) > longResult {
 			result, detail = "failed", strings.TrimPrefix(detail+": "+result, ": ")
 		}
-		result = dash(result)
+		result = plain.OrDash(result)
 		if ev.Took > 0 {
 			result += fmt.Sprintf(" after %.1fs", ev.Took)
 		}
 		rows.Add(ev.Time.UTC().Format("2006-01-02T15:04:05.000Z"), ev.Master, cmp.Or(ev.By, ev.Source, "-"),
-			ev.Unit, ev.Action, dash(ev.Reason), result, dash(detail))
+			ev.Unit, ev.Action, plain.OrDash(ev.Reason), result, plain.OrDash(detail))
 	}
 	return plain.Table(w, rows)
 }

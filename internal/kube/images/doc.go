@@ -1,2 +1,0 @@
-// Package images names the container images that every node needs.
-package images
