@@ -29,7 +29,8 @@ func (m *Member) keepGeneration(ctx context.Context, s *etcdserver.EtcdServer) {
 }
 
 func (m *Member) recordGeneration(ctx context.Context, s *etcdserver.EtcdServer) error {
-	resp, err := s.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(layout.KeyGenerations), RangeEnd: []byte(clientv3.GetPrefixRangeEnd(layout.KeyGenerations)), Serializable: true})
+	resp, err := s.Range(ctx, &etcdserverpb.RangeRequest{Key: []byte(layout.KeyGenerations),
+		RangeEnd: []byte(clientv3.GetPrefixRangeEnd(layout.KeyGenerations)), Serializable: true})
 	if err != nil || len(resp.GetKvs()) == 0 {
 		return err
 	}
@@ -76,7 +77,8 @@ func (m *Member) checkOvertaken(ctx context.Context, clusterID uint64) error {
 	if g.Cause == etcddata.Restoring {
 		return refusal.WithHint("hactl restore, with the same backup, lets this machine join them; its old data is kept aside")
 	}
-	return refusal.WithHint("its agent makes it a member again automatically, and keeps its old data aside; without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name)
+	return refusal.WithHint("its agent makes it a member again automatically, and keeps its old data aside; "+
+		"without the agent: hactl etcd member replace %s, on this machine", m.cfg.Name)
 }
 
 // guardGeneration returns why the member must stop, or nil when ctx ends. It asks the other
@@ -93,7 +95,7 @@ func (m *Member) guardGeneration(ctx context.Context, clusterID uint64, led func
 			since = time.Now()
 		}
 		known := len(m.answered) >= m.cfg.Others
-		if !since.IsZero() && (known || time.Since(since) >= settled) {
+		if sure := known || time.Since(since) >= settled; !since.IsZero() && sure {
 			if err := etcddata.RemoveNote(m.cfg.StateDir, layout.EtcdAbsencesName); err != nil {
 				m.cfg.Logger.Warn("could not clear the recorded downtime of the member", "member", m.cfg.Name, "err", err)
 			}

@@ -134,7 +134,8 @@ var errNobodyToJoin = errors.New("no other member responds; check that they run,
 const joinPause = time.Second
 
 func startsAgain(err error) bool {
-	return (errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner) || errors.Is(err, errNobodyToJoin)) && !errors.Is(err, ErrCloseTimeout)
+	temporary := errors.Is(err, errNameInSnapshot) || errors.Is(err, errRefusedLearner) || errors.Is(err, errNobodyToJoin)
+	return temporary && !errors.Is(err, ErrCloseTimeout)
 }
 
 // run runs the server once.
@@ -267,7 +268,8 @@ func (p startPlan) describe() string {
 // record writes into the intent which member this machine is now.
 func (m *Member) record(e *embed.Etcd, plan startPlan) error {
 	member, cluster := uint64(e.Server.MemberID()), uint64(e.Server.Cluster().ID())
-	if plan.memberID != 0 && member != plan.memberID || plan.clusterID != 0 && cluster != plan.clusterID {
+	otherMember, otherCluster := plan.memberID != 0 && member != plan.memberID, plan.clusterID != 0 && cluster != plan.clusterID
+	if otherMember || otherCluster {
 		return refuse(etcddata.ErrOtherMember, "etcd is member %s of cluster %s, the intent says member %s of cluster %s",
 			wire.ID(member), wire.ID(cluster), wire.ID(plan.memberID), wire.ID(plan.clusterID))
 	}

@@ -8,7 +8,8 @@ import (
 	"go.etcd.io/etcd/server/v3/etcdserver"
 )
 
-// The fault that this restart prevents: a member that joins a restored cluster hangs until etcd's publish timeout (TestANewMemberOfARestoredClusterDoesNotHang).
+// The fault that this restart prevents: a member that joins a restored cluster hangs until etcd's publish timeout
+// (TestANewMemberOfARestoredClusterDoesNotHang).
 //
 // A new member publishes its name, and serves once it has applied that entry (publishV3 in etcd's
 // server.go). If the leader applies the entry first and then sends a snapshot, the entry never

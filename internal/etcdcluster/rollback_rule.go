@@ -75,11 +75,13 @@ func (s historyView) decide() (historyAction, string) {
 }
 
 // isConfirmed reports whether a quorum, or a member with a leader, is known to share this member's
-// history. Silence does not show that, nor does a log that no longer reaches back to this one's end.
+// history. Silence does not show that, nor does a log that no longer reaches back to the end of this member's log.
 func (s historyView) isConfirmed() bool {
 	hasAll := func(p peerHistory) bool { return p.Asked.Index != 0 && !p.conflicts }
 	alike := s.which(func(p peerHistory) bool {
-		return s.votes(p.History) && (hasAll(p) || !p.conflicts && p.Acknowledged.Index <= s.own.Acknowledged.Index)
+		isPrefix := !p.conflicts && p.Acknowledged.Index <= s.own.Acknowledged.Index
+		agrees := hasAll(p) || isPrefix
+		return s.votes(p.History) && agrees
 	})
 	return 1+len(alike) >= majority.Of(len(s.voters)) || slices.ContainsFunc(s.peers, func(p peerHistory) bool { return p.Led && hasAll(p) })
 }

@@ -45,7 +45,7 @@ func decideStart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) 
 		return startPlan{}, refuse(etcddata.ErrOtherMember, "the intent in %s is for member %q, this is %q", cfg.StateDir, in.Member, cfg.Name).
 			WithHint("start with --name %s", in.Member)
 	}
-	if d.Removed || in != nil && in.State == etcddata.Removed {
+	if removed := in != nil && in.State == etcddata.Removed; d.Removed || removed {
 		return startPlan{}, refuse(etcddata.ErrRemoved, "member %s (%s)", cfg.Name, wire.ID(d.MemberID)).
 			WithHint("hactl etcd member replace %s, on this machine, makes it a member again", cfg.Name)
 	}
@@ -62,7 +62,8 @@ func decideStart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) 
 		return startPlan{}, refuse(ErrNoIntent, "no %s and no data in %s", layout.EtcdIntentName, cfg.DataDir).
 			WithHint("hactl bootstrap creates a cluster, hactl join joins one; hactl etcd member replace %s replaces a lost member by this machine", cfg.Name)
 	case in.State == etcddata.Used:
-		return startPlan{}, refuse(etcddata.ErrDataLost, "it was member %s (%s) of cluster %s and has no data in %s; if it rejoined with the old id, it could vote twice",
+		return startPlan{}, refuse(etcddata.ErrDataLost,
+			"it was member %s (%s) of cluster %s and has no data in %s; if it rejoined with the old id, it could vote twice",
 			in.Member, in.MemberID, in.Cluster, cfg.DataDir).
 			WithHint("put the data back; or %s", replaceHint(cfg.Name))
 	default:
@@ -102,7 +103,8 @@ func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (sta
 			WithHint("start with --name %s, or put this member's own data there", d.Name)
 	}
 	if len(d.PeerURLs) > 0 && !slices.Contains(d.PeerURLs, cfg.PeerURL) {
-		p.notes = append(p.notes, fmt.Sprintf("the cluster looks for this member at %v, the configuration has it at %s: hactl bootstrap tells the others", d.PeerURLs, cfg.PeerURL))
+		p.notes = append(p.notes, fmt.Sprintf("the cluster looks for this member at %v, the configuration has it at %s: hactl bootstrap tells the others",
+			d.PeerURLs, cfg.PeerURL))
 	}
 	if in == nil {
 		p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{cfg.Peer()})
@@ -116,11 +118,13 @@ func restart(cfg etcdconf.Config, in *etcddata.Intent, d etcddata.Identity) (sta
 		return startPlan{}, err
 	}
 	if cluster != d.ClusterID {
-		return startPlan{}, refuse(ErrOtherCluster, "%s holds cluster %s, this machine belongs to %s (%s)", cfg.DataDir, wire.ID(d.ClusterID), wire.ID(cluster), in.Cluster).
+		return startPlan{}, refuse(ErrOtherCluster, "%s holds cluster %s, this machine belongs to %s (%s)",
+			cfg.DataDir, wire.ID(d.ClusterID), wire.ID(cluster), in.Cluster).
 			WithHint("put the data of %s back in %s", in.Cluster, cfg.DataDir)
 	}
 	if member != d.MemberID {
-		return startPlan{}, refuse(etcddata.ErrOtherMember, "%s holds member %s, this machine is %s (%s)", cfg.DataDir, wire.ID(d.MemberID), wire.ID(member), in.Member).
+		return startPlan{}, refuse(etcddata.ErrOtherMember, "%s holds member %s, this machine is %s (%s)",
+			cfg.DataDir, wire.ID(d.MemberID), wire.ID(member), in.Member).
 			WithHint("put this machine's own data back in %s: two members must not run from one copy", cfg.DataDir)
 	}
 	return p, nil

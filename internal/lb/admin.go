@@ -83,7 +83,7 @@ func (b *Balancer) checkNoOtherBalancer() error {
 	var failed *net.OpError
 	// EAGAIN: the socket's queue is full, so another balancer has it open.
 	nobody := errors.As(err, &failed) && failed.Op == "dial" && !errors.Is(err, syscall.EAGAIN)
-	if nobody || err == nil && s.Stopping {
+	if stopping := err == nil && s.Stopping; nobody || stopping {
 		return nil
 	}
 	return fmt.Errorf("admin socket %s: %w", b.cfg.AdminSocket, ErrAdminTaken)

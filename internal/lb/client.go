@@ -76,7 +76,8 @@ func (c *Client) CheckDrain(ctx context.Context, backend string, safely bool) er
 	changes, others := false, false
 	for _, b := range s.Backends {
 		if b.Is(backend) {
-			found, changes = true, changes || !b.Drained && !b.Removed
+			inUse := !b.Drained && !b.Removed
+			found, changes = true, changes || inUse
 		} else {
 			others = others || b.Usable
 		}

@@ -185,7 +185,7 @@ func ParseRate(s string) (float64, error) {
 	}
 	num, ok := strings.CutSuffix(s, "%/s")
 	v, err := strconv.ParseFloat(num, 64)
-	if !ok || err != nil || !(v > 0 && v <= 100) {
+	if inRange := v > 0 && v <= 100; !ok || err != nil || !inRange {
 		return 0, fmt.Errorf("rate %q: want a share per second such as 1%%/s, or 0", s)
 	}
 	return v / 100, nil

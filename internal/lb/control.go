@@ -98,7 +98,8 @@ func (b *Balancer) count(m *member, r probe.Result, now time.Time) {
 	held := b.starts(m, now)
 	m.startup.Observe(r.Answer, r.Phase, now)
 	m.noteHang(r, now)
-	moved := r.Verified && (!m.sighted || m.generation != r.Generation)
+	unchanged := m.sighted && m.generation == r.Generation
+	moved := r.Verified && !unchanged
 	if moved {
 		m.generation, m.sighted = r.Generation, true
 	}
@@ -138,11 +139,13 @@ func (b *Balancer) noteProbed() {
 }
 
 // becameReady is called when m has become ready. The first ready backends of a new balancer need
-// neither a slow start nor connections of others. Nor does one that was only overloaded: that would
+// neither a slow start nor connections of others. Nor does a backend that was only overloaded: that would
 // shift load to the others, and then close their connections.
 func (b *Balancer) becameReady(m *member, from pool.State, restarted bool, now time.Time) {
 	m.distrustedAt, m.distrustedUntil = time.Time{}, time.Time{} // it is probably another process now
-	if from == pool.Starting && now.Sub(b.started) < 5*time.Second || from != pool.Starting && !restarted && b.overload.Overloaded(now) {
+	amongFirst := from == pool.Starting && now.Sub(b.started) < 5*time.Second
+	onlyOverloaded := from != pool.Starting && !restarted && b.overload.Overloaded(now)
+	if amongFirst || onlyOverloaded {
 		return
 	}
 	m.returned, b.returned = now, now

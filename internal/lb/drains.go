@@ -102,7 +102,8 @@ func (b *Balancer) noteListed(name string, drained bool) (found bool) {
 
 // belongs reports whether the drained name is that of be, or of one of its addresses.
 func belongs(drained string, be Backend) bool {
-	return drained == be.Name || be.isName() && strings.HasPrefix(drained, be.Name+"@")
+	ofAddress := be.isName() && strings.HasPrefix(drained, be.Name+"@")
+	return drained == be.Name || ofAddress
 }
 
 // isLast reports whether no backend would be usable after draining name.
@@ -111,7 +112,8 @@ func (b *Balancer) isLast(name string, now time.Time) bool {
 	for _, m := range b.members {
 		switch {
 		case m.is(name):
-			changes = changes || !m.drained && m.removed.IsZero()
+			inUse := !m.drained && m.removed.IsZero()
+			changes = changes || inUse
 		case m.usable(now):
 			return false
 		}

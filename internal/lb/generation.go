@@ -70,7 +70,8 @@ func (b *Balancer) followGeneration() {
 			m.prober.Kick() // only a new connection shows a new certificate
 		}
 	}
-	due := labelled && g.own.Chosen && (now.Generation != g.saved.Generation || !maps.Equal(now.Backends, g.saved.Backends))
+	saved := now.Generation == g.saved.Generation && maps.Equal(now.Backends, g.saved.Backends)
+	due := labelled && g.own.Chosen && !saved
 	if due {
 		g.saved = now
 	}
@@ -107,7 +108,8 @@ func (b *Balancer) markForeign(now time.Time) {
 	for _, m := range b.members {
 		was := m.foreign
 		// Until a backend is ready, there is nothing to choose from.
-		m.foreign = m.sighted && m.generation != g.own.Generation && (g.own.Chosen || m.health.State == pool.Ready)
+		decidable := g.own.Chosen || m.health.State == pool.Ready
+		m.foreign = m.sighted && m.generation != g.own.Generation && decidable
 		if m.foreign && !was {
 			b.log.Warn("backend is in another generation of the cluster, and is not used", "backend", m.backend.Name, "connections", m.target.Active())
 		}

@@ -150,8 +150,8 @@ func (b *Balancer) cutHanging(now time.Time) {
 // After a fault of all backends, the first one to return says nothing about the others.
 func (b *Balancer) othersWork(then, now time.Time) bool {
 	return b.anyMember(func(m *member) bool {
-		ready := m.health.Since
-		return m.usable(now) && m.good.After(then) && (ready.Before(then) || now.Sub(ready) >= steadyAfter)
+		steady := m.health.Since.Before(then) || now.Sub(m.health.Since) >= steadyAfter
+		return m.usable(now) && m.good.After(then) && steady
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
@@ -120,7 +121,8 @@ func (m *member) usable(now time.Time) bool {
 // and so would be the others if they got its share.
 func (m *member) fails(now time.Time, quiet time.Duration) bool {
 	broken, silent := m.target.Streak()
-	return broken >= distrustStreak || silent >= distrustStreak && now.Sub(m.target.Heard()) > quiet
+	mute := silent >= distrustStreak && now.Sub(m.target.Heard()) > quiet
+	return broken >= distrustStreak || mute
 }
 
 // ramp returns the share of its weight that a returned backend has now.
@@ -134,7 +136,7 @@ func (m *member) ramp(now time.Time, over time.Duration) float64 {
 // is reports whether an operator's name means m. It may be m's name or address, or the name or
 // address in the list, which several members may share.
 func (m *member) is(name string) bool {
-	return name != "" && (m.backend.Name == name || m.backend.Address == name || m.host == name || m.listed == name)
+	return name != "" && slices.Contains([]string{m.backend.Name, m.backend.Address, m.host, m.listed}, name)
 }
 
 // hostName returns the host name whose address m has, or "".

@@ -125,7 +125,10 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 		if o != m && o.usable(now) && !o.hasNetworkFault(now) {
 			better, answered = true, answered || o.good.After(m.distressAt)
 		}
-		waits = waits || o != m && o.last.Answer == pool.NotReady && (o.last.Stuck || !o.last.Verified) && now.Sub(o.good) < sparedStuck
+		mayBeStuck := o.last.Stuck || !o.last.Verified
+		if o != m && o.last.Answer == pool.NotReady && mayBeStuck && now.Sub(o.good) < sparedStuck {
+			waits = true
+		}
 		switch {
 		case !o.loss.Clean():
 			clean--
@@ -141,7 +144,7 @@ func (b *Balancer) whyShun(m *member, now time.Time) string {
 	case !m.loss.Lossy():
 	case better && clean > 0: // otherwise the fault may be ours
 		return whyLossy
-	case m.shunned == whyLossy && (better || waits): // or it would get all new connections, to be reset again
+	case m.shunned == whyLossy && better, m.shunned == whyLossy && waits: // or m would get all new connections, to be reset again
 		return whyLossy
 	}
 	return ""

@@ -71,7 +71,11 @@ type BackendStatus struct {
 
 // Is reports whether name is the backend's name or address, as Drain takes it.
 func (b BackendStatus) Is(name string) bool {
-	return name != "" && (b.Name == name || b.Address == name || b.Host == name || b.Host != "" && strings.HasPrefix(b.Name, name+"@"))
+	if name == "" {
+		return false
+	}
+	resolved := b.Host != "" && strings.HasPrefix(b.Name, name+"@")
+	return b.Name == name || b.Address == name || b.Host == name || resolved
 }
 
 // Connections returns the number of connections to the backends with that name or address.
@@ -142,10 +146,11 @@ func (b *Balancer) Status() Status {
 
 func (m *member) status(now time.Time) BackendStatus {
 	t := m.target.Stats()
+	avoided := now.Before(m.distrustedUntil) || m.shunned != ""
 	s := BackendStatus{
 		Name: m.backend.Name, Address: m.backend.Address, Host: m.host, Zone: m.backend.Zone, Weight: m.backend.Weight,
 		State: m.health.State, Usable: m.usable(now), Drained: m.drained, Foreign: m.foreign, Removed: !m.removed.IsZero(),
-		Distrusted: m.health.State == pool.Ready && (now.Before(m.distrustedUntil) || m.shunned != ""), Lossy: m.loss.Lossy(),
+		Distrusted: m.health.State == pool.Ready && avoided, Lossy: m.loss.Lossy(),
 		Why: m.health.Why, Since: m.health.Since,
 		Connections: t.Active, Total: t.Total, BytesUp: t.BytesUp, BytesDown: t.BytesDown,
 		Failed: t.Failed, Replayed: t.Replayed,

@@ -297,7 +297,7 @@ func (k *Keeper) check(ctx context.Context) {
 		if err == nil {
 			passed = time.Now()
 		}
-		if ctx.Err() == nil && (err == nil || time.Since(passed) > max(patience, k.minGrace)) {
+		if certain := err == nil || time.Since(passed) > max(patience, k.minGrace); ctx.Err() == nil && certain {
 			k.note(&k.ineligible, err)
 		}
 		k.cfg.Report(k.state())

@@ -173,7 +173,7 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 	s.serves = err == nil && st.Leader != 0
 	s.alarmed = s.serves && slices.ContainsFunc(st.Errors, func(e string) bool { return strings.Contains(e, etcdadmin.Corrupt) })
 	s.keep = etcddata.Discarded(r.Etcd.StateDir)
-	if s.wrongAddress || s.keep != nil || s.serves && !s.alarmed {
+	if healthy := s.serves && !s.alarmed; s.wrongAddress || s.keep != nil || healthy {
 		return s
 	}
 	in, err := etcddata.ReadIntent(r.Etcd.StateDir)
@@ -212,7 +212,7 @@ func (r *Rejoiner) situation(ctx context.Context) situation {
 	}
 	s.corrupt, s.dispensable = etcdadmin.MayRebuild(ms, in.MemberID, r.Etcd.PeerURL)
 	s.canReturn = s.interrupted != "" && etcdadmin.CanReturn(ms, in.MemberID, r.Etcd)
-	if s.interrupted == "" && s.dispensable && (s.corrupt || s.fault != "") {
+	if suspect := s.corrupt || s.fault != ""; s.interrupted == "" && s.dispensable && suspect {
 		s.dispensable = r.damageConfirmed(ctx, ms, in.MemberID)
 	}
 	return s

@@ -40,6 +40,7 @@ func (s situation) mustRejoin() (why string, do bool) {
 
 // needsRebuild is mustRejoin with automatic rebuilds on.
 func (s situation) needsRebuild() (why string, do bool) {
+	mustGoOn := s.dispensable || !s.canReturn
 	switch {
 	case s.wrongAddress:
 		return "", false
@@ -47,7 +48,7 @@ func (s situation) needsRebuild() (why string, do bool) {
 		return "hactl recover --keep chose the data of " + strings.Join(s.keep, " and "), true
 	case s.corrupt && s.dispensable:
 		return "its data differs from the others'", true
-	case s.interrupted != "" && !s.serves && (s.dispensable || !s.canReturn):
+	case s.interrupted != "" && !s.serves && mustGoOn:
 		return s.interrupted, true
 	case s.serves:
 		return "", false

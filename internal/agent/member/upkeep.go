@@ -133,7 +133,7 @@ func (k *Upkeep) check(ctx context.Context) error {
 	// does not notice the pages that a compaction has freed.
 	needsWrite := v.Compacted && upkeep.IsOutOfSpace(v.Members)
 	next := upkeep.Next(v)
-	if k.Deferral.Waits(ctx, canWait(v, next), now) || next.Kind == upkeep.Nothing && !needsWrite {
+	if idle := next.Kind == upkeep.Nothing && !needsWrite; k.Deferral.Waits(ctx, canWait(v, next), now) || idle {
 		return nil
 	}
 	short, cancel := context.WithTimeout(ctx, 10*time.Second)

@@ -279,7 +279,7 @@ func successor(ms []MemberStatus, to string) (MemberStatus, error) {
 	}
 	var best MemberStatus
 	for _, m := range ms {
-		if m.Role == Voter && m.Reachable && m.LeaderID != "" && (best.ID == 0 || m.Applied > best.Applied) {
+		if furthest := best.ID == 0 || m.Applied > best.Applied; m.Role == Voter && m.Reachable && m.LeaderID != "" && furthest {
 			best = m
 		}
 	}

@@ -153,7 +153,7 @@ func settle(ms []MemberStatus, c tally.Comparison) (raise, end []Alarm) {
 	}
 	for _, alarm := range Alarms(ms) {
 		intact := slices.ContainsFunc(c.Majority, func(id uint64) bool { return wire.ID(id) == alarm.ID })
-		if alarm.Kind == Corrupt && (alarm.Member == "" || intact) {
+		if groundless := alarm.Member == "" || intact; alarm.Kind == Corrupt && groundless {
 			end = append(end, alarm)
 		}
 	}

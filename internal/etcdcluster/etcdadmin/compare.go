@@ -81,7 +81,8 @@ func commonRevision(before []MemberStatus, now map[uint64]*etcdserverpb.StatusRe
 			continue
 		}
 		revision := st.GetHeader().GetRevision()
-		idle = idle && revision == m.Revision && (at == 0 || at == revision)
+		agrees := at == 0 || at == revision
+		idle = idle && revision == m.Revision && agrees
 		if at == 0 || revision < at {
 			at = revision
 		}
@@ -141,7 +142,7 @@ func (a *Admin) checkSource(ctx context.Context, ms []MemberStatus, cfg etcdconf
 	var damaged []string
 	for _, m := range WithoutUnlisted(ms) {
 		accused := m.isCorrupt() && !slices.Contains(c.Majority, m.ID)
-		if (accused || slices.Contains(c.Damaged, m.ID)) && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
+		if suspect := accused || slices.Contains(c.Damaged, m.ID); suspect && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
 			damaged = append(damaged, nameOf(m))
 		}
 	}

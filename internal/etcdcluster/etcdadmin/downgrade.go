@@ -40,7 +40,7 @@ func downgrade(ctx context.Context, member etcdserverpb.MaintenanceClient, relea
 	}
 	// Without a downgrade, the leader would raise the version at any moment.
 	status, err := member.Status(ctx, &etcdserverpb.StatusRequest{})
-	if err == nil && (!status.GetDowngradeInfo().GetEnabled() || !strings.HasPrefix(status.GetStorageVersion(), release+".")) {
+	if downgraded := status.GetDowngradeInfo().GetEnabled() && strings.HasPrefix(status.GetStorageVersion(), release+"."); err == nil && !downgraded {
 		return pending
 	}
 	return err

@@ -28,7 +28,8 @@ func Explain(err error) error {
 	case errors.As(err, &refused):
 		return exitcode.Errorf(exitcode.Refused, "%w", err).WithHint("%s", refused.Safe)
 	case errors.Is(err, context.DeadlineExceeded):
-		return exitcode.Errorf(exitcode.TimedOut, "%w", err).WithHint("hactl etcd member list; then run the same command again to continue, with a longer --timeout if needed")
+		return exitcode.Errorf(exitcode.TimedOut, "%w", err).
+			WithHint("hactl etcd member list; then run the same command again to continue, with a longer --timeout if needed")
 	case errors.Is(err, ErrUnreachable):
 		return exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("hactl status")
 	case errors.Is(err, ErrNoMember):

@@ -178,7 +178,9 @@ func clusterOf(answers []answer) uint64 {
 	led := false
 	for _, a := range answers {
 		leader := a.st.GetLeader() != 0
-		if id := a.st.GetHeader().GetClusterId(); id != 0 && (best == 0 || leader && !led) {
+		firstLed := leader && !led
+		better := best == 0 || firstLed
+		if id := a.st.GetHeader().GetClusterId(); id != 0 && better {
 			best, led = id, leader
 		}
 	}
@@ -196,7 +198,7 @@ func newestList(answers []answer) []*etcdserverpb.Member {
 	var best []*etcdserverpb.Member
 	at := uint64(0)
 	for _, a := range ofCluster(answers) {
-		if len(a.members) > 0 && (best == nil || a.st.GetRaftAppliedIndex() > at) {
+		if newest := best == nil || a.st.GetRaftAppliedIndex() > at; len(a.members) > 0 && newest {
 			best, at = a.members, a.st.GetRaftAppliedIndex()
 		}
 	}

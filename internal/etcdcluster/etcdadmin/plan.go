@@ -77,7 +77,8 @@ func (m MemberStatus) caughtUp(members []MemberStatus) bool {
 
 // is reports whether p means this member.
 func (m MemberStatus) is(p etcddata.Peer) bool {
-	return m.Name != "" && m.Name == p.Name || slices.Contains(m.PeerURLs, p.URL)
+	byName := m.Name != "" && m.Name == p.Name
+	return byName || slices.Contains(m.PeerURLs, p.URL)
 }
 
 // unidentified reports whether the member responded while the list of members could not be read.
@@ -111,7 +112,8 @@ func Guard(members []MemberStatus, s Step) error {
 		}
 		if voters > 1 && healthy < majority.Of(voters+1) {
 			down := listDown(ms)
-			return s.refuse(fmt.Sprintf("bring %s back first, or remove members that are permanently lost: hactl etcd member remove %s", strings.Join(down, " and "), down[0]),
+			return s.refuse(fmt.Sprintf("bring %s back first, or remove members that are permanently lost: hactl etcd member remove %s",
+				strings.Join(down, " and "), down[0]),
 				"only %d of %d voters are healthy; etcd accepts a new member only if %d are", healthy, voters, majority.Of(voters+1))
 		}
 		return nil
@@ -242,7 +244,7 @@ func Find(members []MemberStatus, ref string) (MemberStatus, error) {
 		return MemberStatus{}, fmt.Errorf("%w: no name or id given", ErrNoMember)
 	}
 	for _, m := range members {
-		if m.IDText != "" && (m.Name == ref || m.IDText == strings.TrimPrefix(ref, "0x") || slices.Contains(m.PeerURLs, ref)) {
+		if meant := m.Name == ref || m.IDText == strings.TrimPrefix(ref, "0x") || slices.Contains(m.PeerURLs, ref); m.IDText != "" && meant {
 			found = append(found, m)
 		}
 	}

@@ -61,7 +61,8 @@ func (a *Admin) Rejoin(ctx context.Context, cfg etcdconf.Config) (Replacement, e
 // CanReturn reports whether the member with this ID, which is to be rebuilt, still belongs to
 // the cluster and still has its data.
 func CanReturn(ms []MemberStatus, id string, cfg etcdconf.Config) bool {
-	return etcddata.HasData(cfg.DataDir) && !etcddata.Rejoined(cfg.StateDir) && slices.ContainsFunc(ms, func(m MemberStatus) bool { return m.IDText == id && !m.Unlisted })
+	return etcddata.HasData(cfg.DataDir) && !etcddata.Rejoined(cfg.StateDir) &&
+		slices.ContainsFunc(ms, func(m MemberStatus) bool { return m.IDText == id && !m.Unlisted })
 }
 
 // RebuiltSince reports whether data was put aside for a new member since t. If a member is
@@ -83,7 +84,8 @@ func RebuiltSince(cfg etcdconf.Config, t time.Time) bool {
 func checkSameAddress(ms []MemberStatus, cfg etcdconf.Config) error {
 	for _, m := range ms {
 		if m.Name == cfg.Name && !m.Unlisted && len(m.PeerURLs) > 0 && !slices.Contains(m.PeerURLs, cfg.PeerURL) {
-			return Step{Kind: AddLearner, Peer: cfg.Peer()}.refuse("a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --wipe-voter, on this machine",
+			return Step{Kind: AddLearner, Peer: cfg.Peer()}.refuse(
+				"a new address: hactl bootstrap, on this machine; a copy of its disk: hactl reset --wipe-voter, on this machine",
 				"the cluster has %s at %s, and this machine is %s", m.Name, wire.Hostname(m.PeerURLs[0]), wire.Hostname(cfg.PeerURL))
 		}
 	}

@@ -29,7 +29,8 @@ type Replacement struct {
 // other members read every key, to compare them.
 func (a *Admin) PlanReplace(ctx context.Context, cfg etcdconf.Config) (Replacement, error) {
 	if !etcdconf.OwnsAddress(cfg) { // the master with that address would be replaced
-		return Replacement{}, exitcode.Errorf(exitcode.Refused, "%s is the machine at %s, and this one does not have that address", cfg.Name, wire.Hostname(cfg.PeerURL)).
+		return Replacement{}, exitcode.Errorf(exitcode.Refused, "%s is the machine at %s, and this one does not have that address",
+			cfg.Name, wire.Hostname(cfg.PeerURL)).
 			WithHint("a copy of its disk: hactl reset --wipe-voter, on this machine; a new address: write it into cluster.yaml on every master, then hactl bootstrap")
 	}
 	ms, err := a.Members(ctx)
@@ -69,7 +70,9 @@ func planReplace(ms []MemberStatus, cfg etcdconf.Config, data bool) (Replacement
 		}
 		s := Step{Remove, etcddata.Peer{Name: cfg.Name, URL: wire.FirstURL(m.PeerURLs)}, m.IDText, "its data is given up"}
 		if m.Reachable {
-			return r, &RefusedError{Step: s, Why: "it is running and reachable", Safe: "stop it first, if it runs on this machine and its data is really to be given up; if it runs on another one, this machine has a copy of its disk: hactl reset --wipe-voter here"}
+			return r, &RefusedError{Step: s, Why: "it is running and reachable",
+				Safe: "stop it first, if it runs on this machine and its data is really to be given up; " +
+					"if it runs on another one, this machine has a copy of its disk: hactl reset --wipe-voter here"}
 		}
 		if err := Guard(ms, s); err != nil {
 			return r, err
@@ -181,7 +184,8 @@ func (a *Admin) recordIntent(ctx context.Context, cfg etcdconf.Config, in etcdda
 	}
 	old, err := etcddata.ReadIntent(cfg.StateDir)
 	was, diverged := err == nil && old.State != etcddata.Pending, etcddata.Diverged(cfg.StateDir) != ""
-	otherHistory := was && (diverged || old.ClusterID != in.ClusterID)
+	differs := diverged || old.ClusterID != in.ClusterID
+	otherHistory := was && differs
 	if left, _ := etcddata.ReadGeneration(cfg.StateDir); otherHistory && !g.Replaces(left) {
 		if err := etcddata.NoteRewind(cfg.StateDir, in.ClusterID); err != nil {
 			return err

@@ -59,7 +59,8 @@ func (a *Admin) Save(ctx context.Context, file string, progress func(done, total
 	defer tmp.Close()
 	into := func(size int64) (io.Writer, error) {
 		dir := filepath.Dir(file)
-		return atomicfile.NewPacedWriter(tmp), etcddata.CheckFreeSpace(size+eviction.Reserve(dir), dir, "; on a node, the kubelet's eviction threshold must stay free")
+		return atomicfile.NewPacedWriter(tmp),
+			etcddata.CheckFreeSpace(size+eviction.Reserve(dir), dir, "; on a node, the kubelet's eviction threshold must stay free")
 	}
 	if err := a.fetch(ctx, m, &s, into, progress); err != nil {
 		return s, fmt.Errorf("save a snapshot of %s: %w", s.Member, err)
@@ -106,10 +107,11 @@ func snapshotSource(ms []MemberStatus, own string) (MemberStatus, error) {
 		return 1
 	}
 	better := func(m, than MemberStatus) bool {
+		eitherIsOwn := m.IDText == own || than.IDText == own
 		switch a, b := rank(m), rank(than); {
 		case a != b:
 			return a > b
-		case a == healthyFollower && own != "" && (m.IDText == own || than.IDText == own):
+		case a == healthyFollower && own != "" && eitherIsOwn:
 			return m.IDText == own
 		}
 		return m.Applied > than.Applied

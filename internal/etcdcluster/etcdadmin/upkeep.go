@@ -236,11 +236,13 @@ func mayDisarm(ms []MemberStatus) error {
 		}
 		// Whichever member raised the alarm, each one must have room.
 		if m.Reachable && m.DBQuota > 0 && m.DBSize*100 >= m.DBQuota*QuotaShare {
-			return s.refuse("hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration", "its database has %d of %d bytes", m.DBSize, m.DBQuota)
+			return s.refuse("hactl etcd alarm repair, and find what fills it; or a larger quota in the configuration",
+				"its database has %d of %d bytes", m.DBSize, m.DBQuota)
 		}
 	}
 	if HasAlarm(ms, Corrupt) {
-		return stepOn("disarm", "the cluster").refuse("run the same command again; hactl etcd member list shows who is behind", "not all reachable members could be compared")
+		return stepOn("disarm", "the cluster").refuse("run the same command again; hactl etcd member list shows who is behind",
+			"not all reachable members could be compared")
 	}
 	return nil
 }

@@ -119,7 +119,8 @@ func kindOf(k etcdconf.KubernetesKeys, key string) (string, wire.KeyRange) {
 	if !inDir {
 		return kind, wire.OneKey([]byte(key))
 	}
-	if group, _, deeper := strings.Cut(more, "/"); deeper && (strings.Contains(kind, ".") || kind == "services") {
+	hasSubkinds := strings.Contains(kind, ".") || kind == "services"
+	if group, _, deeper := strings.Cut(more, "/"); deeper && hasSubkinds {
 		kind += "/" + group
 	}
 	return kind, wire.Below(dir + "/" + kind)

@@ -60,12 +60,12 @@ type Config struct {
 	LocalAddress string
 	ServerTLS    TLSFiles // for clients; required with https
 	PeerTLS      TLSFiles // for the other members; required with https
-	// ClientTLS is for the connection to another member, which answers this one's clients while
-	// this one is defragmented. The certificate must allow all writes. Without it the clients
-	// wait.
+	// ClientTLS is for the connection to another member, which answers this member's clients while this member is
+	// defragmented. The certificate must allow all writes. Without ClientTLS the clients wait.
 	ClientTLS TLSFiles
 
-	Heartbeat time.Duration // default 100ms; at least the round-trip time between masters. With less, a dead leader is noticed sooner, but a busy one may seem dead
+	// With a shorter Heartbeat, a dead leader is noticed sooner, but a busy leader may seem dead.
+	Heartbeat time.Duration // default 100ms; at least the round-trip time between masters
 	Election  time.Duration // default 1s; 5 to 50 times Heartbeat
 	Quota     int64         // bytes; default 8 GiB. A full database accepts only reads and deletes
 	NoFsync   bool          // a power cut loses data; for tests only
@@ -173,10 +173,11 @@ func (c Config) Validate() error {
 		files TLSFiles
 	}{"ClientURL": {c.ClientURL, c.ServerTLS}, "PeerURL": {c.PeerURL, c.PeerTLS}} {
 		parsed, err := wire.ParseURL(u.url)
+		hasFiles := u.files.Cert != "" && u.files.Key != "" && u.files.CA != ""
 		switch {
 		case err != nil:
 			bad("%s: %w", field, err)
-		case parsed.Scheme == "https" && (u.files.Cert == "" || u.files.Key == "" || u.files.CA == ""):
+		case parsed.Scheme == "https" && !hasFiles:
 			bad("%s %s needs a certificate, a key and a CA", field, u.url)
 		}
 	}
@@ -227,6 +228,5 @@ const MaxRequestBytes = 3 << 19
 // affect the original. Behind address translation nobody can tell, and the answer is no.
 func OwnsAddress(cfg Config) bool {
 	host := wire.Hostname(cfg.PeerURL)
-	ip := net.ParseIP(host)
-	return ip != nil && ip.IsLoopback() || OwnAddress(host)
+	return net.ParseIP(host).IsLoopback() || OwnAddress(host)
 }

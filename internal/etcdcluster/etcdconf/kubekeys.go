@@ -45,5 +45,6 @@ func (k KubernetesKeys) Pods() string { return k.Dir() + "/pods/" }
 
 // MayWrite reports whether the client with this name may write the API servers' keys.
 func (k KubernetesKeys) MayWrite(client string) bool {
-	return client == "" || client == APIServerClient || k.AnyClient && client != HactlClient
+	tolerated := k.AnyClient && client != HactlClient
+	return client == "" || client == APIServerClient || tolerated
 }

@@ -36,7 +36,8 @@ type absence struct {
 }
 
 func (a absence) includes(t time.Time) bool {
-	return !t.Before(a.From.Add(-maxClockSkew)) && (a.To.IsZero() || !t.After(a.To.Add(maxClockSkew)))
+	over := !a.To.IsZero() && t.After(a.To.Add(maxClockSkew))
+	return !t.Before(a.From.Add(-maxClockSkew)) && !over
 }
 
 // Yields reports whether the member with these directories gives up its data in favour of g, which

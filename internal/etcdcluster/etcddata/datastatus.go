@@ -62,7 +62,10 @@ type DataStatus struct {
 
 // Newer reports whether h has entries that other does not have.
 func (h DataStatus) Newer(other DataStatus) bool {
-	return h.Term > other.Term || h.Term == other.Term && h.Index > other.Index
+	if h.Term != other.Term {
+		return h.Term > other.Term
+	}
+	return h.Index > other.Index
 }
 
 // InspectData returns the state of the data of the member with the given directories, and why it

@@ -66,7 +66,8 @@ type ReportedGeneration struct {
 
 // Names reports whether the other master's configuration has this master at this address.
 func (t ReportedGeneration) Names(master, address string) bool {
-	return t.Masters == nil || address != "" && t.Masters[master] == address
+	listed := address != "" && t.Masters[master] == address
+	return t.Masters == nil || listed
 }
 
 // GenerationsIn returns the generations in told.
@@ -146,7 +147,7 @@ func ReadGeneration(stateDir string) (Generation, error) {
 func RecordedGeneration(stateDir, clusterID string) (*Generation, error) {
 	for _, file := range []string{generationFile, nextGenerationFile} {
 		g, err := readGenerationFile(stateDir, file)
-		if err != nil || g != nil && g.ClusterID == clusterID {
+		if found := g != nil && g.ClusterID == clusterID; err != nil || found {
 			return g, err
 		}
 	}

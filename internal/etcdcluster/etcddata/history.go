@@ -50,7 +50,8 @@ type History struct {
 
 // SufficesFor reports whether h is all that the member with the history own needs to hear.
 func (h History) SufficesFor(own History) bool {
-	return h.Led && h.ClusterID == own.ClusterID && (h.Asked.Index != 0 || h.Acknowledged.Index < own.Acknowledged.Index)
+	conclusive := h.Asked.Index != 0 || h.Acknowledged.Index < own.Acknowledged.Index
+	return h.Led && h.ClusterID == own.ClusterID && conclusive
 }
 
 // ReadHistory returns the History of the member with these directories, except for Led. It reads
@@ -64,7 +65,8 @@ func ReadHistory(stateDir, dataDir string, asked uint64) (History, error) {
 		return History{}, err
 	}
 	var t *logTail
-	for from := len(files) - 1; from >= 0 && (t == nil || t.acknowledged().Index == 0); from-- {
+	found := func() bool { return t != nil && t.acknowledged().Index != 0 }
+	for from := len(files) - 1; from >= 0 && !found(); from-- {
 		t = &logTail{}
 		if err := decodeLog(files[from:], t.take); err != nil {
 			return History{}, err

@@ -178,7 +178,8 @@ func (in Intent) Validate() error {
 	if in.Cluster == "" || in.Token == "" || in.Member == "" {
 		bad("cluster, token and member must be given")
 	}
-	if (in.Action == Join || in.State != Pending) && (in.MemberID == "" || in.ClusterID == "") {
+	needsIDs, hasIDs := in.Action == Join || in.State != Pending, in.MemberID != "" && in.ClusterID != ""
+	if needsIDs && !hasIDs {
 		bad("memberID and clusterID must be given")
 	}
 	for _, id := range []string{in.MemberID, in.ClusterID} {

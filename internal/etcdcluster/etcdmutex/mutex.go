@@ -38,7 +38,8 @@ func TryLock(ctx context.Context, client *clientv3.Client, prefix string, ttl ti
 	return acquire(ctx, client, prefix, ttl, (*concurrency.Mutex).TryLock)
 }
 
-func acquire(ctx context.Context, client *clientv3.Client, prefix string, ttl time.Duration, lock func(*concurrency.Mutex, context.Context) error) (*Mutex, error) {
+func acquire(ctx context.Context, client *clientv3.Client, prefix string, ttl time.Duration,
+	lock func(*concurrency.Mutex, context.Context) error) (*Mutex, error) {
 	lease, err := client.Grant(ctx, int64(ttl.Seconds()))
 	if err != nil {
 		return nil, err

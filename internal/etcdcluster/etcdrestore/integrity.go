@@ -46,7 +46,8 @@ func damagedDatabase(err error) error {
 	if err == nil {
 		return nil
 	}
-	return exitcode.Errorf(exitcode.Failed, "the database is damaged and cannot be used: %w", err).WithHint("use another snapshot or backup, or the database of another member")
+	return exitcode.Errorf(exitcode.Failed, "the database is damaged and cannot be used: %w", err).
+		WithHint("use another snapshot or backup, or the database of another member")
 }
 
 // pageTree checks the B+trees of a bolt file. bbolt's own check cannot do that for us: it follows
@@ -108,7 +109,7 @@ func (t pageTree) visitElements(id uint64, page, from, to []byte) error {
 		}
 		var err error
 		switch {
-		case bytes.Compare(e.key, from) < 0 || next != nil && bytes.Compare(e.key, next) >= 0:
+		case bytes.Compare(e.key, from) < 0, next != nil && bytes.Compare(e.key, next) >= 0:
 			err = fmt.Errorf("the keys of page %d are out of order", id)
 		case e.bucket == nil && e.child != 0:
 			err = t.visit(e.child, e.key, next)
@@ -136,7 +137,8 @@ func parsePage(page []byte) ([]element, bool) {
 		return nil, false
 	}
 	kind, count := hostOrder.Uint16(page[8:]), int(hostOrder.Uint16(page[10:]))
-	if kind != leafPage && (kind != branchPage || count == 0) || pageHeader+count*pageElement > len(page) {
+	hasChildren := kind == branchPage && count > 0
+	if inTree := kind == leafPage || hasChildren; !inTree || pageHeader+count*pageElement > len(page) {
 		return nil, false
 	}
 	elements := make([]element, count)
@@ -147,7 +149,8 @@ func parsePage(page []byte) ([]element, bool) {
 		if kind == branchPage {
 			offset, keySize, valueSize, e.child = word(0), word(1), 0, hostOrder.Uint64(at[8:])
 		}
-		if offset == 0 || keySize == 0 || offset+keySize+valueSize > uint64(len(at)) || kind == branchPage && e.child == 0 {
+		lacksChild := kind == branchPage && e.child == 0
+		if offset == 0 || keySize == 0 || offset+keySize+valueSize > uint64(len(at)) || lacksChild {
 			return nil, false
 		}
 		e.key = at[offset:][:keySize]

@@ -274,10 +274,11 @@ func (l memberLog) write(lg *zap.Logger, dir string, index, term uint64) error {
 	return w.Save(&raftpb.HardState{Term: new(max(l.state.GetTerm(), term)), Vote: new(self), Commit: new(last)}, rest)
 }
 
-// withoutMembers replaces an entry about the old cluster's members with an empty one.
+// withoutMembers replaces an entry about the old cluster's members with an empty entry.
 func withoutMembers(e *raftpb.Entry) *raftpb.Entry {
 	var r etcdserverpb.InternalRaftRequest
-	if e.GetType() == raftpb.EntryNormal && (proto.Unmarshal(e.Data, &r) != nil || r.GetClusterMemberAttrSet() == nil) {
+	setsMember := func() bool { return proto.Unmarshal(e.Data, &r) == nil && r.GetClusterMemberAttrSet() != nil }
+	if e.GetType() == raftpb.EntryNormal && !setsMember() {
 		return e
 	}
 	return &raftpb.Entry{Type: raftpb.EntryNormal.Enum(), Term: new(e.GetTerm()), Index: new(e.GetIndex())}

@@ -95,7 +95,10 @@ func prepare(cfg etcdconf.Config, src Source) (*Prepared, error) {
 	}
 	p.intent = etcddata.NewIntent(cfg.Cluster, cfg.Name, []etcddata.Peer{cfg.Peer()})
 	p.intent.Token = cfg.Cluster + "-" + strings.ToLower(rand.Text()[:10])
-	p.generation = etcddata.Generation{Began: etcddata.GenerationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From, On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors, Continues: src.Continues}
+	p.generation = etcddata.Generation{
+		Began: etcddata.GenerationStart(time.Now(), src.Written).UTC().Truncate(time.Second), Cause: src.Cause, From: src.From,
+		On: cfg.Name, Labelled: !src.Unlabelled, Ancestors: src.Ancestors, Continues: src.Continues,
+	}
 	if old, err := etcddata.ReadGeneration(cfg.StateDir); err == nil {
 		p.generation.Ancestors = append(append(p.generation.Ancestors, old.ClusterID), old.Ancestors...)
 	}

@@ -65,8 +65,9 @@ func Forecast(samples []Sample, quota int64) (Outlook, bool) {
 		i := slices.IndexFunc(samples, func(s Sample) bool { return now.Sub(s.Time) <= span })
 		o, level, ok := outlook(samples[i:], quota)
 		before := slices.ContainsFunc(samples[:i], func(s Sample) bool { return s.InUse >= level })
+		tooBold := o.FullIn > o.Over*maxExtrapolation && n < len(spans)-1
 		if !ok || before || // growth that repeats, such as every day, and disappears again does not count
-			o.Over < span*3/4 || o.FullIn > maxForecast || o.FullIn > o.Over*maxExtrapolation && n < len(spans)-1 {
+			o.Over < span*3/4 || o.FullIn > maxForecast || tooBold {
 			continue
 		}
 		if best.Over == 0 || o.FullIn < best.FullIn {

@@ -140,7 +140,8 @@ func (l *loop) dialFirst(c *conn, t *Target) {
 
 // canMove reports whether c can still go to another backend.
 func (l *loop) canMove(c *conn) bool {
-	return c.state == stDialing && c.sent == 0 || c.replay
+	untouched := c.state == stDialing && c.sent == 0
+	return untouched || c.replay
 }
 
 // failed gives the current backend up and tells the Router why.
@@ -258,7 +259,7 @@ func (l *loop) exchangeHello(c *conn) {
 func (l *loop) connected(c *conn) {
 	// A unix socket is connected at once. If it only hung up, the server has sent something and
 	// closed already, which is still to be read.
-	if c.back.failed || c.back.gone && c.target.family != unix.AF_UNIX {
+	if hungUp := c.back.gone && c.target.family != unix.AF_UNIX; c.back.failed || hungUp {
 		l.retry(c, Refused)
 		return
 	}

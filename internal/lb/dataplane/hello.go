@@ -37,7 +37,8 @@ func readHello(p []byte) (v helloVerdict, n int) {
 	)
 	for {
 		rest := p[pos:]
-		if len(rest) >= 1 && rest[0] != recordHandshake || len(rest) >= 2 && rest[1] != 3 {
+		otherType, otherVersion := len(rest) >= 1 && rest[0] != recordHandshake, len(rest) >= 2 && rest[1] != 3
+		if otherType || otherVersion {
 			return helloNotTLS, 0
 		}
 		if len(rest) < recordHeaderLen {

@@ -50,7 +50,10 @@ func (l *loop) stream(c *conn) {
 	}
 }
 
-func (f *flow) empty() bool { return len(f.pending) == 0 && (f.pipe == nil || f.pipe.bytes == 0) }
+func (f *flow) empty() bool {
+	inPipe := f.pipe != nil && f.pipe.bytes != 0
+	return len(f.pending) == 0 && !inPipe
+}
 
 // pump forwards one direction until there is nothing to read, the other side takes no more, or
 // its turn is over.
@@ -74,7 +77,7 @@ func (l *loop) pump(c *conn, f *flow, from, to *end) outcome {
 		if !from.readable || !to.writable {
 			return waits
 		}
-		if turn == turnReads || f.pipe != nil && turn == spliceTurn {
+		if splicedEnough := f.pipe != nil && turn == spliceTurn; turn == turnReads || splicedEnough {
 			return yields
 		}
 		if f.run >= bulkAfter {
@@ -85,7 +88,10 @@ func (l *loop) pump(c *conn, f *flow, from, to *end) outcome {
 			}
 		}
 		n, ok := l.received(c, f, from, rawRecv(from.fd, l.buf), len(l.buf))
-		if !ok || n > 0 && !l.sent(f, to, l.buf[:n], rawSend(to.fd, l.buf[:n])) {
+		if !ok {
+			return breaks
+		}
+		if n > 0 && !l.sent(f, to, l.buf[:n], rawSend(to.fd, l.buf[:n])) {
 			return breaks
 		}
 	}

@@ -27,10 +27,11 @@ func (c *conn) noteRequest(now int32) {
 func (c *conn) ticksUntilNextRequest(now int32, choice bool) int32 {
 	silent := now - c.up.last
 	due := c.rhythm - silent
+	mayHaveStopped := !choice || silent >= stoppedTicks
 	switch {
 	case due > 0 && due >= min(c.rhythm/3, nearTicks):
 		return due
-	case -due >= min(c.rhythm, nearTicks) && (!choice || silent >= stoppedTicks):
+	case -due >= min(c.rhythm, nearTicks) && mayHaveStopped:
 		return -due
 	}
 	return 0

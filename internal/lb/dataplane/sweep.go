@@ -37,8 +37,9 @@ func (l *loop) sweep() {
 		if dead <= 0 {
 			continue
 		}
-		if suspicious(&c.up, &c.down, now, dead) && l.unacked(c.back.fd, deadBack) ||
-			clients && suspicious(&c.down, &c.up, now, dead*clientFactor) && l.unacked(c.client.fd, deadClient) {
+		backDead := suspicious(&c.up, &c.down, now, dead) && l.unacked(c.back.fd, deadBack)
+		clientDead := !backDead && clients && suspicious(&c.down, &c.up, now, dead*clientFactor) && l.unacked(c.client.fd, deadClient)
+		if backDead || clientDead {
 			l.eng.count.deadPeer.Add(1)
 			l.close(c, true)
 		}
@@ -49,8 +50,10 @@ func (l *loop) sweep() {
 // something, and has sent nothing for a while since. After limit milliseconds that is known,
 // and there is no need to ask again.
 func suspicious(to, from *flow, now int32, limit int64) bool {
-	return now-from.last > quietTicks && to.last >= from.last &&
-		(!to.empty() || int64(now-to.last) < limit/tickMS+2*quietTicks)
+	if now-from.last <= quietTicks || to.last < from.last {
+		return false
+	}
+	return !to.empty() || int64(now-to.last) < limit/tickMS+2*quietTicks
 }
 
 // unacked reports whether the peer of fd has not acknowledged data or window probes for more
@@ -60,7 +63,8 @@ func (l *loop) unacked(fd int32, limit int64) bool {
 		return false // not TCP
 	}
 	i := &l.tcpInfo.info
-	waiting := i.Unacked > 0 && i.Retransmits > 0 || i.Probes > 0
+	retransmits := i.Unacked > 0 && i.Retransmits > 0
+	waiting := retransmits || i.Probes > 0
 	return waiting && int64(i.Last_ack_recv) > limit
 }
 
@@ -86,10 +90,13 @@ func (l *loop) quietest(t *Target, n int, quiet time.Duration) []*conn {
 	open := l.tick() - openRequestMS/tickMS
 	young := l.tick() - int32(l.eng.cfg.MoveAfter.Milliseconds()/tickMS)
 	for _, c := range l.conns {
-		if c.state != stStreaming || t != nil && (c.target != t || c.virtual || c.born > young) || c.lastBytes() > limit {
+		if c.state != stStreaming || c.lastBytes() > limit {
 			continue
 		}
-		if (c.answered() || c.lastBytes() <= open) && ticksLeft(c) > 0 {
+		if staysPut := c.target != t || c.virtual || c.born > young; t != nil && staysPut {
+			continue
+		}
+		if noOpenRequest := c.answered() || c.lastBytes() <= open; noOpenRequest && ticksLeft(c) > 0 {
 			found = append(found, c)
 		}
 	}

@@ -100,14 +100,16 @@ type acceptBuf struct {
 
 func rawAccept(fd int32, b *acceptBuf) (int32, syscall.Errno) {
 	b.len = uint32(unsafe.Sizeof(b.sa))
-	n, _, e := syscall.RawSyscall6(linux.SYS_ACCEPT4, uintptr(fd), uintptr(unsafe.Pointer(&b.sa)), uintptr(unsafe.Pointer(&b.len)), linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC, 0, 0)
+	n, _, e := syscall.RawSyscall6(linux.SYS_ACCEPT4, uintptr(fd), uintptr(unsafe.Pointer(&b.sa)), uintptr(unsafe.Pointer(&b.len)),
+		linux.SOCK_NONBLOCK|linux.SOCK_CLOEXEC, 0, 0)
 	return int32(n), e
 }
 
 // rawTCPInfo fills b. It returns false if fd is not a TCP socket.
 func rawTCPInfo(fd int32, b *tcpInfoBuf) bool {
 	b.len = uint32(unsafe.Sizeof(b.info))
-	_, _, e := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, linux.TCP_INFO, uintptr(unsafe.Pointer(&b.info)), uintptr(unsafe.Pointer(&b.len)), 0)
+	_, _, e := syscall.RawSyscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.IPPROTO_TCP, linux.TCP_INFO,
+		uintptr(unsafe.Pointer(&b.info)), uintptr(unsafe.Pointer(&b.len)), 0)
 	return e == 0
 }
 

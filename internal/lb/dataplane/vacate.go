@@ -161,7 +161,10 @@ func (l *loop) mayClose(c *conn, passed time.Duration) bool {
 	if rawTCPInfo(c.client.fd, l.tcpInfo) {
 		quiet = time.Duration(min(l.tcpInfo.info.Last_data_recv, l.tcpInfo.info.Last_data_sent)) * time.Millisecond
 	}
-	return passed >= MaxVacateTime || betweenRequests(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
+	if passed >= MaxVacateTime {
+		return true
+	}
+	return betweenRequests(c.state == stStreaming && c.answered(), quiet, passed) && !rawWaiting(c.client.fd, l.buf)
 }
 
 // betweenRequests reports whether a connection that has been quiet for so long is probably between an answer and

@@ -48,7 +48,8 @@ func (own Addresses) Has(address string) bool {
 		}
 		at, oerr := netip.ParseAddrPort(o.address)
 		if err == nil && oerr == nil && at.Port() == ap.Port() && at.Addr().IsUnspecified() && isLocal(ap.Addr()) {
-			if v4 := ap.Addr().Unmap().Is4(); v4 && o.v6only || !v4 && at.Addr().Is4() {
+			switch v4 := ap.Addr().Unmap().Is4(); {
+			case v4 && o.v6only, !v4 && at.Addr().Is4():
 				continue // the other family
 			}
 			return true

@@ -152,7 +152,7 @@ func (d *diversion) follow(ctx context.Context, report func(slog.Level, string))
 		d.relay.bypass.Store(down)
 		usable := remoteServers(s.Backends, d.Service.Addr())
 		err := d.link.serve(d.relay.addressesFor(usable), d.relay.serve)
-		if err == nil && (silent == nil || down) {
+		if decided := silent == nil || down; err == nil && decided {
 			err = d.rules.point(choose(d.rules.targets, usable))
 		}
 		switch {

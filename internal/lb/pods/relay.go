@@ -184,7 +184,8 @@ func (r *relay) pass(client *net.TCPConn, to net.Conn) {
 	defer context.AfterFunc(r.ctx, abort)()
 	defer context.AfterFunc(r.active, func() { _, _ = client.SetReadDeadline(time.Now()), server.SetReadDeadline(time.Now()) })()
 	broken := func(err error) bool {
-		return err != nil && (r.active.Err() == nil || !errors.Is(err, os.ErrDeadlineExceeded))
+		stopped := r.active.Err() != nil && errors.Is(err, os.ErrDeadlineExceeded)
+		return err != nil && !stopped
 	}
 	sent := make(chan error)
 	go func() {
@@ -199,7 +200,7 @@ func (r *relay) pass(client *net.TCPConn, to net.Conn) {
 		abort()
 	}
 	switch up := <-sent; {
-	case down == nil && (up == nil || broken(up)): // all that the server sent has been passed on
+	case down == nil && up == nil, down == nil && broken(up): // all that the server sent has been passed on
 		_ = client.SetLinger(-1)
 	case !broken(up) && !broken(down):
 		r.keep(kindConnections, client, server)

@@ -47,7 +47,10 @@ func (a *GenerationChoice) Observe(seen []Sighting, complete bool, now time.Time
 	if ownReady > 0 || a.served.IsZero() {
 		a.served = now
 	}
-	a.split = own < len(seen) && (a.split || ownReady > 0 && len(others) > 0)
+	if ownReady > 0 && len(others) > 0 {
+		a.split = true
+	}
+	a.split = a.split && own < len(seen)
 	best, n, since := strongest(others)
 	switch {
 	case !a.Chosen && n <= ownReady:

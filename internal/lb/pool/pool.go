@@ -182,7 +182,7 @@ func pickSmoothWeighted[T Handle](es []Entry[T], tried []T, start int, cost floa
 	)
 	for i := range es {
 		e := &es[(start+i)%len(es)]
-		if len(tried) > 0 && slices.Contains(tried, e.Handle) || e.cost() > cost {
+		if failed := len(tried) > 0 && slices.Contains(tried, e.Handle); failed || e.cost() > cost {
 			continue
 		}
 		share := e.share()

@@ -225,7 +225,8 @@ func (p *Prober) settle(r Result, underWay map[*attempt]bool, now time.Time) {
 		p.good = 0
 	}
 	// A backend that is starting or stopping says nothing about how fast it will answer.
-	if r.Answer == pool.OK || r.Answer == pool.Silent && p.cfg.Serves != nil && p.cfg.Serves(r) {
+	onlySlow := r.Answer == pool.Silent && p.cfg.Serves != nil && p.cfg.Serves(r)
+	if r.Answer == pool.OK || onlySlow {
 		p.recent[p.answers%recentAnswers] = r.Took
 		p.answers++
 	}

@@ -53,7 +53,8 @@ func (o *Options) OnMaster(l layout.Layout, cluster *config.Cluster, name string
 		// Every node has the API at the same address. It is not in the socket unit, so that a master
 		// becomes a node by a reload, which interrupts no client. Masters that share a machine are no nodes.
 		_, err := os.Stat(filepath.Join(l.State(), layout.WorkerJournalName))
-		if ip := net.ParseIP(m.Address); (err == nil || cluster.MastersAreNodes()) && !ip.IsLoopback() && !cluster.FrontDoor.AllAddresses {
+		isNode := err == nil || cluster.MastersAreNodes()
+		if isNode && !net.ParseIP(m.Address).IsLoopback() && !cluster.FrontDoor.AllAddresses {
 			o.Loopback = net.JoinHostPort("127.0.0.1", strconv.Itoa(cluster.FrontDoor.Port))
 		}
 	}

@@ -66,7 +66,7 @@ func (p Place) Find() (Link, error) {
 func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	// A cloud's agent may add an address that is routed to the machine. That attracts no packets.
 	foreign := slices.IndexFunc(all, func(a address) bool { return a.Addr() == p.Address && !a.ours() })
-	if foreign >= 0 && (!p.Beside.IsValid() || !all[foreign].IsSingleIP()) {
+	if routed := foreign >= 0 && p.Beside.IsValid() && all[foreign].IsSingleIP(); foreign >= 0 && !routed {
 		return Link{}, fmt.Errorf("%s: %w", p.Address, ErrConfigured)
 	}
 	index, bits := 0, -1
@@ -75,11 +75,14 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 		if in && p.Address.Is4() && a.Bits() < 31 && !a.Contains(p.Address.Next()) {
 			return Link{}, fmt.Errorf("%s is the broadcast address of %s", p.Address, a.Masked())
 		}
-		if (in || a.Addr() == p.Beside) && a.Bits() > bits {
+		if fits := in || a.Addr() == p.Beside; fits && a.Bits() > bits {
 			index, bits = a.index, a.Bits()
 		}
 	}
-	i := slices.IndexFunc(interfaces, func(i net.Interface) bool { return i.Name == p.Name || p.Name == "" && i.Index == index })
+	i := slices.IndexFunc(interfaces, func(i net.Interface) bool {
+		found := p.Name == "" && i.Index == index
+		return i.Name == p.Name || found
+	})
 	switch {
 	case i < 0 && p.Name != "":
 		return Link{}, fmt.Errorf("there is no interface %s", p.Name)
@@ -98,7 +101,8 @@ func (p Place) choose(interfaces []net.Interface, all []address) (Link, error) {
 	}
 	// With IPv4 the first address is the default source. With IPv6 the newest is always first.
 	at := slices.IndexFunc(all, func(a address) bool { return a.index == l.Index && a.Addr() == p.Address })
-	l.Has = l.configured || at > own || at >= 0 && p.Address.Is6()
+	hasIPv6 := at >= 0 && p.Address.Is6()
+	l.Has = l.configured || at > own || hasIPv6
 	return l, nil
 }
 

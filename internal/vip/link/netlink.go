@@ -44,7 +44,7 @@ func addresses() ([]address, error) {
 		}
 		var ip netip.Addr
 		for _, a := range attributes { // if there are both, IFA_ADDRESS may be the peer's
-			if a.Attr.Type == linux.IFA_LOCAL || a.Attr.Type == linux.IFA_ADDRESS && !ip.IsValid() {
+			if fallback := a.Attr.Type == linux.IFA_ADDRESS && !ip.IsValid(); a.Attr.Type == linux.IFA_LOCAL || fallback {
 				ip, _ = netip.AddrFromSlice(a.Value)
 			}
 		}

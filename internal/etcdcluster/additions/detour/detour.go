@@ -222,11 +222,14 @@ func (d *Detour) marked(ctx context.Context, mark string) context.Context {
 	return relay.Context(ctx, mark, "1", clusterMark, d.server().Cluster().ID().String())
 }
 
-// isForAnotherCluster reports whether a member of another cluster has forwarded a call. It still
+// isForAnotherCluster reports whether a member of another cluster has forwarded a call. That member still
 // knows this address if this master was recovered or restored without it.
 func (d *Detour) isForAnotherCluster(ctx context.Context) bool {
 	ids, s := metadata.ValueFromIncomingContext(ctx, clusterMark), d.server()
-	return len(ids) > 0 && (s == nil || ids[0] != s.Cluster().ID().String())
+	if len(ids) == 0 {
+		return false
+	}
+	return s == nil || ids[0] != s.Cluster().ID().String()
 }
 
 // Stream is the interceptor for streams.

@@ -105,7 +105,8 @@ func New(cfg etcdconf.Config, server func() *etcdserver.EtcdServer) grpc.UnarySe
 		if hasAny(cfg.Kubernetes, writes) {
 			cfg.Logger.Warn("a write of Kubernetes' keys was refused", "member", cfg.Name, "client", client)
 			return nil, status.Errorf(codes.PermissionDenied,
-				"hactl: these keys are Kubernetes' own: only the certificate of its API servers, CN=%s, may write them, and this client has CN=%s", etcdconf.APIServerClient, client)
+				"hactl: these keys are Kubernetes' own: only the certificate of its API servers, CN=%s, may write them, and this client has CN=%s",
+				etcdconf.APIServerClient, client)
 		}
 		return handler(ctx, req)
 	}

@@ -109,7 +109,8 @@ func (RawCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return encoding.GetCodecV2(encodingproto.Name).Unmarshal(data, v)
 }
 
-func stream(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, method string, question protoreflect.MessageType, answer func() any, options ...grpc.CallOption) error {
+func stream(ctx context.Context, ss grpc.ServerStream, to *grpc.ClientConn, method string,
+	question protoreflect.MessageType, answer func() any, options ...grpc.CallOption) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	cs, err := to.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, options...)

@@ -60,7 +60,8 @@ func NewServer(creds credentials.TransportCredentials, newGRPC func(...grpc.Serv
 		g := &group{conns: make(chan net.Conn), closed: make(chan struct{})}
 		g.streams, g.endStreams = context.WithCancel(context.Background())
 		g.handshakes, g.endHandshakes = context.WithCancel(context.Background())
-		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.StreamInterceptor(s.pacer.stream), grpc.ChainStreamInterceptor(refuseRangeStream, g.endLongStreams))
+		g.server = newGRPC(grpc.Creds(handshakes{creds, g, slots}), grpc.StreamInterceptor(s.pacer.stream),
+			grpc.ChainStreamInterceptor(refuseRangeStream, g.endLongStreams))
 		s.groups = append(s.groups, g)
 		go func() { _ = g.server.Serve(g) }()
 	}

@@ -220,7 +220,10 @@ func (w *pending) awaitOutcome(ctx context.Context) (a reply, lost bool) {
 			w.open--
 			return a, false
 		case err := <-applied:
-			if err == nil && (w.kind != kindCreate || w.fence.move(ctx, w.behind) == nil) {
+			if err == nil && w.kind == kindCreate {
+				err = w.fence.move(ctx, w.behind)
+			}
+			if err == nil {
 				return reply{}, true
 			}
 		}

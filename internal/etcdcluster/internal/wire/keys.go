@@ -5,7 +5,8 @@ type KeyRange struct{ From, To string }
 
 // Overlaps reports whether the ranges have a key in common.
 func (r KeyRange) Overlaps(o KeyRange) bool {
-	return (o.To == "" || r.From < o.To) && (r.To == "" || o.From < r.To)
+	endsAfter := func(a KeyRange, key string) bool { return a.To == "" || key < a.To }
+	return endsAfter(o, r.From) && endsAfter(r, o.From)
 }
 
 // Contains reports whether all keys of o are in r, which must have an end.
