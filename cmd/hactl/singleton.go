@@ -175,8 +175,6 @@ func singletonRm(c *cli.Context, e *env) error {
 	})
 }
 
-// dash returns others' text as one line, or "-" if there is none.
-
 // by is who gave an order, for those who read it later.
 func by() string {
 	who := event.Person(os.Getenv)

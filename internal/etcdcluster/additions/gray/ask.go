@@ -78,7 +78,7 @@ func (j *judge) hear(ctx context.Context, s suspect, q question) bool {
 			orders.Go(func() { ask[id](question{Cluster: q.Cluster, Leader: q.Leader, Depose: true}) })
 		}
 		orders.Wait()
-		if !j.Config.Uses(config.GrayFailover) {
+		if !j.Config.Uses(config.GrayFailover) && j.server.Lead() == q.Leader { // Raft would also ask a new leader
 			_ = j.server.MoveLeader(ctx, q.Leader, healthy[0]) // after a failure, there is another verdict
 		}
 	}
