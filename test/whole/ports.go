@@ -40,9 +40,11 @@ func ComparePorts(sockets string) error {
 	for _, m := range socketLine.FindAllStringSubmatch(sockets, -1) {
 		port, program, isLocal := m[1]+" "+m[3], m[4], loopback.MatchString(m[2])
 		always = slices.DeleteFunc(always, func(p string) bool { return p == port })
-		listedLocal := slices.Contains(localPorts, port) || program == "containerd" || program == "podmaster" // these take any free port
+		takesAnyPort := slices.Contains([]string{"containerd", "podmaster", "exe"}, program) // podmaster starts its proxy as /proc/self/exe
+		listedLocal := slices.Contains(localPorts, port) || takesAnyPort
+		isNodePort := program == "kube-proxy" && len(m[3]) == 5 && "30000" <= m[3] && m[3] <= "32767"
 		switch {
-		case program == "sshd", slices.Contains(openPorts, port), isLocal && listedLocal:
+		case program == "sshd", isNodePort, slices.Contains(openPorts, port), isLocal && listedLocal:
 		default:
 			faults = append(faults, fmt.Errorf("the manual lacks %s", m[0]))
 		}
