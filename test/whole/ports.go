@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/hactl/hactl/test/programs"
@@ -14,6 +15,9 @@ import (
 
 // Listeners is a command that prints a host's sockets for ComparePorts.
 const Listeners = "ss -Hlntup"
+
+// Kubernetes gives Services the ports between these two, and Linux gives those above to programs that take any.
+const firstNodePort, firstFreePort = 30000, 32768
 
 var (
 	portRow    = regexp.MustCompile(`(?m)^\| (\d[^|]*)\|([^|]*)\|`)
@@ -40,9 +44,9 @@ func ComparePorts(sockets string) error {
 	for _, m := range socketLine.FindAllStringSubmatch(sockets, -1) {
 		port, program, isLocal := m[1]+" "+m[3], m[4], loopback.MatchString(m[2])
 		always = slices.DeleteFunc(always, func(p string) bool { return p == port })
-		takesAnyPort := slices.Contains([]string{"containerd", "podmaster", "exe"}, program) // podmaster starts its proxy as /proc/self/exe
-		listedLocal := slices.Contains(localPorts, port) || takesAnyPort
-		isNodePort := program == "kube-proxy" && len(m[3]) == 5 && "30000" <= m[3] && m[3] <= "32767"
+		number, _ := strconv.Atoi(m[3]) // it has only digits
+		listedLocal := slices.Contains(localPorts, port) || number >= firstFreePort
+		isNodePort := program == "kube-proxy" && firstNodePort <= number && number < firstFreePort
 		switch {
 		case program == "sshd", isNodePort, slices.Contains(openPorts, port), isLocal && listedLocal:
 		default:
