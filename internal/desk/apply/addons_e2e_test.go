@@ -261,7 +261,7 @@ func (w *workplace) cilium(chart string) {
 	r, err := w.apply()
 	w.check(err)
 	for _, c := range r.Addons[0].Changes {
-		if c.Writes() != (c.String() == "ConfigMap kube-system/cilium-config") && c.Kind != "DaemonSet" && c.Kind != "Deployment" {
+		if c.Writes() != (c.String() == "ConfigMap cilium-config") && c.Kind != "DaemonSet" && c.Kind != "Deployment" {
 			w.Errorf("%s %s", c.Action, c)
 		}
 	}
