@@ -142,7 +142,7 @@ func (b *Balancer) cutOff(now time.Time) (cut bool) {
 func (b *Balancer) serveAbandon(w http.ResponseWriter, r *http.Request) {
 	if lost := r.URL.Query().Get("lost") == "true"; lost || b.cutOff(time.Now()) {
 		n, err := b.engine.ResetVirtual(abandonHold)
-		b.log.Warn("the virtual IP's connections are reset: this master is cut off, or has lost the lease", "connections", n, "lost", lost)
+		b.log.Warn("the virtual IP's connections are reset: this master is cut off, or its lease ends", "connections", n, "lost", lost)
 		if err != nil {
 			b.log.Warn("clients of the virtual IP may return to this master", "err", err)
 		}
@@ -150,7 +150,7 @@ func (b *Balancer) serveAbandon(w http.ResponseWriter, r *http.Request) {
 	reply(w, struct{}{}, nil)
 }
 
-// Abandon resets the connections at the virtual IPs if their lease is lost, or the master is cut off from the
+// Abandon resets the connections at the virtual IPs if their lease is lost or given up, or the master is cut off from the
 // others. Otherwise etcd has probably stalled, the addresses will return, and the connections can go on.
 func (c *Client) Abandon(ctx context.Context, lost bool) error {
 	return c.call(ctx, http.MethodPost, fmt.Sprint("/v1/abandon?lost=", lost), &struct{}{})

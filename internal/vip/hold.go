@@ -85,17 +85,19 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		if !k.cfg.SingleMaster {
 			chores.Go(func() { k.tendClients(holding, term.Token(), announced) })
 		}
+		endConnections := k.vacate
 		select {
 		case <-ctx.Done():
-		case <-worsens:
+		case <-worsens: // a pause between requests would take seconds to find, and new clients wait meanwhile
 			failed = &lease.Yield{Reason: ErrLossy.Error()}
+			endConnections = func(ctx context.Context) { k.abandon(ctx, true) }
 		case <-keeping.Done():
 		}
 		enough()
 		chores.Wait()
 		if keeping.Err() == nil {
 			k.forwardSYNs(removed)
-			k.vacate(leased)
+			endConnections(leased)
 		}
 	}
 	stop()

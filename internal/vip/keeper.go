@@ -50,7 +50,7 @@ type Balancer interface {
 	Check(ctx context.Context) (usable int, err error)
 	// Vacate returns when the connections to the addresses have ended. New ones wait until ctx ends.
 	Vacate(ctx context.Context) error
-	// Abandon resets those connections if the lease is lost, or this master reaches no other one.
+	// Abandon resets those connections if the lease is lost or given up, or this master reaches no other one.
 	Abandon(ctx context.Context, lost bool) error
 	// Clients returns those connections that have lasted for a while.
 	Clients(ctx context.Context) (dataplane.Clients, error)

@@ -394,11 +394,12 @@ func TestAPlannedMoveLosesNoSYN(t *testing.T) {
 }
 
 // A fifth of the packets to and from the API servers are lost, and no others, so that the other masters have
-// no reason to take the address.
+// no reason to take the address. The holder resets its clients, instead of waiting for a pause to close them in.
 func TestAHolderThatLosesPacketsYields(t *testing.T) {
 	l := newLab(t, "")
 	l.startAll()
 	first := l.settled()
+	client := l.listening(l.v4)
 	lose := func(match string) string { // at the receiver: TCP does not count what its own machine drops as sent
 		return fmt.Sprintf("nft 'add table ip t; add chain ip t c { type filter hook input priority 0; }; "+
 			"add rule ip t c %s %d-%d numgen random mod 5 0 drop'", match, firstAPIPort, firstAPIPort+2)
@@ -406,6 +407,7 @@ func TestAHolderThatLosesPacketsYields(t *testing.T) {
 	first.sh(lose("tcp sport"))
 	l.sh(lose("ip saddr " + l.ip4(first.host) + " tcp dport"))
 	l.holder(first)
+	l.awaitReset(client)
 	l.await("the reason", func() error {
 		if !strings.Contains(l.read("log"), `reason="this master loses packets"`) {
 			return errors.New("it is not in the log")
