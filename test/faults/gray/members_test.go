@@ -20,6 +20,7 @@ func TestASlowDiskLosesTheLeadershipAndItsClients(t *testing.T) {
 	c.await("another leader", func() bool { return c.leader(other) != slow })
 	bypassed := func() bool { return slow.answerer.Load() != slow.id }
 	c.await("another member answers the slow one's client", bypassed)
+	c.writes(5, other) // its status has the term of the last entry that it has applied
 	term := c.status(other).RaftTerm
 	c.writes(100, c.members...)
 	c.wantTerm(other, term)
