@@ -152,7 +152,7 @@ faults-mutants: bin/faults-random ## versions of hactl that lose writes or answe
 
 .PHONY: faults-full
 faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
-	@deploy/vagrant/lxc/packages nftables
+	@deploy/vagrant/lxc/packages nftables strace
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... # most of them wait ./internal/desk/helm
 	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
@@ -161,7 +161,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 # `make faults` and the nightly; internal/lb has a quick test for each.
 .PHONY: waiting
 waiting: build kube
-	@deploy/vagrant/lxc/packages nftables chromium fonts-dejavu-core prometheus restic
+	@deploy/vagrant/lxc/packages nftables strace chromium fonts-dejavu-core prometheus restic
 	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring ./internal/desk/helm
 	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
