@@ -154,7 +154,7 @@ faults-mutants: bin/faults-random ## versions of hactl that lose writes or answe
 faults-full: build kube ## all of test/faults, also on systemd hosts and with a real kubelet and S3 server (root, Debian packages)
 	@deploy/vagrant/lxc/packages nftables strace
 	@for set in peers node s3; do $(KUBEBIN) $$set >/dev/null; done
-	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... # most of them wait ./internal/desk/helm
+	$(GO) test -tags faults,lab -count=1 -timeout 90m -p 2 -parallel 3 -skip '$(ATTACKS)' ./test/faults/... ./internal/desk/helm # most of them wait
 	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 
 # By one command, which runs several at once: each waits most of the time. The attacks on the balancer are left to
