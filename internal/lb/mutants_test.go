@@ -23,6 +23,8 @@ var mutants = mutant.Set{
 		"lb", "TestAServerThatNeverGetsReadyIsReached"),
 	"a link that is up stays up": mutant.New("lb/network.go", "m.unreachableAt = now", "",
 		"lb", "TestABackendWhoseLinkFlapsIsAvoided"),
+	"a dead backend stays lossy": mutant.New("lb/network.go", "m.loss = pool.Loss{}", "",
+		"lb", "TestMasterKnowsThatItLosesPackets"),
 	"whoever is unready shuts down": mutant.New("lb/overload.go", "m.stopping", "m.health.State == pool.Draining",
 		"lb", "TestOverloadedBackendsAreNotCutInTurn"),
 }

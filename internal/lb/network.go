@@ -30,8 +30,12 @@ const (
 	steadyLink = 10 * time.Second
 )
 
-// noteLoss counts whether an answer needed a retransmission.
+// noteLoss counts whether an answer needed a retransmission. The old losses of a backend that has long been silent
+// are forgotten: with those of one more backend, they would put the blame on this machine.
 func (b *Balancer) noteLoss(m *member, r probe.Result, now time.Time) {
+	if r.Answer == pool.Silent && now.Sub(m.silentSince) >= steadyLink {
+		m.loss = pool.Loss{}
+	}
 	if r.Verified && b.countLoss(m, knock.Answers{r.Lost}) {
 		b.refresh(now)
 	}

@@ -302,11 +302,12 @@ func TestMasterKnowsThatItLosesPackets(t *testing.T) {
 		story
 		want bool
 	}{
-		"to both others":              {story{".....", "lllll", "lllll"}, true},
-		"and its probes time out":     {story{".....t", "lllll_", "lllll_"}, true},
-		"another one does":            {story{".....", "lllll", "....."}, false},
-		"to one, and the other's off": {story{".....", "lllll", "_____"}, false},
-		"the others are slow":         {story{".....", "sssss", "sssss"}, false},
+		"to both others":               {story{".....", "lllll", "lllll"}, true},
+		"and its probes time out":      {story{".....t", "lllll_", "lllll_"}, true},
+		"another one does":             {story{".....", "lllll", "....."}, false},
+		"to one, and the other's off":  {story{".....", "lllll", "_____"}, false},
+		"one did, long before its end": {story{strings.Repeat(".", 30), "lllll" + strings.Repeat("_", 25), strings.Repeat(".", 25) + "lllll"}, false},
+		"the others are slow":          {story{".....", "sssss", "sssss"}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := c.tell(t).status.LosesPackets(); got != c.want {
