@@ -88,9 +88,8 @@ func (k *Keeper) hold(ctx context.Context, term *lease.Term) error {
 		endConnections := k.vacate
 		select {
 		case <-ctx.Done():
-		case <-worsens: // a pause between requests would take seconds to find, and new clients wait meanwhile
-			failed = &lease.Yield{Reason: ErrLossy.Error()}
-			endConnections = func(ctx context.Context) { k.abandon(ctx, true) }
+		case <-worsens:
+			failed, endConnections = &lease.Yield{Reason: ErrLossy.Error()}, k.reset
 		case <-keeping.Done():
 		}
 		enough()
@@ -169,6 +168,14 @@ func (k *Keeper) forwardSYNs(removed <-chan struct{}) {
 func (k *Keeper) vacate(leased context.Context) {
 	if err := k.cfg.Balancer.Vacate(leased); err != nil && leased.Err() == nil {
 		k.cfg.Logger.Warn("connections to the virtual IP will break", "err", err)
+	}
+}
+
+// reset replaces vacate on a lossy link, where a pause between requests would take seconds to find.
+func (k *Keeper) reset(leased context.Context) {
+	k.abandon(leased, true)
+	if k.routed() { // clients come here until the hooks have run
+		k.vacate(leased)
 	}
 }
 

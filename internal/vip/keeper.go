@@ -82,7 +82,7 @@ type Keeper struct {
 	silent         latest.Value[int64] // the token of a lease whose holder no longer answers; 0: none
 	holderResponds atomic.Bool         // the holder answers, so its silence would be noticed
 	lossy          atomic.Bool         // the last check returned ErrLossy
-	becameLossy    latest.Change       // lossy has become true
+	becameLossy    latest.Change       // lossy has become true: see onset
 	changes        latest.Change       // of the interfaces
 	announced      latest.Change       // the holder has announced all addresses
 	returned       latest.Change       // the balancer can use more API servers, as when a master is back
@@ -267,6 +267,7 @@ func (k *Keeper) isHeld(ctx context.Context, address netip.Addr, wait time.Durat
 func (k *Keeper) check(ctx context.Context) {
 	var passed time.Time
 	var usable int
+	var losses onset
 	for range sleep.Rounds(ctx, k.checkEvery) {
 		call, cancel := context.WithTimeout(ctx, grace)
 		now, err := k.cfg.Balancer.Check(call)
@@ -280,7 +281,8 @@ func (k *Keeper) check(ctx context.Context) {
 		}
 		cancel()
 		lossy := errors.Is(err, ErrLossy)
-		if was := k.lossy.Swap(lossy); lossy && !was {
+		k.lossy.Store(lossy)
+		if losses.begin(lossy, time.Now()) {
 			k.becameLossy.Notify()
 		}
 		if lossy {

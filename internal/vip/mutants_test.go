@@ -23,6 +23,8 @@ var mutants = mutant.Set{
 		"vip", "TestAFailedTakeIsRepeated"),
 	"a slow store is a silent holder": mutant.New("vip/witness.go", "time.Since(began) >= renewEvery/2", "began.IsZero()",
 		"vip", "TestAStallOfTheStoreMovesNoLease"),
+	"each loss moves the address": mutant.New("vip/onset.go", " || now.Sub(o.last) < onsetEvery", "",
+		"vip", "TestLossMovesTheAddressSeldom"),
 	"a reset client may return": mutant.New("lb/dataplane/vacate.go", "defer time.AfterFunc(hold, admit)", "admit()",
 		"lb/dataplane", "TestAResetClientDoesNotReturn"),
 	"a failed move admits all clients": mutant.New("lb/dataplane/vacate.go", "e.ignoring > 0", "false",
