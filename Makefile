@@ -125,7 +125,7 @@ ATTACKS := ^Test(Attacks|Liars|OneByteThenStall)$$
 faults: build kube faults-volumes ## faults on real processes, each once; HACTL_FAULT_REPEATS=50, HACTL_FAULT_LONG=1 for more
 	@deploy/vagrant/lxc/packages nftables $(if $(HACTL_FAULT_LONG),haproxy)
 	$(GO) test -tags faults -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/ops/bootstrap ./internal/ops/recovery ./internal/ops/restore ./internal/ops/undelete ./internal/backup/stream ./internal/desk/helm
-	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutantsAreCaught$$' ./internal/desk/apply ./internal/etcdcluster/additions/gray ./internal/lb ./internal/vip
+	$(GO) test -tags faults -count=1 -timeout 20m -run '^TestMutantsAreCaught$$' ./internal/desk/apply ./internal/etcdcluster/additions/gray ./internal/kube/serving ./internal/lb ./internal/vip
 	$(GO) test -tags faults -count=1 -timeout 30m -run '$(ATTACKS)' ./test/faults/lb
 	$(GO) test -tags e2e,faults -count=1 -timeout 20m -run '^TestContinuousBackup$$' ./test/e2e
 
