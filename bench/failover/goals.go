@@ -19,20 +19,26 @@ const asHAProxy = -1
 
 func goals() []goal {
 	nodeWaits := metric{"longest wait on a node", func(s sample) figure { return s.Clients[onNode].longest() }, duration, resolution}
+	watchAtAddress := metric{"longest silence of a watch at the virtual IP", func(s sample) figure { return s.Clients[person].Informer }, duration, resolution}
+	slowestAtAddress := metric{"slowest request at the virtual IP", func(s sample) figure { return s.Clients[person].Slowest }, duration, resolution}
 	return []goal{
 		{powerCut, metric{"a pod's failed new connections", func(s sample) figure { return s.Clients[inPod].FailedReads }, number, 1}, 0},
 		{powerCut, metric{"longest silence of a pod's watch", func(s sample) figure { return s.Clients[inPod].Informer }, duration, resolution}, 1},
 		{powerCut, metric{"until another master has the virtual IP", func(s sample) figure { return s.Address.Taken }, duration, resolution}, 0.7},
-		{powerCut, metric{"the pause at the virtual IP", func(s sample) figure { return s.Clients[person].Pause }, duration, resolution}, 0.7},
+		{powerCut, metric{"the pause at the virtual IP", func(s sample) figure { return s.Clients[person].Pause }, duration, resolution}, 0.6},
+		{powerCut, watchAtAddress, 1.5},
 		{plannedMove, metric{"failed requests at the virtual IP", func(s sample) figure { return s.Clients[person].Failed }, number, 1}, 0},
+		{plannedMove, slowestAtAddress, 0.2},
 		{partition, metric{"until only one master has the virtual IP", func(s sample) figure { return s.Address.Shared }, duration, resolution}, 2},
 		{partition, nodeWaits, 1},
-		{balancersDie, metric{"a node's pause", func(s sample) figure { return s.Clients[onNode].Pause }, duration, resolution}, 0.2},
-		{lateLoss, nodeWaits, 1},
+		{partition, watchAtAddress, 1.5},
+		{balancersDie, metric{"a node's pause", func(s sample) figure { return s.Clients[onNode].Pause }, duration, resolution}, 0.3},
+		{lateLoss, nodeWaits, 0.5},
 		{slowDisk, writingMetrics(kinds()...)[0], asHAProxy},
 		{slowDisk, writingMetrics(kinds()...)[1], 10},
 		{linkFlaps, nodeWaits, asHAProxy},
 		{mastersStarved, metric{"all failed requests", sample.failed, number, 1}, asHAProxy},
+		{mastersStarved, slowestAtAddress, asHAProxy},
 	}
 }
 

@@ -62,7 +62,7 @@ func TestTablesShowTiesAndLossesBesideWins(t *testing.T) {
 	)
 	for table, wants := range map[string][]string{
 		summary(all): {
-			"| the pause at the virtual IP (0.70 s) | **0.70 s** | ≥8.00 s | 0.30 s |\n",
+			"| the pause at the virtual IP (0.60 s) | **0.70 s** | ≥8.00 s | 0.30 s |\n",
 			"1 wins, 11 ties and 0 losses against stock, and 0, 11 and 1 against tuned", "tuned, master without power (no recovery).",
 		},
 		summary(append(some(ours, plannedMove, 5, figure{Value: 2}, 0), some(guide, plannedMove, 5, figure{Value: 1}, 0)...)): {
@@ -111,11 +111,11 @@ func TestGoals(t *testing.T) {
 		return all
 	}
 	table := goalTable(slices.Concat(
-		some(ours, powerCut, 4, figure{0.45, false}, 0.1), some(ours, powerCut, 1, figure{0.6, true}, 0),
+		some(ours, powerCut, 4, figure{0.35, false}, 0.1), some(ours, powerCut, 1, figure{0.5, true}, 0),
 		failing(ours, 0, 5, 9), failing(guide, 2, 3, 50), failing(tuned, 90),
 	))
 	for _, want := range []string{
-		"| the pause at the virtual IP | at most 0.70 s | at least 0.60 s | not measured | not measured |  | 3 of 5 repeats |",
+		"| the pause at the virtual IP | at most 0.60 s | at least 0.50 s | not measured | not measured |  | 3 of 5 repeats |",
 		"| all failed requests | no more than the others | 6 | 4 | 91 | not clearly different from either | **1 of 3 repeats: missed** |",
 	} {
 		if !strings.Contains(table, want) {
