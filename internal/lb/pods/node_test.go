@@ -89,14 +89,15 @@ type node struct {
 	stored         *os.File      // what it has last deposited there
 }
 
+// Without nodad, an IPv6 address is tentative until the kernel's work queue has run, also if accept_dad is 0.
 var families = map[string][]string{
 	"IPv4": {
 		"$IP", "ip", "$SERVICE", "10.96.0.1", "$PODS", "10.244.0.0/16", "$POD", "10.244.0.2", "$BRIDGE", "10.244.0.1",
-		"$NODE", "192.0.2.21", "$M1", "192.0.2.11", "$M2", "192.0.2.12", "$OTHER", "192.0.2.22", "$BITS", "24", "[", "", "]", "",
+		"$NODE", "192.0.2.21", "$M1", "192.0.2.11", "$M2", "192.0.2.12", "$OTHER", "192.0.2.22", "$BITS", "24", "$NODAD", "", "[", "", "]", "",
 	},
 	"IPv6": {
 		"$IP", "ip6", "$SERVICE", "fd00:96::1", "$PODS", "fd00:244::/56", "$POD", "fd00:244::2", "$BRIDGE", "fd00:244::1",
-		"$NODE", "2001:db8::21", "$M1", "2001:db8::11", "$M2", "2001:db8::12", "$OTHER", "2001:db8::22", "$BITS", "64 nodad",
+		"$NODE", "2001:db8::21", "$M1", "2001:db8::11", "$M2", "2001:db8::12", "$OTHER", "2001:db8::22", "$BITS", "64 nodad", "$NODAD", "nodad",
 	},
 }
 
@@ -138,6 +139,7 @@ func newNode(t *testing.T, names []string) *node {
 		ip addr add $BRIDGE/$BITS dev cni0; ip addr add $NODE/$BITS dev lan; ip route add default via $M1
 		cd /proc/sys/net; echo 1 | tee ipv4/ip_forward ipv6/conf/all/forwarding ipv4/conf/all/rp_filter
 		`+kubeProxy)
+	n.awaitLinks(n.self, n.pod, n.lan)
 	n.greet(n.lan, "[$M1]:6444", "m1")
 	n.greet(n.lan, "[$M2]:6444", "m2")
 	n.balancer = n.greet(n.self, balancerAt.String(), "balancer")
@@ -165,6 +167,21 @@ func (n *node) sh(where *link, script string) string {
 		n.Fatalf("%s: %v\n%s", script, err, out)
 	}
 	return string(out)
+}
+
+// awaitLinks waits for what the kernel does in the background: it activates an interface after the carrier has come,
+// and only then adds the local routes of IPv6 addresses, also with nodad. A datagram that comes earlier is lost.
+func (n *node) awaitLinks(all ...*link) {
+	n.Helper()
+	for _, l := range all {
+		testwait.For(n, "interfaces and addresses to work", waitLimit, func() error {
+			if pending := n.sh(l, `for kind in veth bridge; do ip -br link show type $kind | awk '$2 != "UP"'; done
+				ip -6 -o addr | awk -F '[ /]+' '{print $4}' | while read a; do ip -6 route show table local $a | grep -q . || echo $a; done`); pending != "" {
+				return errors.New(pending)
+			}
+			return nil
+		})
+	}
 }
 
 func (n *node) usable(addresses ...string) {

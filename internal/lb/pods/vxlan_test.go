@@ -49,6 +49,7 @@ func onFlannelNodes(t *testing.T, test func(*flannelNode)) {
 			echo 0 | tee /proc/sys/net/ipv4/conf/*/rp_filter`, os.Getpid(), n.wan.inside))
 		n.sh(n.wan, "ip link set eth0 up; ip route add $NODE dev eth0; ip neigh add $NODE lladdr 02:00:00:00:00:02 dev eth0")
 		n.sh(n.lan, "ip addr add $OTHER/$BITS dev eth0")
+		n.awaitLinks(n.self, n.lan, n.wan)
 		var pod net.PacketConn
 		must.Do(n.T, n.pod.within(func() (err error) { pod, err = net.ListenPacket("udp", n.names.Replace("[$POD]:7")); return err }))
 		go func() {
@@ -93,10 +94,10 @@ func (n *flannelNode) dropped() string {
 // send sends a datagram to the pod, inside VXLAN from an address. It returns an error once the filter has counted it.
 func (n *flannelNode) send(from *link, address string) error {
 	n.Helper()
-	n.sh(from, n.fill(`ip link del vx 2>/dev/null || true; ip addr add `+address+` dev eth0 2>/dev/null || true
+	n.sh(from, n.fill(`ip link del vx 2>/dev/null || true; ip addr add `+address+` dev eth0 $NODAD 2>/dev/null || true
 		ip link add vx up type vxlan local `+address+` dev eth0 nolearning `+n.options+`
 		bridge fdb add 02:00:00:00:00:01 dev vx self permanent dst $NODE
-		ip addr add $INNER dev vx; ip route add $POD dev vx src $INNER; ip neigh add $POD lladdr 02:00:00:00:00:01 dev vx`))
+		ip addr add $INNER dev vx $NODAD; ip route add $POD dev vx src $INNER; ip neigh add $POD lladdr 02:00:00:00:00:01 dev vx`))
 	before, token := n.dropped(), rand.Text()
 	n.datagram(from, "[$POD]:7", token)
 	var verdict error
