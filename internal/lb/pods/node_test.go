@@ -309,6 +309,7 @@ func (n *node) soonReaches(want string) {
 
 func (n *node) echoes(c net.Conn) {
 	n.Helper()
+	must.Do(n.T, c.SetDeadline(time.Now().Add(waitLimit)))
 	text := strings.Repeat("x", 40_000) + "\n"
 	fmt.Fprint(c, text)
 	must.Get(io.ReadFull(c, make([]byte, len(text))))(n.T)
@@ -316,6 +317,7 @@ func (n *node) echoes(c net.Conn) {
 
 func (n *node) isReset(c net.Conn) {
 	n.Helper()
+	must.Do(n.T, c.SetDeadline(time.Now().Add(waitLimit)))
 	if _, err := c.Read(make([]byte, 1)); !errors.Is(err, syscall.ECONNRESET) {
 		n.Fatalf("%v, want a reset", err)
 	}

@@ -90,7 +90,8 @@ func TestPoliciesSeeAnAPIServer(t *testing.T) {
 			for _, hook := range hooks {
 				chains += fmt.Sprintf("chain on-%[1]s { type filter hook %[1]s priority 95; jump frompod; }\n", hook)
 			}
-			n.sh(n.self, fmt.Sprintf(policy, "$M1 . 6444, $M2 . 6444", chains))
+			// Both ports: if a denied SYN is repeated before it is cancelled, the pod moves on to the other.
+			n.sh(n.self, fmt.Sprintf(policy, "$M1 . 6444, $M2 . 6444, $M1 . 6443, $M2 . 6443", chains))
 			defer n.sh(n.self, "nft delete table inet netpol")
 			if denied() {
 				return false
