@@ -33,7 +33,7 @@ const (
 )
 
 // Run diverts connections and filters VXLAN until ctx ends, or until SIGUSR2 makes it leave them to a successor. It needs
-// CAP_NET_ADMIN, CAP_SYS_ADMIN and Linux 5.13. A node works without it, so Run only reports what the kernel
+// CAP_NET_ADMIN, CAP_NET_RAW, CAP_SYS_ADMIN and Linux 5.13. A node works without it, so Run only reports what the kernel
 // refuses, and tries again.
 func Run(ctx context.Context, cfg Config) {
 	cfg.RestartWithin = cmp.Or(cfg.RestartWithin, 10*time.Second)

@@ -38,10 +38,14 @@ const (
 type overlay struct {
 	devices []device
 	senders map[sender]bool
+	peers   map[peer]bool
 }
 
 // device is one of flannel's, and takes the datagrams with its port and VNI.
-type device struct{ index, port, vni int }
+type device struct {
+	index, port, vni int
+	mac              string
+}
 
 // sender is a node's address, and an interface on which its packets may arrive.
 type sender struct {
@@ -88,12 +92,18 @@ func (f *filter) update(ctx context.Context, cfg Config, last overlay, report fu
 	both := map[sender]bool{}
 	maps.Copy(both, last.senders)
 	maps.Copy(both, now.senders)
-	if err := f.admit(now.devices, both); err != nil {
+	if begins := last.senders == nil; begins && len(now.peers) > 0 {
+		if err := f.survey(ctx, both, now.peers); err != nil {
+			return last, err
+		}
+	}
+	every := cmp.Or(cfg.rereadEvery, 10*time.Second)
+	if err := errors.Join(f.admit(now.devices, both), f.ping(f.due(now.peers, last.peers, every))); err != nil {
 		return last, err
 	}
 	report(slog.LevelInfo, state)
 	sleep.For(ctx, rereadAfter)
-	now.awaitChange(ctx, changes, cmp.Or(cfg.rereadEvery, 10*time.Second))
+	now.awaitChange(ctx, changes, every)
 	return now, nil
 }
 
@@ -131,9 +141,9 @@ func readOverlay(file string) (o overlay, err error) {
 	if err != nil {
 		return o, err
 	}
-	o.senders = map[sender]bool{}
+	o.senders, o.peers = map[sender]bool{}, map[peer]bool{}
 	for _, v := range devices {
-		o.devices = append(o.devices, device{v.Index, v.Port, v.VxlanId})
+		o.devices = append(o.devices, device{v.Index, v.Port, v.VxlanId, string(v.HardwareAddr)})
 		links := []int{v.VtepDevIndex}
 		for _, a := range own { // interfaces in one subnet answer ARP for each other
 			if a.LinkIndex != v.VtepDevIndex && a.Contains(v.SrcAddr) {
@@ -144,9 +154,21 @@ func readOverlay(file string) (o overlay, err error) {
 		if err != nil {
 			return o, err
 		}
+		neighbours, err := netlink.NeighList(v.Index, netlink.FAMILY_ALL)
+		if err != nil {
+			return o, err
+		}
+		announced := map[string]bool{} // by hardware address
 		for _, e := range entries {
-			a, _ := netip.AddrFromSlice(e.IP)
-			o.add(links, a.Unmap())
+			if a, _ := netip.AddrFromSlice(e.IP); e.State&netlink.NUD_PERMANENT != 0 { // with flannel's Learning, a stranger's ping leaves an entry
+				o.add(links, a.Unmap())
+				announced[string(e.HardwareAddr)] = true
+			}
+		}
+		for _, n := range neighbours {
+			if a, ok := netip.AddrFromSlice(n.IP); ok && announced[string(n.HardwareAddr)] {
+				o.peers[peer{v.Index, a.Unmap()}] = true
+			}
 		}
 		for _, a := range unannounced {
 			o.add(links, a)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/google/nftables"
 	"github.com/google/nftables/expr"
@@ -24,8 +25,8 @@ const (
 
 // filter is the nftables table that closes the pod network. For each device it has these rules:
 //
-//	input:    udp dport PORT  jump DEVICE
-//	DEVICE:   vni != VNI  return;  iif . saddr @senders  return;  drop
+//	input:    udp  payload @secrets  iif . saddr != @senders  update @paths;  udp dport PORT  jump DEVICE
+//	DEVICE:   vni != VNI  return;  iif . saddr @senders or @paths  return;  a ping for the node  return;  drop
 //	forward:  iifname cni0  udp dport PORT  oif . daddr @senders  drop
 //
 // Other overlays on that port pass, and so do the probes of hactl apply. Pods must not send to it, because they
@@ -33,7 +34,9 @@ const (
 type filter struct {
 	owned
 	input, forward *nftables.Chain
-	sets           map[int]*nftables.Set // by the bits of an address
+	sets, paths    map[int]*nftables.Set // of senders, announced and learned; by the bits of an address
+	secrets        *nftables.Set
+	pinged         time.Time // all peers
 	devices        []device
 	senders        map[sender]bool
 }
@@ -44,16 +47,22 @@ func newFilter() (*filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &filter{owned: table, sets: map[int]*nftables.Set{}}
+	f := &filter{owned: table, sets: map[int]*nftables.Set{}, paths: map[int]*nftables.Set{}}
 	f.input = f.chain("input", nftables.ChainTypeFilter, nftables.ChainHookInput, -10)
 	f.forward = f.chain("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, -10)
 	for bits, address := range map[int]nftables.SetDatatype{32: nftables.TypeIPAddr, 128: nftables.TypeIP6Addr} {
 		// Without an ID, package nftables would count in a variable that the diversion uses, too.
-		f.sets[bits] = &nftables.Set{
-			Table: f.table, ID: uint32(bits), Name: "senders-" + address.Name, KeyType: nftables.MustConcatSetType(nftables.TypeIFIndex, address),
+		key := nftables.MustConcatSetType(nftables.TypeIFIndex, address)
+		f.sets[bits] = &nftables.Set{Table: f.table, ID: uint32(bits), Name: "senders-" + address.Name, KeyType: key}
+		f.paths[bits] = &nftables.Set{
+			Table: f.table, ID: uint32(bits + 1), Name: "paths-" + address.Name, KeyType: key, Dynamic: true, HasTimeout: true, Timeout: pathLasts,
 		}
-		err = errors.Join(err, f.conn.AddSet(f.sets[bits], nil))
+		err = errors.Join(err, f.conn.AddSet(f.sets[bits], nil), f.conn.AddSet(f.paths[bits], nil))
 	}
+	// An IPv6 address is nftables' type for 16 bytes.
+	f.secrets = &nftables.Set{Table: f.table, ID: 1, Name: "secrets", KeyType: nftables.TypeIP6Addr, HasTimeout: true, Timeout: secretLasts}
+	err = errors.Join(err, f.conn.AddSet(f.secrets, nil))
+	f.learn()
 	if err = errors.Join(err, f.conn.Flush()); err != nil {
 		return nil, errors.Join(err, f.close())
 	}
@@ -70,6 +79,7 @@ func (f *filter) admit(devices []device, senders map[sender]bool) error {
 		return nil
 	}
 	f.conn.FlushTable(f.table)
+	f.learn()
 	for _, d := range devices {
 		f.guard(d)
 	}
@@ -109,14 +119,17 @@ func (f *filter) guard(d device) {
 	}, verdict(expr.VerdictReturn, ""))
 	fromPods := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(podBridge + "\x00"))}
 	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		f.add(chain, f.isSender(family, false), verdict(expr.VerdictReturn, ""))
-		f.add(f.forward, toPort(unix.IPPROTO_UDP, uint16(d.port)), fromPods, f.isSender(family, true), drop)
+		senders, pass := f.sets[family.BitLen()], verdict(expr.VerdictReturn, "")
+		f.add(chain, loadSender(family, false), []expr.Any{lookup(senders)}, pass)
+		f.add(chain, loadSender(family, false), []expr.Any{lookup(f.paths[family.BitLen()])}, pass)
+		f.add(chain, d.isPing(family), pass)
+		f.add(f.forward, toPort(unix.IPPROTO_UDP, uint16(d.port)), fromPods, loadSender(family, true), []expr.Any{lookup(senders)}, drop)
 	}
 	f.add(chain, drop)
 }
 
-// isSender matches a packet of a family that comes from a sender, or goes to one.
-func (f *filter) isSender(family netip.Addr, destination bool) []expr.Any {
+// loadSender matches a packet of a family, and loads the interface and address that it comes from, or goes to.
+func loadSender(family netip.Addr, destination bool) []expr.Any {
 	protocol, link, address := byte(unix.NFPROTO_IPV4), expr.MetaKeyIIF, loadAddress(family, destination)
 	if family.Is6() {
 		protocol = unix.NFPROTO_IPV6
@@ -125,9 +138,9 @@ func (f *filter) isSender(family netip.Addr, destination bool) []expr.Any {
 		link = expr.MetaKeyOIF
 	}
 	address.DestRegister = unix.NFT_REG32_01
-	set := f.sets[family.BitLen()]
-	return []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals([]byte{protocol}),
-		&expr.Meta{Key: link, Register: 1}, address, &expr.Lookup{SourceRegister: 1, SetName: set.Name, SetID: set.ID},
-	}
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, equals([]byte{protocol}), &expr.Meta{Key: link, Register: 1}, address}
+}
+
+func lookup(s *nftables.Set) expr.Any {
+	return &expr.Lookup{SourceRegister: 1, SetName: s.Name, SetID: s.ID}
 }

@@ -37,8 +37,11 @@ type flannelNode struct {
 	arrived sync.Map
 }
 
-// The private addresses of nodes behind a NAT.
-var privateAddresses = map[string][]string{"ip": {"$PRIVATE", "10.0.0.7", "$INNER", "10.244.1.0"}, "ip6": {"$PRIVATE", "fd00:1::7", "$INNER", "fd00:244:0:1::"}}
+// The private address of a node behind a NAT, and the addresses of another node's flannel and of this node's.
+var privateAddresses = map[string][]string{
+	"ip":  {"$PRIVATE", "10.0.0.7", "$INNER", "10.244.1.0", "$FLANNEL", "10.244.0.0"},
+	"ip6": {"$PRIVATE", "fd00:1::7", "$INNER", "fd00:244:0:1::", "$FLANNEL", "fd00:244::"},
+}
 
 func onFlannelNodes(t *testing.T, test func(*flannelNode)) {
 	onNodes(t, func(plain *node) {
@@ -98,10 +101,16 @@ func (n *flannelNode) send(from *link, address string) error {
 		ip link add vx up type vxlan local `+address+` dev eth0 nolearning `+n.options+`
 		bridge fdb add 02:00:00:00:00:01 dev vx self permanent dst $NODE
 		ip addr add $INNER dev vx $NODAD; ip route add $POD dev vx src $INNER; ip neigh add $POD lladdr 02:00:00:00:00:01 dev vx`))
+	return n.fate(from)
+}
+
+// fate is send, for a machine that has its device.
+func (n *flannelNode) fate(from *link) error {
+	n.Helper()
 	before, token := n.dropped(), rand.Text()
 	n.datagram(from, "[$POD]:7", token)
 	var verdict error
-	testwait.For(n, "the fate of a datagram from "+address, waitLimit, func() error {
+	testwait.For(n, "the fate of a datagram", waitLimit, func() error {
 		if _, ok := n.arrived.Load(token); ok {
 			return nil
 		}

@@ -165,8 +165,8 @@ func ownSandbox(l layout.Layout, unit string) Sandbox {
 		}
 	case unit == unitPods:
 		return Sandbox{
-			User: unitPods, Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_SYS_ADMIN", Namespaces: true, NewCommand: true,
-			FDStore: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
+			User: unitPods, Hidden: hide(logs, l.State()).powers().secrets(l), Capabilities: "CAP_NET_ADMIN CAP_NET_RAW CAP_SYS_ADMIN",
+			Namespaces: true, NewCommand: true, FDStore: true, Nice: -5, OOMScoreAdjust: -900, MemoryMax: "1G", // pods can connect to it
 		}
 	case unit == unitVIP:
 		// Its hooks may be written in any language. Even as root it needs a capability for the balancer's socket.
