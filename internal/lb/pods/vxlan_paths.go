@@ -24,6 +24,7 @@ import (
 
 // A node cannot tell from its own settings where another's packets arrive, or what a NAT makes of their source. So it
 // pings the others through the pod network with a secret, and admits the interface and address that bring the secret back.
+// The pings are repeated only while VXLAN arrives on a path that is not announced, so an ordinary cluster has none.
 const (
 	secretLasts = 10 * time.Second
 	// pathLasts is how long a path stays admitted without a new answer.
@@ -46,15 +47,30 @@ func (f *filter) survey(ctx context.Context, senders map[sender]bool, peers map[
 	return err
 }
 
-// due returns all peers once in a period, and else those that are not known.
+// due returns the peers that are not known yet. While there are detours, it returns all peers once in a period.
 func (f *filter) due(peers, known map[peer]bool, period time.Duration) map[peer]bool {
-	if time.Since(f.pinged) >= period {
+	if time.Since(f.pinged) >= period && f.hasDetours() {
 		f.pinged = time.Now()
 		return peers
 	}
 	peers = maps.Clone(peers)
 	maps.DeleteFunc(peers, func(p peer, _ bool) bool { return known[p] })
 	return peers
+}
+
+// hasDetours reports whether VXLAN may lately have arrived on a path that is not announced.
+func (f *filter) hasDetours() bool {
+	families, err := f.conn.GetSetElements(f.detours)
+	return len(families) > 0 || err != nil
+}
+
+// noteDetour records the packet's family for hasDetours.
+func (f *filter) noteDetour() []expr.Any {
+	return []expr.Any{&expr.Meta{Key: expr.MetaKeyNFPROTO, Register: 1}, renew(f.detours)}
+}
+
+func renew(s *nftables.Set) expr.Any {
+	return &expr.Dynset{SrcRegKey: 1, SetName: s.Name, SetID: s.ID, Operation: unix.NFT_DYNSET_OP_UPDATE}
 }
 
 // ping sends the peers an echo request with a new secret.
@@ -103,9 +119,8 @@ func (f *filter) learn() {
 			&expr.Meta{Key: expr.MetaKeyL4PROTO, Register: 1}, equals([]byte{unix.IPPROTO_UDP}),
 			loadUDP(innerIP+header+8, f.secrets.KeyType.Bytes), lookup(f.secrets),
 		}, loadSender(family, false), []expr.Any{
-			&expr.Lookup{SourceRegister: 1, SetName: senders.Name, SetID: senders.ID, Invert: true},
-			&expr.Dynset{SrcRegKey: 1, SetName: paths.Name, SetID: paths.ID, Operation: unix.NFT_DYNSET_OP_UPDATE},
-		})
+			&expr.Lookup{SourceRegister: 1, SetName: senders.Name, SetID: senders.ID, Invert: true}, renew(paths),
+		}, f.noteDetour())
 	}
 }
 

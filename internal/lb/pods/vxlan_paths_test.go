@@ -144,7 +144,12 @@ func TestTheFilterFollowsAPath(t *testing.T) {
 		if strings.Contains(table, "elements") {
 			n.Errorf("an announced path is learned, and would outlast its node:\n%s", table)
 		}
-		n.lists(detours["AsymmetricRoute"](n)+" expires", true)
+		n.Log("without a detour, the pings end")
+		n.lists(" expires", false)
+
+		path := detours["AsymmetricRoute"](n)
+		n.datagram(n.lan, "[$POD]:7", "dropped")
+		n.lists(path+" expires", true)
 		n.takesM1()
 	})
 }

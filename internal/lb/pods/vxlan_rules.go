@@ -25,8 +25,9 @@ const (
 
 // filter is the nftables table that closes the pod network. For each device it has these rules:
 //
-//	input:    udp  payload @secrets  iif . saddr != @senders  update @paths;  udp dport PORT  jump DEVICE
-//	DEVICE:   vni != VNI  return;  iif . saddr @senders or @paths  return;  a ping for the node  return;  drop
+//	input:    udp  payload @secrets  iif . saddr != @senders  update @paths @detours;  udp dport PORT  jump DEVICE
+//	DEVICE:   vni != VNI  return;  iif . saddr @senders  return;  update @detours;
+//	          iif . saddr @paths  return;  a ping for the node  return;  drop
 //	forward:  iifname cni0  udp dport PORT  oif . daddr @senders  drop
 //
 // Other overlays on that port pass, and so do the probes of hactl apply. Pods must not send to it, because they
@@ -36,6 +37,7 @@ type filter struct {
 	input, forward *nftables.Chain
 	sets, paths    map[int]*nftables.Set // of senders, announced and learned; by the bits of an address
 	secrets        *nftables.Set
+	detours        *nftables.Set
 	pinged         time.Time // all peers
 	devices        []device
 	senders        map[sender]bool
@@ -61,7 +63,8 @@ func newFilter() (*filter, error) {
 	}
 	// An IPv6 address is nftables' type for 16 bytes.
 	f.secrets = &nftables.Set{Table: f.table, ID: 1, Name: "secrets", KeyType: nftables.TypeIP6Addr, HasTimeout: true, Timeout: secretLasts}
-	err = errors.Join(err, f.conn.AddSet(f.secrets, nil))
+	f.detours = &nftables.Set{Table: f.table, ID: 2, Name: "detours", KeyType: nftables.TypeNFProto, Dynamic: true, HasTimeout: true, Timeout: pathLasts}
+	err = errors.Join(err, f.conn.AddSet(f.secrets, nil), f.conn.AddSet(f.detours, nil))
 	f.learn()
 	if err = errors.Join(err, f.conn.Flush()); err != nil {
 		return nil, errors.Join(err, f.close())
@@ -118,12 +121,16 @@ func (f *filter) guard(d device) {
 		&expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(d.vni))[1:]},
 	}, verdict(expr.VerdictReturn, ""))
 	fromPods := []expr.Any{&expr.Meta{Key: expr.MetaKeyIIFNAME, Register: 1}, equals([]byte(podBridge + "\x00"))}
-	for _, family := range []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
-		senders, pass := f.sets[family.BitLen()], verdict(expr.VerdictReturn, "")
-		f.add(chain, loadSender(family, false), []expr.Any{lookup(senders)}, pass)
+	families, pass := []netip.Addr{netip.IPv4Unspecified(), netip.IPv6Unspecified()}, verdict(expr.VerdictReturn, "")
+	for _, family := range families {
+		announced := []expr.Any{lookup(f.sets[family.BitLen()])}
+		f.add(chain, loadSender(family, false), announced, pass)
+		f.add(f.forward, toPort(unix.IPPROTO_UDP, uint16(d.port)), fromPods, loadSender(family, true), announced, drop)
+	}
+	f.add(chain, f.noteDetour())
+	for _, family := range families {
 		f.add(chain, loadSender(family, false), []expr.Any{lookup(f.paths[family.BitLen()])}, pass)
 		f.add(chain, d.isPing(family), pass)
-		f.add(f.forward, toPort(unix.IPPROTO_UDP, uint16(d.port)), fromPods, loadSender(family, true), []expr.Any{lookup(senders)}, drop)
 	}
 	f.add(chain, drop)
 }
