@@ -77,7 +77,7 @@ func table(b *strings.Builder, r *Report) {
 	for _, m := range r.Masters {
 		row := []string{m.Name, m.Address}
 		for _, c := range Cells(r, &m) {
-			row = append(row, c.Word)
+			row = append(row, c.text())
 		}
 		rows = append(rows, append(row, holdsWord(r, m.Name)))
 	}

@@ -21,9 +21,20 @@ const (
 
 // Cell is the table's text for one part of a master.
 type Cell struct {
-	Part string // the column's name: "etcd", "API server", …
-	Word string
-	Tone Tone
+	Part  string // the column's name: "etcd", "API server", …
+	Word  string
+	Share *Share // of the balancer's API servers, or of the processes; nil: unknown
+	Tone  Tone
+}
+
+// Share says how many of some things work.
+type Share struct{ N, Of int }
+
+func (c Cell) text() string {
+	if c.Share == nil {
+		return c.Word
+	}
+	return strings.TrimSpace(fmt.Sprintf("%s %d/%d", c.Word, c.Share.N, c.Share.Of))
 }
 
 // Cells returns the columns of a master's row, from etcd to certificates.
@@ -48,9 +59,9 @@ var (
 	notNeeded = good("-") // on a spare
 )
 
-// share formats "2/3". It is good if all are there.
-func share(words string, n, of int) Cell {
-	c := good(fmt.Sprintf("%s%d/%d", words, n, of))
+// share is good if all are there.
+func share(word string, n, of int) Cell {
+	c := Cell{Word: word, Share: &Share{n, of}, Tone: ToneGood}
 	switch {
 	case n == 0 && of > 0:
 		c.Tone = ToneBad
@@ -139,7 +150,7 @@ func balancerWord(r *Report, master string) Cell {
 			all++
 		}
 	}
-	of := share(c.Word+" ", ready, all)
+	of := share(c.Word, ready, all)
 	if c.Tone != ToneGood {
 		of.Tone = c.Tone
 	}

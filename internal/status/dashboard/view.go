@@ -121,6 +121,10 @@ var notes = map[string][2]string{
 	status.CodeWatchdogHeld: {"repair", "given up for now"}, status.CodeMasterMarked: {"repair", "given up"}, status.CodeWatchdogPaused: {"repair", "paused"},
 }
 
+func serves(r *status.Report, master string) bool {
+	return slices.ContainsFunc(r.Balancers, func(b status.Balancer) bool { return b.Name == master && b.Serving == status.Yes })
+}
+
 func viewMaster(r *status.Report, m *status.Master) masterView {
 	v := masterView{Name: m.Name, Address: m.Address, Tone: status.ToneGood}
 	worse := func(t status.Tone) {
@@ -129,14 +133,15 @@ func viewMaster(r *status.Report, m *status.Master) masterView {
 	}
 	for _, c := range status.Cells(r, m) {
 		k := cellView{c, figures(r, m, c.Part)}
-		if word, share, is := strings.Cut(c.Word, "serving "); is && share != "" {
-			k.Word, k.More = word+"serving", share+" API servers"+k.More
-			if word == "" { // the missing ones are on other masters
+		switch {
+		case c.Share == nil:
+		case c.Part == "processes":
+			k.Word = fmt.Sprintf("%d of %d run", c.Share.N, c.Share.Of)
+		default:
+			k.More = fmt.Sprintf("%d/%d API servers%s", c.Share.N, c.Share.Of, k.More)
+			if serves(r, m.Name) { // the missing API servers are on other masters
 				c.Tone = status.ToneGood
 			}
-		}
-		if c.Part == "processes" && c.Tone != status.ToneUnknown {
-			k.Word = strings.Replace(c.Word, "/", " of ", 1) + " run"
 		}
 		k.More = strings.TrimPrefix(k.More, " · ")
 		worse(c.Tone)
