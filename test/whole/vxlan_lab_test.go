@@ -72,6 +72,7 @@ func closeThePodNetwork(s site) {
 		floating := s.announceAnotherAddress("s1", "w1")
 		s.prints("w1", own, fetch+"cat /etc/hactl/vxlan-senders.json")
 		s.sh("w1", "systemctl restart hactl-pods") // it forgets what flannel has announced before
+		s.prints("w1", own, "nft list set inet hactl-vxlan senders-ipv4_addr")
 		s.sh("s1", "ping -c1 -W5 "+s.kubectl("get", "pod", "target", "-o", "jsonpath={.status.podIP}"))
 		s.hactl("s1", "leave", "--yes")
 		s.hactl("s1", "reset", "--yes")

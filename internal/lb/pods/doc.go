@@ -22,6 +22,6 @@
 //
 //   - flannel's devices only get VXLAN from the nodes, on the cluster's interface. Only a ping that ends at the node is exempt.
 //   - A node is admitted as soon as flannel can send to it. No node is refused while the filter is set up.
-//   - So is any other path on which a node answers a ping, as through a NAT (vxlan_paths.go).
+//   - Another path, as through a NAT, is admitted once a node has answered a ping on it (vxlan_paths.go).
 //   - This table, too, outlasts a flush and ends with the process, so no stale list locks a new node out.
 package pods

@@ -97,13 +97,13 @@ func (f *filter) update(ctx context.Context, cfg Config, last overlay, report fu
 			return last, err
 		}
 	}
-	every := cmp.Or(cfg.rereadEvery, 10*time.Second)
-	if err := errors.Join(f.admit(now.devices, both), f.ping(f.due(now.peers, last.peers, every))); err != nil {
+	due, next := f.due(now.peers, cmp.Or(cfg.rereadEvery, 10*time.Second))
+	if err := errors.Join(f.admit(now.devices, both), f.ping(due)); err != nil {
 		return last, err
 	}
 	report(slog.LevelInfo, state)
 	sleep.For(ctx, rereadAfter)
-	now.awaitChange(ctx, changes, every)
+	now.awaitChange(ctx, changes, next)
 	return now, nil
 }
 
@@ -198,8 +198,8 @@ func VXLANSources() (sources []netip.Addr, err error) {
 	return sources, err
 }
 
-// add admits a node on the links, and on the interface of the route to the node. A private address behind another
-// interface's router is left out, since that may be the Internet.
+// add admits a node on the links, and on the interfaces of the route to the node. A private address behind another
+// interface's only router is left out, since that may be the Internet.
 func (o overlay) add(links []int, a netip.Addr) {
 	if !a.IsValid() {
 		return
@@ -207,9 +207,12 @@ func (o overlay) add(links []int, a netip.Addr) {
 	for _, link := range links {
 		o.senders[sender{link, a}] = true
 	}
-	routes, _ := netlink.RouteGet(a.AsSlice()) // there may be none
+	routes, _ := netlink.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true}) // there may be none
 	for _, r := range routes {
-		if r.Gw == nil || !a.IsPrivate() {
+		for _, hop := range r.MultiPath { // a ping would only show one of them
+			o.senders[sender{hop.LinkIndex, a}] = true
+		}
+		if doubtful := r.Gw != nil && a.IsPrivate(); r.LinkIndex != 0 && !doubtful {
 			o.senders[sender{r.LinkIndex, a}] = true
 		}
 	}

@@ -24,11 +24,13 @@ import (
 
 // A node cannot tell from its own settings where another's packets arrive, or what a NAT makes of their source. So it
 // pings the others through the pod network with a secret, and admits the interface and address that bring the secret back.
-// The pings are repeated only while VXLAN arrives on a path that is not announced, so an ordinary cluster has none.
+// The pings only go on while VXLAN takes a detour, which is a path that is not announced.
 const (
 	secretLasts = 10 * time.Second
 	// pathLasts is how long a path stays admitted without a new answer.
 	pathLasts = 90 * time.Second
+	// A new peer may have no route back yet, so it gets pings for a while.
+	greetFor, greetEvery = 5 * time.Second, time.Second
 )
 
 // peer is another node's address in the pod network, and the device that leads there.
@@ -47,15 +49,22 @@ func (f *filter) survey(ctx context.Context, senders map[sender]bool, peers map[
 	return err
 }
 
-// due returns the peers that are not known yet. While there are detours, it returns all peers once in a period.
-func (f *filter) due(peers, known map[peer]bool, period time.Duration) map[peer]bool {
-	if time.Since(f.pinged) >= period && f.hasDetours() {
-		f.pinged = time.Now()
-		return peers
+// due returns the peers that are new, and when to ask again. While there are detours, it returns all peers once in a period.
+func (f *filter) due(peers map[peer]bool, period time.Duration) (due map[peer]bool, next time.Duration) {
+	due, next = map[peer]bool{}, period
+	maps.DeleteFunc(f.met, func(p peer, _ time.Time) bool { return !peers[p] })
+	for p := range peers {
+		if f.met[p].IsZero() {
+			f.met[p] = time.Now()
+		}
+		if time.Since(f.met[p]) < greetFor {
+			due[p], next = true, min(period, greetEvery)
+		}
 	}
-	peers = maps.Clone(peers)
-	maps.DeleteFunc(peers, func(p peer, _ bool) bool { return known[p] })
-	return peers
+	if time.Since(f.pinged) >= period && f.hasDetours() {
+		due, f.pinged = peers, time.Now()
+	}
+	return due, next
 }
 
 // hasDetours reports whether VXLAN may lately have arrived on a path that is not announced.

@@ -129,9 +129,23 @@ func TestTwoFiltersLearnEachOthersPaths(t *testing.T) {
 		if n.fate(n.lan) == nil {
 			n.Fatal("the path is admitted without an answer")
 		}
-		n.sh(n.self, n.fill("ip neigh replace $INNER lladdr 02:00:00:00:00:11 dev flannel.1")) // a new peer is pinged at once
+		n.sh(n.self, n.fill("ip neigh replace $INNER lladdr 02:00:00:00:00:11 dev flannel.1"))
 		n.lists(`"lan" . $OTHER`, true)
 		n.takesM1()
+	})
+}
+
+// A node that joins has no route back at first, and sends nothing.
+func TestANewPeerIsPingedUntilItCanAnswer(t *testing.T) {
+	onFlannelNodes(t, func(n *flannelNode) {
+		path := detours["NAT"](n)
+		n.connectM1()
+		n.sh(n.self, n.fill("ip neigh del $INNER dev flannel.1"))
+		n.sh(n.lan, "nft 'add table inet mute; add chain inet mute out { type filter hook output priority 0; }; add rule inet mute out udp dport 8472 counter drop'")
+		n.filter(time.Hour)
+		n.sh(n.self, n.fill("ip neigh add $INNER lladdr 02:00:00:00:00:11 dev flannel.1"))
+		n.sh(n.lan, "timeout 60 sh -c 'while nft list table inet mute | grep -q \"packets 0 \"; do sleep 0.02; done'; nft delete table inet mute")
+		n.lists(path+" expires", true)
 	})
 }
 

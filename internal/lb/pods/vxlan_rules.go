@@ -39,6 +39,7 @@ type filter struct {
 	secrets        *nftables.Set
 	detours        *nftables.Set
 	pinged         time.Time // all peers
+	met            map[peer]time.Time
 	devices        []device
 	senders        map[sender]bool
 }
@@ -49,7 +50,7 @@ func newFilter() (*filter, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &filter{owned: table, sets: map[int]*nftables.Set{}, paths: map[int]*nftables.Set{}}
+	f := &filter{owned: table, sets: map[int]*nftables.Set{}, paths: map[int]*nftables.Set{}, met: map[peer]time.Time{}}
 	f.input = f.chain("input", nftables.ChainTypeFilter, nftables.ChainHookInput, -10)
 	f.forward = f.chain("forward", nftables.ChainTypeFilter, nftables.ChainHookForward, -10)
 	for bits, address := range map[int]nftables.SetDatatype{32: nftables.TypeIPAddr, 128: nftables.TypeIP6Addr} {

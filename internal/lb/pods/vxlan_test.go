@@ -222,6 +222,20 @@ func TestASecondInterfaceInTheSubnetTakesVXLAN(t *testing.T) {
 	})
 }
 
+// With two uplinks to two routers, a node's packets arrive on either.
+func TestEachUplinkOfARouteTakesVXLAN(t *testing.T) {
+	onFlannelNodes(t, func(n *flannelNode) {
+		n.sh(n.self, n.fill("ip route add $PRIVATE nexthop via $M1 dev lan nexthop via $M2 dev wan onlink"))
+		n.flannel("flannel.1")
+		n.publish("$PRIVATE")
+		n.start()
+		n.lists("udp dport 8472", true)
+		n.takes(n.lan, "$PRIVATE")
+		n.takes(n.wan, "$PRIVATE")
+		n.refuses(n.wan, "$OTHER")
+	})
+}
+
 func TestOtherTrafficPassesTheFilter(t *testing.T) {
 	onFlannelNodes(t, func(n *flannelNode) {
 		n.options = "id 70000 dstport 4789" // a patched backend
