@@ -8,9 +8,9 @@ import (
 
 // summary returns the failures' section for docs/benchmarks.md.
 func summary(all samples) string {
-	t := tableHead(append([]string{"failure", "median (goal)"}, stacks()...)...)
+	t := tableHead(append([]string{"failure", "median of the repeats (goal)"}, stacks()...)...)
 	for _, failure := range append(appSamples(), all.measured()...) {
-		name, shown := strings.Replace(failure, lateLoss, "the same, after 5 s", 1), headlines(failure)
+		name, shown := strings.Replace(failure, lateLoss, packetLoss+", after 5 s", 1), headlines(failure)
 		if !slices.ContainsFunc(shown, func(m metric) bool { return m.behind(all, failure) > 0 }) {
 			shown = append(shown, all.worstLoss(failure)...)
 		}
@@ -85,10 +85,13 @@ func (m metric) behind(all samples, failure string) (by float64) {
 	return by
 }
 
-// tally returns a sentence that counts the verdicts.
+// tally returns a sentence that counts the verdicts. It counts packet loss once.
 func tally(all samples) string {
 	n := map[string]map[verdict]int{guide: {}, tuned: {}}
 	all.each(func(_ []string, failure string, m metric) {
+		if failure == lateLoss {
+			return
+		}
 		_, verdicts := m.cells(all, failure)
 		for stack, v := range verdicts {
 			n[stack][v]++
