@@ -14,7 +14,9 @@ import (
 
 // listen returns a listener whose packets pass the filter, if there is one.
 func listen(t *testing.T, filter ...unix.SockFilter) *net.TCPListener {
-	ln := must.Get(net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}))(t)
+	var lc net.ListenConfig
+	lc.SetMultipathTCP(len(filter) == 0) // an MPTCP socket takes no filter
+	ln := must.Get(lc.Listen(t.Context(), "tcp", "127.0.0.1:0"))(t).(*net.TCPListener)
 	t.Cleanup(func() { _ = ln.Close() })
 	if len(filter) > 0 {
 		must.Do(t, localnet.Control(ln, func(fd int) error {
