@@ -78,7 +78,7 @@ func (f *filter) update(ctx context.Context, cfg Config, last overlay, report fu
 	}
 	defer changes.Close()
 	state := "VXLAN only from nodes"
-	now, err := readOverlay(cfg.VXLANSenders)
+	now, err := readOverlay(cfg.VXLANSenders, last)
 	switch {
 	case errors.Is(err, netlink.ErrDumpInterrupted):
 		sleep.For(ctx, rereadAfter)
@@ -124,7 +124,7 @@ func (o overlay) awaitChange(ctx context.Context, changes *socket.Conn, limit ti
 }
 
 // readOverlay adds the senders in the file to those that flannel announces.
-func readOverlay(file string) (o overlay, err error) {
+func readOverlay(file string, last overlay) (o overlay, err error) {
 	var unannounced []netip.Addr
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -161,7 +161,7 @@ func readOverlay(file string) (o overlay, err error) {
 		announced := map[string]bool{} // by hardware address
 		for _, e := range entries {
 			if a, _ := netip.AddrFromSlice(e.IP); e.State&netlink.NUD_PERMANENT != 0 { // with flannel's Learning, a stranger's ping leaves an entry
-				o.add(links, a.Unmap())
+				o.add(slices.Concat(links, last.uplinks(a.Unmap(), true)), a.Unmap())
 				announced[string(e.HardwareAddr)] = true
 			}
 		}
@@ -171,7 +171,7 @@ func readOverlay(file string) (o overlay, err error) {
 			}
 		}
 		for _, a := range unannounced {
-			o.add(links, a)
+			o.add(slices.Concat(links, last.uplinks(a, false)), a)
 		}
 	}
 	return o, nil
@@ -198,22 +198,30 @@ func VXLANSources() (sources []netip.Addr, err error) {
 	return sources, err
 }
 
-// add admits a node on the links, and on the interfaces of the route to the node. A private address behind another
-// interface's only router is left out, since that may be the Internet.
+// add admits a node's address on the links.
 func (o overlay) add(links []int, a netip.Addr) {
-	if !a.IsValid() {
-		return
-	}
 	for _, link := range links {
-		o.senders[sender{link, a}] = true
+		if a.IsValid() {
+			o.senders[sender{link, a}] = true
+		}
 	}
+}
+
+// uplinks returns the interfaces of the route to a node's address; o is the last reading. If the address is private, it
+// leaves out what may be the Internet: a route's only router, and the default route unless flannel announces the address.
+func (o overlay) uplinks(a netip.Addr, announced bool) (links []int) {
 	routes, _ := netlink.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true}) // there may be none
 	for _, r := range routes {
-		for _, hop := range r.MultiPath { // a ping would only show one of them
-			o.senders[sender{hop.LinkIndex, a}] = true
+		if isDefault := r.Dst != nil && r.Dst.IP.IsUnspecified(); isDefault && a.IsPrivate() && !announced {
+			continue
 		}
-		if doubtful := r.Gw != nil && a.IsPrivate(); r.LinkIndex != 0 && !doubtful {
-			o.senders[sender{r.LinkIndex, a}] = true
+		for _, hop := range r.MultiPath { // a ping would only show one of them
+			links = append(links, hop.LinkIndex)
+		}
+		doubtful := r.Gw != nil && a.IsPrivate() && !o.senders[sender{r.LinkIndex, a}] // the survivor of several uplinks stays
+		if r.LinkIndex != 0 && !doubtful {
+			links = append(links, r.LinkIndex)
 		}
 	}
+	return links
 }

@@ -64,6 +64,9 @@ func (f *filter) due(peers map[peer]bool, period time.Duration) (due map[peer]bo
 	if time.Since(f.pinged) >= period && f.hasDetours() {
 		due, f.pinged = peers, time.Now()
 	}
+	if left := period - time.Since(f.pinged); left > 0 { // a reading in between must not put the next round off
+		next = min(next, left)
+	}
 	return due, next
 }
 

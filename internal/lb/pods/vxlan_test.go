@@ -233,6 +233,30 @@ func TestEachUplinkOfARouteTakesVXLAN(t *testing.T) {
 		n.takes(n.lan, "$PRIVATE")
 		n.takes(n.wan, "$PRIVATE")
 		n.refuses(n.wan, "$OTHER")
+
+		n.Log("one uplink fails")
+		n.sh(n.self, n.fill("ip route del $PRIVATE; ip route add $PRIVATE via $M2 dev wan onlink"))
+		for i := range 3 { // a reading for each
+			other := fmt.Sprint(n.fill("$PRIVATE"), i)
+			n.sh(n.self, fmt.Sprintf("bridge fdb add 02:00:00:00:00:2%d dev flannel.1 self permanent dst %s", i, other))
+			n.lists(other, true)
+		}
+		n.takes(n.wan, "$PRIVATE")
+	})
+}
+
+// A fabric may give a node only a default route, but so do two routers to the Internet.
+func TestADefaultRouteTakesOnlyAnnouncedVXLAN(t *testing.T) {
+	onFlannelNodes(t, func(n *flannelNode) {
+		n.sh(n.self, "ip route replace default nexthop via $M1 dev lan nexthop via $M2 dev wan onlink")
+		n.flannel("flannel.1")
+		n.publish("$PRIVATE")
+		n.start()
+		n.lists("udp dport 8472", true)
+		n.refuses(n.wan, "$PRIVATE")
+		n.sh(n.self, n.fill("bridge fdb add 02:00:00:00:00:17 dev flannel.1 self permanent dst $PRIVATE"))
+		n.lists(`"wan" . $PRIVATE`, true)
+		n.takes(n.wan, "$PRIVATE")
 	})
 }
 
