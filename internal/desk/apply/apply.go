@@ -61,7 +61,7 @@ func (r *run) phases() []phase {
 		{"clean up", withTasks, r.stages.cleanUp},
 		{"take the health", withTasks, r.health.afterTasks},
 		{"end the summary", withTasks, just(r.board.endLive)},
-		{"ask again if down", withoutTasks, r.health.recheck},
+		{"recheck the health", withoutTasks, r.health.recheck},
 		{"report optional failures", partlyFailed, r.endAfterVolumes},
 		{"note that the machines are done", always, just(func() { r.result.MachinesDone = true })},
 

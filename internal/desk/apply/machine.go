@@ -43,7 +43,7 @@ func (m machine) call(ctx context.Context, stdin io.Reader, args ...string) ([]b
 //go:embed scripts/*.sh
 var scripts embed.FS
 
-// shell returns the command for the script args[0]. It has no others, because sudo logs it.
+// shell returns the command for the script args[0]. The command holds no other script, because sudo logs all of it.
 func shell(args ...string) []string {
 	common, _ := scripts.ReadFile("scripts/common.sh")
 	script, _ := scripts.ReadFile("scripts/" + args[0] + ".sh") // TestEachScriptDefinesItsFunction has the names

@@ -120,7 +120,8 @@ func Refusal(p plan.Plan) error {
 	for _, r := range p.Refusals {
 		lines = append(lines, fmt.Sprintf("%s (%s)", r.Problem, r.Fix))
 	}
-	return exitcode.Errorf(exitcode.Refused, "this cluster cannot be adopted as it is: %s", strings.Join(lines, "; ")).WithHint("fix that, then hactl adopt plan")
+	return exitcode.Errorf(exitcode.Refused, "this cluster cannot be adopted as it is: %s", strings.Join(lines, "; ")).
+		WithHint("fix that, then hactl adopt plan")
 }
 
 func (s *session) backup(ctx context.Context) (string, error) {

@@ -57,7 +57,8 @@ func survey(ctx context.Context, l layout.Layout) (f plan.Facts, err error) {
 		return f, err
 	}
 	if _, own := manifestOf(f.Manifests, plan.APIServer); own.Component() == "" {
-		return f, exitcode.Errorf(exitcode.Usage, "%s has no manifest of kube-apiserver", manifestDir(l)).WithHint("run it as root on a master that kubeadm runs")
+		return f, exitcode.Errorf(exitcode.Usage, "%s has no manifest of kube-apiserver", manifestDir(l)).
+			WithHint("run it as root on a master that kubeadm runs")
 	}
 	if err := askCluster(ctx, l, &f); err != nil {
 		return f, exitcode.Errorf(exitcode.Unreachable, "%w", err).WithHint("kubectl --kubeconfig %s get pods -n kube-system must work", l.Kubeconfig("admin"))

@@ -80,7 +80,8 @@ func (s *session) takeUndoTurn(ctx context.Context) (string, error) {
 			WithHint("change that back on all masters, with hactl bootstrap; or keep it: hactl adopt commit")
 	}
 	if expired := s.before.expiring(time.Now()); len(expired) > 0 {
-		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's certificates have expired meanwhile: %s", strings.Join(expired, ", ")).WithHint("hactl adopt commit")
+		return "", exitcode.Errorf(exitcode.Refused, "kubeadm's certificates have expired meanwhile: %s", strings.Join(expired, ", ")).
+			WithHint("hactl adopt commit")
 	}
 	// An undo that has begun rules out the commit, and can only end with all masters.
 	if err := s.before.checkRoom(); err != nil {

@@ -99,7 +99,8 @@ func (m *Master) confirmDisabling(names []string) error {
 		return err
 	}
 	if !yes {
-		return exitcode.Errorf(exitcode.Refused, "disabling %s was not confirmed", steps.List(names)).WithHint("set addons.%s.enabled: true in %s", names[0], m.File)
+		return exitcode.Errorf(exitcode.Refused, "disabling %s was not confirmed", steps.List(names)).
+			WithHint("set addons.%s.enabled: true in %s", names[0], m.File)
 	}
 	m.mayDisable = append(m.mayDisable, names...)
 	return nil

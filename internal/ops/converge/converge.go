@@ -130,7 +130,8 @@ func run(ctx context.Context, cfg Config, goal Goal, check func(layout.Layout, *
 		return err
 	}
 	m.Journal.Master = m.Self.Name
-	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone { // the restore has stopped the units, and needs its journal
+	// A pending restore has stopped the units, and needs its journal.
+	if change, pending := checkpoint.Pending(m.Layout); pending && change.Stage != checkpoint.Undone {
 		return exitcode.Errorf(exitcode.Refused, "a restore, or its undoing, is unfinished on this machine").
 			WithHint("repeat hactl restore, or hactl restore --undo")
 	}

@@ -28,8 +28,11 @@ func (m *Master) supervised(ctx context.Context) (*config.Cluster, error) {
 		return m.Cluster, nil
 	}
 	in, err := m.inPods()
-	if stays := err == nil && in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx); err != nil || stays {
+	if err != nil {
 		return m.Cluster, err
+	}
+	if staysInPods := in && !m.Wanted.NodeOptional && !m.startsKubelet(ctx); staysInPods {
+		return m.Cluster, nil
 	}
 	c := *m.Cluster
 	c.Supervisor = config.SupervisorSystemd
@@ -105,7 +108,8 @@ func (m *Master) explainPods(ctx context.Context) {
 		return // the trial does not need the API
 	}
 	defer api.Close()
-	w := podwait.Watcher{Node: strings.ToLower(m.Self.Name), PodLogs: m.Layout.Under("/var/log/pods"), Warn: func(p podwait.Problem) { m.Say("%s", p.Warning()) }}
+	warn := func(p podwait.Problem) { m.Say("%s", p.Warning()) }
+	w := podwait.Watcher{Node: strings.ToLower(m.Self.Name), PodLogs: m.Layout.Under("/var/log/pods"), Warn: warn}
 	for sleep.For(ctx, time.Second) {
 		w.Look(ctx, api, false)
 	}

@@ -15,7 +15,7 @@
 //   - Nothing is removed without Prune, and nothing on a machine that is not certainly the cluster's.
 //   - No plan lowers the number of failures that the cluster tolerates, unless its question says so.
 //   - No kubelet becomes newer than the API that the masters serve.
-//   - A plan depends on the machines alone, so the one after an interruption is the rest of the one before.
+//   - A plan depends on the machines alone, so the plan after an interruption is the rest of the interrupted plan.
 //
 // Whether a master may restart, leave or be upgraded now is decided by the commands on the machines.
 package plan

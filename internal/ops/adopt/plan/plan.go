@@ -123,7 +123,8 @@ func Make(f Facts) Plan {
 		p.Differs("hactl adopt commit encrypts the Secrets in etcd.")
 	}
 	if c.Kubernetes.Minor() < 35 {
-		p.Differs("Before you upgrade a kubelet to 1.35, remove --pod-infra-container-image from its /var/lib/kubelet/kubeadm-flags.env, as kubeadm upgrade would.")
+		p.Differs("Before you upgrade a kubelet to 1.35, remove --pod-infra-container-image " +
+			"from its /var/lib/kubelet/kubeadm-flags.env, as kubeadm upgrade would.")
 	}
 	p.Differs("Nothing upgrades kube-proxy and CoreDNS any more, until you do, or let hactl's add-ons replace them.")
 	p.Differs("kubeadm reset on a master would delete the keys that hactl uses there.")
@@ -225,7 +226,8 @@ func (p *Plan) convert(f Facts, m master, all []master) *config.Cluster {
 	doc := map[string]any{
 		"apiVersion": "kubeadm.k8s.io/v1beta4", "kind": "ClusterConfiguration", "clusterName": s.ClusterName, "kubernetesVersion": version,
 		"networking": map[string]string{
-			"serviceSubnet": m[APIServer].Flag("service-cluster-ip-range"), "podSubnet": m[ControllerManager].Flag("cluster-cidr"), "dnsDomain": s.Networking.DNSDomain,
+			"serviceSubnet": m[APIServer].Flag("service-cluster-ip-range"), "podSubnet": m[ControllerManager].Flag("cluster-cidr"),
+			"dnsDomain": s.Networking.DNSDomain,
 		},
 	}
 	// The document is imported twice: the first result, without extraArgs, shows which flags hactl must be given.
