@@ -48,7 +48,7 @@ func split(events []event.Event, since, until time.Time) Split {
 	var noticed, elected, again time.Time
 	starts := false // the elected master had to start the program first
 	for _, e := range events {
-		if !e.Time.After(since) || !e.Time.Before(until) || e.Reason == "as found" {
+		if !e.Time.After(since) || !e.Time.Before(until) || e.Reason == event.AsFound {
 			continue
 		}
 		switch e.Action {

@@ -92,8 +92,10 @@ func (h hints) start(master, why string) string {
 // switchOn is the hint for machines that are unreachable.
 const switchOn = "power on the machines that are off, or repair the network"
 
-// refused reports whether the machine itself answered that nobody listens there: it is on.
-func refused(why string) bool { return strings.Contains(why, "connection refused") }
+// ConnectionRefused is a report's error for a machine which answered that nobody listens there. So that machine is on.
+const ConnectionRefused = "connection refused"
+
+func refused(why string) bool { return strings.Contains(why, ConnectionRefused) }
 
 // unreachableCause says what is probably the matter with an unreachable master.
 func (h hints) unreachableCause(why string) string {

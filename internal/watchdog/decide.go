@@ -5,6 +5,15 @@ import (
 	"time"
 )
 
+// failedChecks is the format of an action's detail: how many checks have failed in a row, and how many cause a restart.
+const failedChecks = "%d of %d"
+
+// FailedChecks reads that detail back from a stored event. ok is false for any other detail.
+func FailedChecks(detail string) (failed, limit int, ok bool) {
+	_, err := fmt.Sscanf(detail, failedChecks, &failed, &limit)
+	return failed, limit, err == nil
+}
+
 // Kind is what to do.
 type Kind string
 
@@ -78,9 +87,9 @@ func Decide(p Policy, h History, now time.Time) Action {
 	var wrong Action
 	switch {
 	case h.Stops >= p.Fall:
-		wrong = Action{Restart, h.StopReason, fmt.Sprintf("%d of %d", h.Stops, p.Fall)}
+		wrong = Action{Restart, h.StopReason, fmt.Sprintf(failedChecks, h.Stops, p.Fall)}
 	case h.Fails >= p.Fall:
-		wrong = Action{Restart, NoAnswer, fmt.Sprintf("%d of %d", h.Fails, p.Fall)}
+		wrong = Action{Restart, NoAnswer, fmt.Sprintf(failedChecks, h.Fails, p.Fall)}
 	case h.leaks(p, now):
 		wrong = Action{Restart, Leak, fmt.Sprintf("%s for %v", h.Over, p.LeakHold)}
 	default:
@@ -124,7 +133,7 @@ func withoutRestart(p Policy, h History, now time.Time) Action {
 	case h.Stops > 0:
 		return Action{None, Doubt, fmt.Sprintf("stopped, %d of %d", h.Stops, p.Fall)}
 	case h.Fails > 0:
-		return Action{None, Doubt, fmt.Sprintf("%d of %d", h.Fails, p.Fall)}
+		return Action{None, Doubt, fmt.Sprintf(failedChecks, h.Fails, p.Fall)}
 	case h.Failing:
 		return Action{None, Starting, ""}
 	case h.Over != "":

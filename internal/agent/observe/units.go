@@ -127,7 +127,7 @@ func unitEvents(known map[string]units.State, states []units.State) (map[string]
 		before, seen := known[s.Name]
 		if !seen {
 			if role, which := roleOf(s); role != "" { // it may have had this role for long
-				events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: role, Reason: "as found", Detail: which, Result: "ok"})
+				events = append(events, event.Event{Source: sourceSupervisor, Unit: s.Name, Action: role, Reason: event.AsFound, Detail: which, Result: "ok"})
 			}
 			continue
 		}

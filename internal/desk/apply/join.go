@@ -14,6 +14,7 @@ import (
 	"github.com/hactl/hactl/internal/kube/joining"
 	"github.com/hactl/hactl/internal/kube/revoke"
 	"github.com/hactl/hactl/internal/ops/steps"
+	"github.com/hactl/hactl/internal/status/older"
 )
 
 // staleReadyTime is how long Kubernetes gets to notice that a restored node is gone, which takes it about a minute.
@@ -62,7 +63,7 @@ func (j *joins) joinWorker(ctx context.Context, m machine, task plan.Task) error
 		args := slices.Concat([]string{"join", "--worker", "--token-file", "-", "--name", name}, j.joinFlags(name))
 		if task.BeforeNetwork {
 			_, err := m.hactl(ctx, t.String(), append(args, "--register-only")...)
-			if isTooOld := exitcode.Of(err) == exitcode.Usage && strings.Contains(err.Error(), "register-only"); !isTooOld {
+			if !older.LacksFlag(err, "register-only") {
 				return err
 			}
 		}

@@ -17,7 +17,11 @@ type Problem struct {
 	Text, Hint string
 }
 
-const pullHint = "let this machine reach the registry, or set images.mirror, or bring the images along: docs/images.md"
+const thisMachine = "this machine"
+
+func pullHint(machine string) string {
+	return "let " + machine + " reach the registry, or set images.mirror, or bring the images along: docs/images.md"
+}
 
 // pullPrefix is what the kubelet, gRPC and containerd put before the cause, naming the image each time.
 var pullPrefix = regexp.MustCompile(`^((Back-off pulling image|failed to (get sandbox image|pull image|pull and unpack image|resolve reference)) "[^"]*": |` +
@@ -29,8 +33,8 @@ type logs interface {
 	lastLine(p *corev1.Pod, c corev1.ContainerStatus) string
 }
 
-// ProblemOf returns what the status of a pod on any node shows.
-func ProblemOf(p *corev1.Pod) Problem { return problemOf(p, noLogs{}) }
+// ProblemOf returns what the status of a pod on that node shows.
+func ProblemOf(p *corev1.Pod, node string) Problem { return problemOf(p, node, noLogs{}) }
 
 type noLogs struct{}
 
@@ -38,7 +42,7 @@ func (noLogs) sandboxError(*corev1.Pod) string                     { return "" }
 func (noLogs) lastLine(*corev1.Pod, corev1.ContainerStatus) string { return "" }
 
 // problemOf returns the zero Problem for a pod that runs, or is only starting.
-func problemOf(p *corev1.Pod, l logs) Problem {
+func problemOf(p *corev1.Pod, machine string, l logs) Problem {
 	name, describe := "pod "+p.Name, fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	if p.DeletionTimestamp != nil || p.Status.Reason == "Terminated" || p.Status.Reason == "NodeShutdown" { // a shutdown has stopped or refused it
 		return Problem{}
@@ -47,7 +51,8 @@ func problemOf(p *corev1.Pod, l logs) Problem {
 		waiting, ended := cmp.Or(c.State.Waiting, &corev1.ContainerStateWaiting{}), cmp.Or(c.State.Terminated, c.LastTerminationState.Terminated)
 		switch {
 		case waiting.Reason == "ErrImagePull" || waiting.Reason == "ImagePullBackOff":
-			return Problem{fmt.Sprintf("the image %s cannot be pulled: %s", c.Image, cmp.Or(pullPrefix.ReplaceAllString(waiting.Message, ""), waiting.Reason)), pullHint}
+			cause := cmp.Or(pullPrefix.ReplaceAllString(waiting.Message, ""), waiting.Reason)
+			return Problem{fmt.Sprintf("the image %s cannot be pulled: %s", c.Image, cause), pullHint(machine)}
 		case waiting.Reason == "ContainerCreating" || waiting.Reason == "PodInitializing":
 			if conditions.OfPod(p, corev1.PodReadyToStartContainers).Status != corev1.ConditionTrue {
 				return sandboxProblem(name, l.sandboxError(p))
@@ -72,7 +77,7 @@ func sandboxProblem(name, why string) Problem {
 	case why == "":
 		return Problem{}
 	case strings.Contains(why, "pull"):
-		return Problem{"no pod can start, because the sandbox image cannot be pulled: " + cause, pullHint}
+		return Problem{"no pod can start, because the sandbox image cannot be pulled: " + cause, pullHint(thisMachine)}
 	}
 	return Problem{name + " gets no sandbox: " + cause, "journalctl -u kubelet -u containerd"}
 }

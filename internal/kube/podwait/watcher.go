@@ -108,7 +108,7 @@ func (w *Watcher) find(ctx context.Context, api API, admin bool) ([]Problem, err
 	found := []Problem{pressureOf(&node)}
 	for _, p := range pods.Items {
 		if p.Spec.NodeName == w.Node {
-			found = append(found, problemOf(&p, logs))
+			found = append(found, problemOf(&p, thisMachine, logs))
 		}
 	}
 	since := map[string]time.Time{}

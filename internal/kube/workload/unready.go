@@ -110,14 +110,15 @@ func (v *View) explain(ctx context.Context, kind string, c controller) (u Unread
 
 // judge says why a pod is not ready.
 func (v *View) judge(ctx context.Context, p *corev1.Pod) Unready {
-	node, scheduled, problem := cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p)), conditions.OfPod(p, corev1.PodScheduled), podwait.ProblemOf(p)
+	node := cmp.Or(p.Spec.NodeName, v.lostChoice(ctx, p))
+	scheduled, problem := conditions.OfPod(p, corev1.PodScheduled), podwait.ProblemOf(p, node)
 	describe := fmt.Sprintf("kubectl -n %s describe pod %s", p.Namespace, p.Name)
 	noNetwork := Unready{Cause: NoNetwork, Text: "the nodes have no pod network yet", Hint: "install a pod network, or set addons.network.enabled: true"}
 	switch {
 	case v.lost(ctx, node):
 		return Unready{Cause: NodeLost, Text: "node " + node + " is not ready", Hint: "power it on; kubectl describe node " + node}
 	case problem.Text != "":
-		return Unready{Cause: Failing, Text: "on " + node + ", " + problem.Text, Hint: strings.Replace(problem.Hint, "this machine", node, 1)}
+		return Unready{Cause: Failing, Text: "on " + node + ", " + problem.Text, Hint: problem.Hint}
 	case node != "" && !p.Spec.HostNetwork && v.lacksNetwork(ctx, node):
 		return noNetwork
 	case scheduled.Reason != corev1.PodReasonUnschedulable:

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/internal/units/child"
 )
 
@@ -36,7 +37,7 @@ func describeError(err error) string {
 	case errors.Is(err, child.ErrUnreachable):
 		return "not running"
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused"
+		return status.ConnectionRefused
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, io.EOF):
 		return "connection cut"
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
@@ -55,7 +56,7 @@ func shorten(text string) string {
 		strings.Contains(text, "error code: CANCEL"): // how a server ends a call after its deadline
 		return noAnswer
 	case strings.Contains(text, "connection refused"):
-		return "connection refused"
+		return status.ConnectionRefused
 	case strings.Contains(text, "connection reset"), strings.Contains(text, "EOF"), strings.Contains(text, "broken pipe"):
 		return "connection cut"
 	case strings.Contains(text, "no route to host"), strings.Contains(text, "network is unreachable"):

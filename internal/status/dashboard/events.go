@@ -92,9 +92,8 @@ func describeEvent(e event.Event, good time.Duration) (text, sign string, tone s
 	default:
 		text = fmt.Sprintf("hactl %ss %s: %s", e.Action, unit, e.Reason)
 	}
-	var n, of int
-	if _, err := fmt.Sscanf(e.Detail, "%d of %d", &n, &of); err == nil && n == of && e.Source == "watchdog" {
-		e.Detail = fmt.Sprintf("%d checks in a row", n)
+	if failed, limit, ok := watchdog.FailedChecks(e.Detail); ok && failed == limit && e.Source == "watchdog" {
+		e.Detail = fmt.Sprintf("%d checks in a row", failed)
 	}
 	if e.Detail != "" {
 		text += " (" + e.Detail + ")"

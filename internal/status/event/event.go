@@ -46,6 +46,9 @@ func Sort(events []Event) {
 	slices.SortStableFunc(events, func(a, b Event) int { return a.Time.Compare(b.Time) })
 }
 
+// AsFound is the Reason of a role that a unit already had when the agent started.
+const AsFound = "as found"
+
 // Sources of events that several parts of the agent record.
 const (
 	SourceMembership   = "membership"

@@ -1,5 +1,5 @@
 // Package older reads the wording of hactl 0.5.0 and before, which sent some facts only as text. It fills in the
-// fields that later releases send, so that no other package has to parse a message.
+// fields that later releases send, so that the judges of other packages do not parse a message.
 //
 // Those releases also read the same wording from newer ones. So it may not change while a cluster can mix them.
 package older
@@ -75,6 +75,11 @@ func CompleteError(e *exitcode.Error) *exitcode.Error {
 // LacksCommand reports whether err says that another machine's hactl does not know the command.
 func LacksCommand(err error, command string) bool {
 	return err != nil && strings.Contains(err.Error(), fmt.Sprintf("command %q", command))
+}
+
+// LacksFlag reports whether err says that another machine's hactl does not know the flag.
+func LacksFlag(err error, flag string) bool {
+	return exitcode.Of(err) == exitcode.Usage && strings.Contains(err.Error(), flag)
 }
 
 // IsOtherMember reports whether an agent's refusal stands for etcddata.ErrOtherMember.

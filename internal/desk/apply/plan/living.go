@@ -3,7 +3,6 @@ package plan
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/hactl/hactl/internal/base/plain"
 	"github.com/hactl/hactl/internal/config"
@@ -74,10 +73,11 @@ func (p *planner) askToRestore() {
 	})
 	switch {
 	case slices.ContainsFunc(p.machines, func(m config.Machine) bool { return p.Machines[m.Name].Role == Master }):
-		p.Question = "Return cluster " + p.Cluster.Name + " to " + p.Backup.ID + "? Everything written since is lost."
+		what := "cluster "
 		if p.Cluster.IsPractice() {
-			p.Question = strings.Replace(p.Question, "cluster", "the practice copy of", 1)
+			what = "the practice copy of "
 		}
+		p.Question = "Return " + what + p.Cluster.Name + " to " + p.Backup.ID + "? Everything written since is lost."
 	case len(elsewhere) > 0 && !p.Cluster.IsPractice():
 		doubt := fmt.Sprintf("the backup's masters at %s do not answer, which does not prove that they are off", plain.Text(Summarize(elsewhere)))
 		p.note("%s; keep them disconnected", doubt)
