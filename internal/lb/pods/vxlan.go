@@ -78,7 +78,7 @@ func (f *filter) update(ctx context.Context, cfg Config, last overlay, report fu
 	}
 	defer changes.Close()
 	state := "VXLAN only from nodes"
-	now, err := readOverlay(cfg.VXLANSenders, last)
+	now, err := readOverlay(cfg.VXLANSenders, f.senders)
 	switch {
 	case errors.Is(err, netlink.ErrDumpInterrupted):
 		sleep.For(ctx, rereadAfter)
@@ -124,7 +124,7 @@ func (o overlay) awaitChange(ctx context.Context, changes *socket.Conn, limit ti
 }
 
 // readOverlay adds the senders in the file to those that flannel announces.
-func readOverlay(file string, last overlay) (o overlay, err error) {
+func readOverlay(file string, admitted map[sender]bool) (o overlay, err error) {
 	var unannounced []netip.Addr
 	text, err := os.ReadFile(file)
 	if err != nil {
@@ -161,7 +161,7 @@ func readOverlay(file string, last overlay) (o overlay, err error) {
 		announced := map[string]bool{} // by hardware address
 		for _, e := range entries {
 			if a, _ := netip.AddrFromSlice(e.IP); e.State&netlink.NUD_PERMANENT != 0 { // with flannel's Learning, a stranger's ping leaves an entry
-				o.add(slices.Concat(links, last.uplinks(a.Unmap(), true)), a.Unmap())
+				o.add(slices.Concat(links, uplinks(a.Unmap(), true, admitted)), a.Unmap())
 				announced[string(e.HardwareAddr)] = true
 			}
 		}
@@ -171,7 +171,7 @@ func readOverlay(file string, last overlay) (o overlay, err error) {
 			}
 		}
 		for _, a := range unannounced {
-			o.add(slices.Concat(links, last.uplinks(a, false)), a)
+			o.add(slices.Concat(links, uplinks(a, false, admitted)), a)
 		}
 	}
 	return o, nil
@@ -207,9 +207,9 @@ func (o overlay) add(links []int, a netip.Addr) {
 	}
 }
 
-// uplinks returns the interfaces of the route to a node's address; o is the last reading. If the address is private, it
-// leaves out what may be the Internet: a route's only router, and the default route unless flannel announces the address.
-func (o overlay) uplinks(a netip.Addr, announced bool) (links []int) {
+// uplinks returns the interfaces of the route to a node's address. If the address is private, it leaves out what may
+// be the Internet: a route's only router, and the default route unless flannel announces the address.
+func uplinks(a netip.Addr, announced bool, admitted map[sender]bool) (links []int) {
 	routes, _ := netlink.RouteGetWithOptions(a.AsSlice(), &netlink.RouteGetOptions{FIBMatch: true}) // there may be none
 	for _, r := range routes {
 		if isDefault := r.Dst != nil && r.Dst.IP.IsUnspecified(); isDefault && a.IsPrivate() && !announced {
@@ -218,7 +218,7 @@ func (o overlay) uplinks(a netip.Addr, announced bool) (links []int) {
 		for _, hop := range r.MultiPath { // a ping would only show one of them
 			links = append(links, hop.LinkIndex)
 		}
-		doubtful := r.Gw != nil && a.IsPrivate() && !o.senders[sender{r.LinkIndex, a}] // the survivor of several uplinks stays
+		doubtful := r.Gw != nil && a.IsPrivate() && !admitted[sender{r.LinkIndex, a}] // the survivor of several uplinks stays
 		if r.LinkIndex != 0 && !doubtful {
 			links = append(links, r.LinkIndex)
 		}
