@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/hactl/hactl/internal/base/linux"
 )
 
 // suspender suspends a shell, a child of it and a daemon, which write all the time, and lets
@@ -59,6 +61,10 @@ func suspender() error {
 		}
 	}
 	if err := allWrite(written()); err != nil {
+		return err
+	}
+	// A signal only takes effect when its process next runs.
+	if err := linux.Waitid(linux.P_PID, other.PID(), &linux.Siginfo{}, unix.WSTOPPED|unix.WNOWAIT, nil); err != nil {
 		return err
 	}
 	for range 20 { // at any moment of a fork
