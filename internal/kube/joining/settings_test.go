@@ -167,3 +167,27 @@ func TestWhoseNodesServePods(t *testing.T) {
 		}
 	}
 }
+
+// A new field of Settings fails here until SettingsOf fills it, and one of the files below sets it.
+func TestEachFieldIsPublished(t *testing.T) {
+	const file = "apiVersion: hactl/v1\nkind: Cluster\nname: prod\n" +
+		"masters: [{name: m1, address: 10.0.0.11}, {name: m2, address: 10.0.0.12}, {name: m3, address: 10.0.0.13}]\n"
+	arrived := map[string]bool{}
+	for _, more := range []string{
+		"kubernetes: {shutdownGracePeriod: 30s}\nnodeFailover: fence\ncloudProvider: external\nproxy: {url: 'http://proxy:3128'}",
+		"kubelet: {maxPods: 50}\nsysctls: {vm.max_map_count: '262144'}\naddons: {storage: {enabled: true, path: /volumes, keepDeleted: 7d}}",
+		"images: {mirrors: {docker.io: [mirror.example]}, noFallback: true, caFile: /ca.pem, credentialsFile: /logins.json}",
+		"images: {mirror: mirror.example}",
+	} {
+		published := must.Get(json.Marshal(SettingsOf(must.Get(config.Parse("cluster.yaml", []byte(file+more)))(t))))(t)
+		read := reflect.ValueOf(*must.Get(ReadSettings(map[string]string{KeySettings: string(published)}))(t))
+		for _, field := range reflect.VisibleFields(read.Type()) {
+			arrived[field.Name] = arrived[field.Name] || !read.FieldByIndex(field.Index).IsZero()
+		}
+	}
+	for name, ok := range arrived {
+		if !ok {
+			t.Errorf("Settings.%s does not reach a node", name)
+		}
+	}
+}
