@@ -34,6 +34,9 @@ func TestUpgrade(t *testing.T) {
 	}
 }
 
+// transientField matches the fields that depend on what has happened, or on how busy the machine is. The tests of cmd/hactl cover them.
+var transientField = regexp.MustCompile(` watchdogs\[]\.(decisions\[]\.|sick|units\[]\.action\.detail)`)
+
 func upgradeFrom(t *testing.T, release programs.Release) {
 	old, bin := must.Get(release.Programs(t.Context()))(t), t.TempDir()
 	c := newCluster(t, "127.0.31.0")
@@ -97,9 +100,7 @@ func upgradeFrom(t *testing.T, release programs.Release) {
 			}
 			for command, now := range c.fields(t) {
 				for _, l := range fields[command].Lost(now) {
-					// The fields of a decision depend on what happened, and sick on how busy the machine
-					// was. The tests of cmd/hactl cover all of them.
-					if !strings.Contains(l, " watchdogs[].decisions[].") && !strings.Contains(l, " watchdogs[].sick") {
+					if !transientField.MatchString(l) {
 						lost = append(lost, command+": "+l)
 					}
 				}
