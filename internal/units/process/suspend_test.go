@@ -26,6 +26,7 @@ func suspender() error {
 		return err
 	}
 	defer os.RemoveAll(dir)
+	defer func() { _ = KillDescendants(context.Background()) }() // after a failure, the writers would run for ever
 	const write = `while :; do echo x >>"$0"; sleep 0.002; done`
 	shell, err := Start(Config{Path: "sh", Args: []string{"-c", fmt.Sprintf(`cd %s; setsid sh -c '%s' daemon & sh -c '%[2]s' child & sh -c '%[2]s' shell`, dir, write)}})
 	if err != nil {
