@@ -81,7 +81,8 @@ func TestAVolumeSurvives(t *testing.T) {
 			s.must("desk", atDesk(applyAll))
 			s.startCounter(patience)
 			s.counterIsPausedAndGoesOn(patience)
-			s.must("desk", atDesk("hactl volume ls -o json | tee list; grep tested list; ! grep -i error list"))
+			s.says("desk", atDesk("hactl volume ls -o json | tee list"), `"tested"`) // the repository's check follows the copy
+			s.must("desk", atDesk("! grep -i error list"))
 			s.refuses("hactl volume restore --lost m1 --yes", "its node is alive")
 			s.must("m1", "echo thawed /run/hactl/proof >/run/hactl-volumes/paused; systemctl kill -s KILL hactl-volumes")
 			s.says("m1", "cat /run/hactl/proof", "thawed")
