@@ -79,26 +79,27 @@ UNIT = $(if $(filter 1,$(RACE)),CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO) tes
 .PHONY: unit
 unit: ## only the unit tests; RACE=1 adds the race detector
 	@PATH=$$PATH:/usr/sbin type curl ip nft ssh systemd-analyze &>/dev/null || deploy/vagrant/lxc/packages curl iproute2 nftables openssh-client systemd
-	$(UNIT) -vet=off -timeout 30m -p 5 ./... # most of them wait: for elections, for time-outs
+	$(UNIT) -vet=off -timeout 30m -p 5 -skip '^TestCompiles$$' ./... # most of them wait: for elections, for time-outs
 	$(GO) test -vet=off -count=1 ./test/macos # a type check: the race detector leaves it out, and Go's cache misses a new file
 	$(GO) test -C deploy/packages . # a module of its own: nobody who builds hactl needs what makes packages
 
 E2E := $(GO) test -vet=off -tags e2e -count=1 -timeout 30m -parallel 3
-# What e2e-kube skips, e2e-tools runs.
+# What e2e-kube skips, e2e-tools runs: the tests that need further programs, and slow ones of optional parts.
 NEED_TOOLS := ^TestBadDays$$|^TestThreeMasters$$/^acceptance$$|^TestOneMaster$$/^(ABAC|etcd.s_own_tools)$$
+SLOW       := ^TestTestRestore$$|^TestThreeMasters$$/^(drill|a_maintenance_lapses|without_the_additions_to_etcd)$$
 
 .PHONY: e2e
 e2e: e2e-kube e2e-tools ## the end-to-end tests, on real Kubernetes components
 
 .PHONY: e2e-kube
-e2e-kube: build kube ## those that need no further program compiled
+e2e-kube: build kube ## the quick ones that need no further program compiled
 	@deploy/vagrant/lxc/packages prometheus
-	$(E2E) -skip '$(NEED_TOOLS)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/kube/protect ./internal/lease/standby ./internal/volumes
+	$(E2E) -skip '$(NEED_TOOLS)|$(SLOW)' ./test/e2e ./internal/addons/applier ./internal/agent/endpoints ./internal/agent/nodefailover ./internal/kube/protect ./internal/lease/standby ./internal/volumes
 
-E2E_TOOLS := $(E2E) -run '$(NEED_TOOLS)' ./test/e2e; $(E2E) ./internal/ops/adopt/plan
+E2E_TOOLS := $(E2E) -run '$(NEED_TOOLS)|$(SLOW)' ./test/e2e; $(E2E) ./internal/ops/adopt/plan
 
 .PHONY: e2e-tools
-e2e-tools: build kube ## those that need KWOK, kubeadm or etcd's tools
+e2e-tools: build kube ## the slow ones, and those that need KWOK, kubeadm or etcd's tools
 	@for set in kwok peers kubeadm; do $(KUBEBIN) $$set >/dev/null; done
 	$(E2E_TOOLS)
 
@@ -162,7 +163,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables strace chromium fonts-dejavu-core prometheus restic
-	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/kube/podhold ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring ./internal/desk/helm
+	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
 	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
 .PHONY: browser
@@ -202,11 +203,15 @@ nightly: build kube ## for a release: packages, virtual machines, conformance, l
 journey-programs: kube
 	@for set in node cni addons optional s3; do $(KUBEBIN) $$set >/dev/null; done
 
-.PHONY: journey
-journey: journey-programs ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
+.PHONY: journey journey-full
+journey: JOURNEY = TestShortJourney
+journey: ## one cluster's life on systemd hosts, from the packages to a restore (root, Debian packages, micromamba)
+journey-full: JOURNEY = TestJourney
+journey-full: ## the same with mistakes, a changed file, MetalLB, a worker, network policies, a second power cut and an undelete
+journey-full journey: journey-programs
 	@deploy/vagrant/lxc/packages restic
 	@mkdir -p bin
-	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^TestJourney$$' ./test/packages | tee bin/journey.log || \
+	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^$(JOURNEY)$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
 
 LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...

@@ -154,14 +154,16 @@ func (s site) refuses(script string, words ...string) {
 	s.t.Log(out)
 }
 
-// The worker is lost, too. Empty machines become the cluster, by one command.
+// The worker, if there is one, is lost too. Empty machines become the cluster, by one command.
 func (j *journey) applyRestore(s site) {
 	j.admit(s, j.masters)
 	s.write(s.named("desk"), "/root/prod.age", j.backup, 0o600)
 	s.write(s.named("desk"), "/root/recovery.key", j.recoveryKey, 0o600)
-	s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
-	s.newDisks(s.named("w1"))
-	j.admit(s, s.named("w1"))
-	j.firstPod = ""
+	if j.firstPod != "" {
+		s.refuses(j.manual.apply, "--restore") // a worker has the old cluster
+		s.newDisks(s.named("w1"))
+		j.admit(s, s.named("w1"))
+		j.firstPod = ""
+	}
 	j.restored = s.must("desk", atDesk(j.manual.applyRestore))
 }

@@ -55,6 +55,12 @@ func (j *journey) addGuestbook(s site) {
 	s.write(s.named("desk"), "/root/examples/guestbook/addon.yaml", []byte(readFile(s.t, "examples/guestbook/addon.yaml")), 0o644)
 }
 
+// leaveOutLoadBalancer does what the manual says for a cloud, so the ingress stays on the machines' port 80.
+func (j *journey) leaveOutLoadBalancer(s site) {
+	s.must("desk", atDesk("sed -i '/^  loadBalancer: /d' cluster.yaml"))
+	j.manual.open = strings.Replace(j.manual.open, "10.0.0.50", j.masters[0].Address().String(), 1)
+}
+
 // shows waits until the desk, which is outside the cluster, gets a page with the text.
 func (j *journey) shows(s site, text string) {
 	s.t.Helper()
@@ -82,6 +88,11 @@ func (j *journey) guestbook(s site) {
 	node, dir := j.volume(s)
 	s.must(node, "grep -x '"+lastingEntry+"' "+dir+"/entries")
 	s.ok(images.OpenRegistry(s.Lab).Push(s.t.Context(), images.Guestbook("1"))) // the command for a restore imports nothing
+}
+
+func (j *journey) guestbookIsBack(s site) {
+	s.saysVolumeRestored(j.restored)
+	j.shows(s, lastingEntry)
 }
 
 // announcer returns the master that answers for the ingress' address.

@@ -33,15 +33,42 @@ type journey struct {
 
 	began               time.Time // of the first command
 	backup, recoveryKey []byte
-	firstPod            string // its process on the worker; empty once the worker is lost
+	firstPod            string // its process on the worker; empty while the cluster has no worker, and once that is lost
 	restored            string // what hactl apply --restore has printed
+}
+
+// TestShortJourney has those steps of TestJourney that test the README's promises: one file makes the cluster,
+// its page outlasts a machine, and one command brings an application back with its data. CI runs it, so
+// the first hactl apply already has the whole file.
+func TestShortJourney(t *testing.T) {
+	j, s, continuous := setOutWithBuckets(t)
+	s.walk([]step{
+		{"the README's file", j.readme},
+		{"the hosts' keys", site.trust},
+		{"the guestbook's lines and image", j.addGuestbook},
+		{"no spare addresses", j.leaveOutLoadBalancer},
+		{"a bucket", continuous.configure},
+		{"a bucket for volumes", j.backUpVolumes(s, longPause)},
+		{"a cluster with the guestbook", func(s site) {
+			j.began = time.Now()
+			j.guestbook(s)
+		}},
+		{"its page", func(s site) { j.hello(s, j.masters...) }},
+		{"its page while a machine is off", func(s site) { j.whileOff(s, 2) }},
+		{"an application", j.application},
+		{"a webhook", j.webhook},
+		{"a copy of its volume", site.volumesAreCopied},
+		{"a backup", j.save},
+		{"all machines are lost under a writer, and restored", continuous.lossUnderAWriter},
+		{"the objects are back", site.objectsAreBack},
+		{"the guestbook is back", j.guestbookIsBack},
+	})
 }
 
 // TestJourney is the life of a cluster as its owner knows it, from bare machines to a restore after
 // the loss of all machines. It takes its commands from the pages of the manual.
 func TestJourney(t *testing.T) {
-	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
-	continuous := &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
+	j, s, continuous := setOutWithBuckets(t)
 	s.walk([]step{
 		{"the README's file", j.readme},
 		{"mistakes change nothing", j.mistakes},
@@ -70,14 +97,11 @@ func TestJourney(t *testing.T) {
 		}},
 		{"a master loses power", j.powerCut},
 		{"a deleted namespace comes back", j.undelete},
-		{"a copy of its volume", func(s site) { s.volumesAreCopied() }},
+		{"a copy of its volume", site.volumesAreCopied},
 		{"a backup", j.save},
 		{"all machines are lost under a writer, and restored", continuous.lossUnderAWriter},
 		{"all is back", j.allIsBack},
-		{"the guestbook is back", func(s site) {
-			s.saysVolumeRestored(j.restored)
-			j.shows(s, lastingEntry)
-		}},
+		{"the guestbook is back", j.guestbookIsBack},
 		{"a volume without a copy is named", func(s site) { j.ledgerLacksItsVolume(s, j.restored) }},
 	})
 }
@@ -126,6 +150,12 @@ func setOut(t *testing.T) (*journey, site) {
 	return setOutWith(t, allPackages(t), hosts.Config{})
 }
 
+// setOutWithBuckets is setOut with an S3 server at the desk, and with restic in the hosts' archive of packages.
+func setOutWithBuckets(t *testing.T) (*journey, site, *continuousBackup) {
+	j, s := setOutWith(t, allPackages(t), hosts.Config{Binds: append(resticArchive(t), bucket.Program(t))})
+	return j, s, &continuousBackup{j, bucket.Serve(t, s.Lab, s.Host(5))}
+}
+
 // setOutWith is setOut with the packages in dist, and with the further hosts, packages and binds of more.
 func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 	cfg := hosts.Config{
@@ -140,7 +170,8 @@ func setOutWith(t *testing.T, dist string, more hosts.Config) (*journey, site) {
 
 func boot(t *testing.T, cfg hosts.Config) site {
 	// These keep the real values. 0.3.0 ignores injected ones, so the comparison would be unequal.
-	if t.Name() != "TestJourney" && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
+	isJourney := t.Name() == "TestJourney" || t.Name() == "TestShortJourney"
+	if !isJourney && !strings.HasPrefix(t.Name(), "TestApplyAgainstRelease/") {
 		cfg.Environment = append(cfg.Environment, hostcluster.RealTimers)
 	}
 	s := up(t, cfg)
@@ -302,7 +333,7 @@ func (j *journey) restore(s site) {
 	}
 }
 
-func (j *journey) allIsBack(s site) {
+func (s site) objectsAreBack() {
 	s.healthy("m2")
 	if got := s.must("m3", kubectl+"get secret word -o jsonpath={.data.word} | base64 -d"); got != "kept" {
 		s.t.Errorf("the Secret has %q", got)
@@ -310,6 +341,10 @@ func (j *journey) allIsBack(s site) {
 	if got := s.must("m3", kubectl+"get configmap after-the-backup --ignore-not-found"); got != "" {
 		s.t.Errorf("what was written after the backup is there: %s", got)
 	}
+}
+
+func (j *journey) allIsBack(s site) {
+	s.objectsAreBack()
 	s.answers("m3", "first")
 	if j.firstPod != "" {
 		s.must("w1", "grep -q podwork /proc/"+j.firstPod+"/cmdline")

@@ -135,7 +135,7 @@ func TestEveryCommandIsRun(t *testing.T) {
 	for _, name := range tests {
 		source += readFile(t, filepath.Join("test", "packages", name))
 	}
-	run := []string{"make test", "make journey", "make lab", "make vm"} // these run the tests
+	run := []string{"make test", "make journey-full", "make lab", "make vm"} // these run the tests
 	for field, value := range reflect.ValueOf(readManual(t)).Fields() {
 		if !regexp.MustCompile(`([mM]anual|Manual\(t\))\.` + field.Name + `\b`).MatchString(source) {
 			t.Errorf("no test runs manual.%s", field.Name)

@@ -1,7 +1,7 @@
 // Command recording draws the README's picture of a terminal, docs/recording.svg, from transcript.txt. Given the
-// output of make journey, it first takes a new transcript from that. Run it in the repository's root:
+// output of make journey-full, it first takes a new transcript from that. Run it in the repository's root:
 //
-//	make journey | tee journey.log
+//	make journey-full | tee journey.log
 //	go run ./tools/recording journey.log
 package main
 
@@ -37,7 +37,7 @@ func run(args []string) error {
 		}
 		text := transcript(string(log))
 		if text == "" {
-			return fmt.Errorf("%s has no recording: give it the output of make journey", args[0])
+			return fmt.Errorf("%s has no recording: give it the output of make journey-full", args[0])
 		}
 		if err := os.WriteFile(transcriptFile, []byte(text), 0o644); err != nil {
 			return err
