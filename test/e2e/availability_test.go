@@ -105,7 +105,7 @@ func (c *cluster) nobodyNotices(t *testing.T) {
 }
 
 // victims returns the masters on which a process is killed: all with HACTL_FAULT_LONG, and otherwise one. That is the
-// holder for a podmaster, and otherwise a follower, since the drills kill etcd's leader.
+// holder for a podmaster, the leader for etcd, and otherwise a follower.
 func (c *cluster) victims(t *testing.T, process string) []string {
 	t.Helper()
 	all := c.masters(t)
@@ -116,6 +116,9 @@ func (c *cluster) victims(t *testing.T, process string) []string {
 		return []string{c.holder(t, singleton)}
 	}
 	rep, _ := c.status(t)
+	if process == "hactl-etcd" {
+		return []string{rep.Etcd.Leader}
+	}
 	return []string{all[(slices.Index(all, rep.Etcd.Leader)+1)%len(all)]}
 }
 

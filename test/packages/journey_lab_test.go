@@ -37,9 +37,8 @@ type journey struct {
 	restored            string // what hactl apply --restore has printed
 }
 
-// TestShortJourney has those steps of TestJourney that test the README's promises: one file makes the cluster,
-// its page outlasts a machine, and one command brings an application back with its data. CI runs it, so
-// the first hactl apply already has the whole file.
+// TestShortJourney has the steps of TestJourney that fit into CI: one file makes the cluster, its page outlasts a machine,
+// and one command brings an application back with its data. To save time, the first hactl apply has the whole file.
 func TestShortJourney(t *testing.T) {
 	j, s, continuous := setOutWithBuckets(t)
 	s.walk([]step{
