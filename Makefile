@@ -163,7 +163,7 @@ faults-full: build kube ## all of test/faults, also on systemd hosts and with a 
 .PHONY: waiting
 waiting: build kube
 	@deploy/vagrant/lxc/packages nftables strace chromium fonts-dejavu-core prometheus restic
-	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -skip '$(ATTACKS)' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
+	$(GO) test -vet=off -tags faults,browser,prometheus -count=1 -timeout 60m -p 4 -skip '$(ATTACKS)' ./test/faults/... ./internal/lb/pods ./internal/ops/adopt ./internal/status/dashboard ./internal/addons/monitoring
 	$(GO) test -vet=off -tags faults -count=1 -run '^TestAn?(Damaged|EmptyOrFailed|Unreadable)Copy' ./internal/volumes/node
 
 .PHONY: browser

@@ -106,6 +106,7 @@ func openDir(t *testing.T) string {
 
 // The copy is damaged in a way that only reading it shows.
 func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, t.TempDir())
 	if dir, err := s.elsewhere(); !errors.Is(err, errNoCopy) || ondisk.Exists(dir) {
 		t.Errorf("without a copy: %v", err)
@@ -122,6 +123,7 @@ func TestADamagedCopyIsFoundAndNeverMounted(t *testing.T) {
 }
 
 func TestAnEmptyOrFailedCopyDisplacesNothing(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, t.TempDir())
 	must.Do(s.t, s.saveAfter("true")) // a new volume may be empty
 	must.Do(s.t, s.saveAfter("echo good >x"))
@@ -226,6 +228,7 @@ func TestCopiesFollowTheRecoveryKey(t *testing.T) {
 }
 
 func TestAnUnreadableCopyIsNotPassedOver(t *testing.T) {
+	t.Parallel()
 	s := newSite(t, t.TempDir())
 	must.Do(s.t, s.saveAfter("echo old >x"))
 	must.Do(s.t, s.saveAfter("echo new >x"))

@@ -82,6 +82,7 @@ func (b *balancer) awaitUsable(t *testing.T, hosts ...string) {
 }
 
 func TestABalancerLeavesALossyBackend(t *testing.T) {
+	t.Parallel()
 	b := newBalancer(t)
 	heal := drop(t, aFifth, b.hosts[0])
 	began := time.Now()
@@ -100,6 +101,7 @@ func TestABalancerLeavesALossyBackend(t *testing.T) {
 }
 
 func TestABalancerKnowsItsOwnLoss(t *testing.T) {
+	t.Parallel()
 	b := newBalancer(t)
 	drop(t, aFifth, b.hosts...)
 	began := time.Now()
@@ -111,6 +113,7 @@ func TestABalancerKnowsItsOwnLoss(t *testing.T) {
 }
 
 func TestALinkThatFlapsMovesNoTraffic(t *testing.T) {
+	t.Parallel()
 	b := newBalancer(t)
 	heal := drop(t, all, b.hosts[0])
 	testwait.Until(t, "the ejection", patience, func() bool { return strings.Contains(b.log.String(), "to=ejected") })
