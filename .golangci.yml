@@ -60,5 +60,8 @@ linters:
     rules:
       - path: _test\.go
         linters: [errcheck, revive]
+      # The recovery keys and recipients of every release are X25519 keys.
+      - text: 'SA1019: .*filippo\.io/age\.\w*X25519'
+        linters: [staticcheck]
 formatters:
   enable: [gofmt]

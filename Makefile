@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 GO       ?= go
-GOLANGCI ?= v2.15.0
+GOLANGCI ?= v2.16.0
 CACHE    := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/hactl
 TOOLS    := $(CACHE)/tools
 LINT     := $(TOOLS)/golangci-lint-$(GOLANGCI)

@@ -7,9 +7,13 @@
 // and sample-controller are neither published nor needed.
 module github.com/hactl/hactl/kube
 
-go 1.26.0
+go 1.27.5
 
-godebug default=go1.26
+// Upstream builds this release with Go 1.26, whose TLS clients offer the key that etcd's relay takes.
+godebug (
+	default=go1.26
+	tlsdemote256ecc=0
+)
 
 tool (
 	k8s.io/kubernetes/cmd/kube-apiserver

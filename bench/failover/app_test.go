@@ -8,7 +8,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 func TestAnOutageEndsWithItsLastFailedRequest(t *testing.T) {
@@ -34,7 +33,7 @@ func TestEachAlarmCountsOnce(t *testing.T) {
 	var a alarms
 	for _, change := range []string{"a gpu", "a hactl/silent", "a node.kubernetes.io/unreachable", "b node.kubernetes.io/not-ready", "a gpu", "a hactl/silent"} {
 		node, taint, _ := strings.Cut(change, " ")
-		a.changed("MODIFIED", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}, Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: taint}}}})
+		a.changed("MODIFIED", &corev1.Node{Name: node, Spec: corev1.NodeSpec{Taints: []corev1.Taint{{Key: taint}}}})
 	}
 	if a.count != 3 {
 		t.Errorf("%d alarms, want 3", a.count)

@@ -46,7 +46,7 @@ func (p *proc) pids() []int {
 	pids := []int{p.cmd.Process.Pid}
 	data, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pids[0], pids[0]))
 	if err == nil {
-		for _, f := range strings.Fields(string(data)) {
+		for f := range strings.FieldsSeq(string(data)) {
 			if n, err := strconv.Atoi(f); err == nil {
 				pids = append(pids, n)
 			}

@@ -195,7 +195,7 @@ func (t typed) argument(e *env) []offer {
 		return nil
 	}
 	var all []offer
-	for _, word := range strings.Split(usage[min(t.args, len(usage)-1)], "|") {
+	for word := range strings.SplitSeq(usage[min(t.args, len(usage)-1)], "|") {
 		switch {
 		case word == "MASTER", word == "BACKEND", word == "NAME" && t.path[0] == "etcd":
 			all = append(all, offers(t.masters(e)...)...)

@@ -1,3 +1,8 @@
+// TLS keeps X25519 before P-384, which triples the cost of a probe's handshake. On macOS, SSL_CERT_FILE does not
+// replace the keychain. `go install` would ignore these settings in go.mod.
+//go:debug tlsdemote256ecc=0
+//go:debug x509sslcertoverrideplatform=0
+
 // Command hactl builds and keeps highly available Kubernetes control planes.
 package main
 

@@ -1,3 +1,6 @@
+// TLS offers the key that etcd's relay takes.
+//go:debug tlsdemote256ecc=0
+
 // Command podmaster runs a program once in a cluster, and fences it.
 package main
 

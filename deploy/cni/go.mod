@@ -1,7 +1,7 @@
 // Module cni pins the CNI plugins of the package hactl-node.
 module github.com/hactl/hactl/deploy/cni
 
-go 1.26.0
+go 1.27.5
 
 tool (
 	github.com/containernetworking/plugins/plugins/ipam/host-local

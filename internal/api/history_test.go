@@ -19,7 +19,7 @@ func TestARefusalSaysWhetherTheMemberIsAnother(t *testing.T) {
 	for refusal, want := range map[error]bool{
 		reworded{etcddata.ErrOtherMember}:                     true,
 		errors.New("the etcd data belongs to another member"): true, // all that 0.5.0 sends
-		etcddata.ErrInUse:                                     false,
+		etcddata.ErrInUse: false,
 	} {
 		server := httptest.NewServer(handleJSON(func(context.Context, etcddata.Discard) error { return refusal }))
 		err := (&Client{http: server.Client(), base: server.URL}).Ask(t.Context(), http.MethodPost, PathDiscard, etcddata.Discard{})

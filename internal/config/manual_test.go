@@ -107,7 +107,7 @@ func TestTheManualsFieldsExist(t *testing.T) {
 		return slices.ContainsFunc(fields, func(f string) bool { return strings.HasPrefix(strings.ReplaceAll(f, "[]", "")+".", name) })
 	}
 	pages := must.Get(filepath.Glob("../../docs/*.md"))(t)
-	for _, name := range strings.Fields("addons adopt apply certificates config logging maintenance node-failover preflight troubleshooting undelete upgrade") {
+	for name := range strings.FieldsSeq("addons adopt apply certificates config logging maintenance node-failover preflight troubleshooting undelete upgrade") {
 		pages = append(pages, "../../docs/reference/"+name+".md")
 	}
 	seen := 0

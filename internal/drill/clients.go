@@ -16,7 +16,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/watch"
 
 	"github.com/hactl/hactl/internal/base/sleep"
@@ -89,9 +88,9 @@ func (c *Clients) Begin(ctx context.Context, atMost time.Duration) error {
 		return err
 	}
 	name := "hactl-drill-" + strings.ToLower(rand.Text()[:6])
-	if err := c.api.Do(ctx, http.MethodPost, namespaces, corev1.Namespace{ObjectMeta: metav1.ObjectMeta{
+	if err := c.api.Do(ctx, http.MethodPost, namespaces, corev1.Namespace{
 		Name: name, Labels: map[string]string{label: ""}, Annotations: map[string]string{until: time.Now().Add(atMost).UTC().Format(time.RFC3339)},
-	}}, nil); err != nil {
+	}, nil); err != nil {
 		return fmt.Errorf("create the namespace %s: %w", name, err)
 	}
 	c.namespace, c.path = name, namespaces+"/"+name
@@ -268,7 +267,7 @@ func (c *Clients) request(method, path string, body func(i int) any) func(contex
 // pod needs a node that does not exist, so the scheduler handles it, but no kubelet has to run it. It meets
 // the Pod Security Standard "restricted".
 func pod(i int) any {
-	return corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("p%d", i)}, Spec: corev1.PodSpec{
+	return corev1.Pod{Name: fmt.Sprintf("p%d", i), Spec: corev1.PodSpec{
 		NodeSelector:    map[string]string{label: "nowhere"},
 		SecurityContext: &corev1.PodSecurityContext{RunAsNonRoot: new(true), SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault}},
 		Containers: []corev1.Container{{

@@ -56,9 +56,6 @@ func loggedError(value string) string {
 
 // after returns what follows the last sep; empty if there is none.
 func after(s, sep string) string {
-	i := strings.LastIndex(s, sep)
-	if i < 0 {
-		return ""
-	}
-	return s[i+len(sep):]
+	_, rest, _ := strings.CutLast(s, sep)
+	return rest
 }

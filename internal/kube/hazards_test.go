@@ -224,7 +224,7 @@ func TestHazardsNameFlagsThatExist(t *testing.T) {
 
 func flagMap(text string) map[string]string {
 	extra := map[string]string{}
-	for _, pair := range strings.Fields(text) {
+	for pair := range strings.FieldsSeq(text) {
 		name, value, _ := strings.Cut(pair, "=")
 		extra[name] = value
 	}

@@ -5,7 +5,6 @@ import (
 	"net/http"
 
 	rbacv1 "k8s.io/api/rbac/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -17,7 +16,7 @@ import (
 // never becomes ready, and exits. So does a controller manager without its service accounts.
 func BrokenWebhook(ctx context.Context, api *apiclient.Client) *apiclient.Obstacle {
 	// Kinds without a roleRef ignore it.
-	o := rbacv1.RoleBinding{ObjectMeta: metav1.ObjectMeta{Name: "hactl-dry-run"},
+	o := rbacv1.RoleBinding{Name: "hactl-dry-run",
 		RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: "ClusterRole", Name: "none"}}
 	for _, r := range []apiclient.Resource{
 		apiclient.ClusterRoles, apiclient.ClusterRoleBindings, apiclient.Roles.System(), apiclient.RoleBindings.System(),

@@ -93,12 +93,11 @@ func parseToken(text string) (token, error) {
 	case !ok:
 		return bad("it does not begin with " + tokenPrefix + "; your own password is too weak, because anybody who records the network traffic can try guesses")
 	}
-	dot := strings.LastIndexByte(rest, '.')
-	if dot < 0 || rest[dot+1:] != tokenSum(rest[:dot]) {
+	body, sum, ok := strings.CutLast(rest, ".")
+	if !ok || sum != tokenSum(body) {
 		return bad("its checksum is wrong: " + lenient.Mistyped(text))
 	}
 	var t token
-	body := rest[:dot]
 	if end, after, ok := strings.Cut(body, "."); ok {
 		until, err := strconv.ParseInt(end, 10, 64)
 		if err != nil || until < 1 || until > maxUntil || strconv.FormatInt(until, 10) != end {

@@ -13,7 +13,7 @@ import (
 
 func TestEveryHintCanBeTypedWhereItIsShown(t *testing.T) {
 	desk := &relay.Hints{Flags: "--context prod", File: "prod.yaml", Via: "m1", Relayed: []string{"status", "logs", "events", "addon ls", "backup key", "backup save", "backup verify", "maintenance end", "upgrade status", "upgrade finalize", "volume"}}
-	for _, name := range strings.Fields("m1 m2 m3 m4 m5 m9 s1 w1 w2 w7") {
+	for name := range strings.FieldsSeq("m1 m2 m3 m4 m5 m9 s1 w1 w2 w7") {
 		desk.Machines = append(desk.Machines, config.Machine{Name: name, Master: name[0] != 'w', SSH: config.SSH{Host: name}})
 	}
 	command := regexp.MustCompile(`(sudo )?\b(hactl|journalctl|systemctl|timedatectl) [^;,]*`)

@@ -68,7 +68,7 @@ func (n Node) Alive() bool {
 // Nodes returns the cluster's by name, with their labels, specs and conditions.
 func Nodes(ctx context.Context, api *apiclient.Client) (map[string]Node, error) {
 	all, err := apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, func(n Node) Node {
-		return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name, Labels: n.Labels}, Spec: n.Spec, Status: corev1.NodeStatus{Conditions: n.Status.Conditions}}
+		return Node{Name: n.Name, Labels: n.Labels, Spec: n.Spec, Status: corev1.NodeStatus{Conditions: n.Status.Conditions}}
 	})
 	nodes := map[string]Node{}
 	for _, n := range all {

@@ -92,7 +92,7 @@ func (r *run) namespace(t *testing.T, step string) string {
 // names returns the names in a query's output, one per line, without their kind.
 func names(out string) []string {
 	var list []string
-	for _, f := range strings.Fields(out) {
+	for f := range strings.FieldsSeq(out) {
 		list = append(list, f[strings.Index(f, "/")+1:])
 	}
 	return list

@@ -2,7 +2,7 @@
 // It is a module of its own for the reasons that kube/go.mod tells.
 module github.com/hactl/hactl/test/before
 
-go 1.26.0
+go 1.27.5
 
 godebug default=go1.26
 

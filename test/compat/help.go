@@ -111,7 +111,7 @@ func LostOptions(program string, now []Option) []string {
 			}
 			continue
 		}
-		for _, name := range strings.Split(f[1], ",") {
+		for name := range strings.SplitSeq(f[1], ",") {
 			i := slices.IndexFunc(now, func(o Option) bool { return o.Command == f[0] && slices.Contains(o.Names, name) })
 			if i < 0 {
 				lost = append(lost, f[0]+" "+name+": there is no such flag")
@@ -124,7 +124,7 @@ func LostOptions(program string, now []Option) []string {
 			if off := !o.Value && o.Default == "" && f[3] == "false"; o.Default != f[3] && !off { // help need not say that a switch is off
 				lost = append(lost, fmt.Sprintf("%s %s: default %s, was %s", f[0], name, o.Default, f[3]))
 			}
-			for _, env := range strings.Split(f[4], ",") {
+			for env := range strings.SplitSeq(f[4], ",") {
 				if env != "" && !slices.Contains(o.Env, env) {
 					lost = append(lost, fmt.Sprintf("%s %s: %s does not give it any more", f[0], name, env))
 				}

@@ -1,7 +1,7 @@
 // Module containerd pins the containerd 2 that the lab's virtual machine runs.
 module github.com/hactl/hactl/test/containerd
 
-go 1.26.3
+go 1.27.5
 
 tool (
 	github.com/containerd/containerd/v2/cmd/containerd

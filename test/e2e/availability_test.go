@@ -132,7 +132,7 @@ func waitGone(t *testing.T, answer string) {
 	if m == nil {
 		t.Fatalf("no process in %q", answer)
 	}
-	for _, pid := range strings.Split(m[1], ", ") {
+	for pid := range strings.SplitSeq(m[1], ", ") {
 		testwait.For(t, "the end of process "+pid, time.Minute, func() error {
 			if text, err := os.ReadFile(filepath.Join("/proc", pid, "stat")); err == nil && !strings.Contains(string(text), ") Z ") {
 				return errors.New("it still exists")

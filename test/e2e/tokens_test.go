@@ -15,7 +15,6 @@ import (
 	"time"
 
 	certificatesv1 "k8s.io/api/certificates/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
 	"github.com/hactl/hactl/internal/kube/apiclient"
@@ -45,7 +44,7 @@ func (c *cluster) applicant(t *testing.T, flags ...string) applicant {
 func (a applicant) asks(node string) string {
 	a.Helper()
 	r := certificatesv1.CertificateSigningRequest{
-		ObjectMeta: metav1.ObjectMeta{Name: "join-" + strings.ToLower(rand.Text())},
+		Name: "join-" + strings.ToLower(rand.Text()),
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			Request: nodeRequest(a.T, node, x509.CertificateRequest{}), SignerName: certificatesv1.KubeAPIServerClientKubeletSignerName,
 			Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, certificatesv1.UsageClientAuth},

@@ -46,7 +46,7 @@ func TestThePageIsTrue(t *testing.T) {
 	next := 1
 	for row := range strings.Lines(page) {
 		cells := strings.Split(row, " | ")
-		for _, n := range strings.Split(strings.TrimPrefix(cells[0], "| "), ", ") {
+		for n := range strings.SplitSeq(strings.TrimPrefix(cells[0], "| "), ", ") {
 			if got, err := strconv.Atoi(n); err == nil {
 				if got != next {
 					t.Errorf("after fault %d comes %d", next-1, got)

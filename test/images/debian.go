@@ -29,7 +29,7 @@ func (l layer) addBusybox(ctx context.Context) error {
 	}
 	const busybox = "/bin/busybox"
 	applets, err := run(ctx, "", tree+busybox, "--list")
-	for _, name := range strings.Fields(applets) {
+	for name := range strings.FieldsSeq(applets) {
 		l["/bin/"+name] = entry{link: "busybox"}
 	}
 	l[busybox] = entry{mode: 0o755, source: tree + busybox}

@@ -4,7 +4,7 @@
 // that hactl's dependencies stay few.
 module github.com/hactl/hactl/test/kwok
 
-go 1.26.0
+go 1.27.5
 
 tool sigs.k8s.io/kwok/cmd/kwok
 

@@ -27,7 +27,7 @@ func TestShellsComplete(t *testing.T) {
 		"hactl config validate /etc/host": "/etc/hostname",
 	} {
 		got := output(t, root, env, "fish", "--no-config", "-c", "hactl completion fish | source; complete -C $argv[1]", line)
-		for _, word := range strings.Split(want, " ") {
+		for word := range strings.SplitSeq(want, " ") {
 			if !strings.Contains(got, strings.Split(word, "\t")[0]) {
 				t.Errorf("fish, %q: got %q, want %q", line, got, want)
 			}

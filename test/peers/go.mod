@@ -2,7 +2,7 @@
 // together with. It is a module of its own so that hactl's dependencies stay few.
 module github.com/hactl/hactl/test/peers
 
-go 1.26.0
+go 1.27.5
 
 tool (
 	go.etcd.io/etcd/etcdctl/v3

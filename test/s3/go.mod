@@ -2,7 +2,7 @@
 // module of its own so that hactl's dependencies stay few.
 module github.com/hactl/hactl/test/s3
 
-go 1.26.0
+go 1.27.5
 
 tool github.com/versity/versitygw/cmd/versitygw
 

@@ -28,11 +28,9 @@ const DatabaseKey = "/registry/pods/shop/db-0"
 func DatabasePod(uid types.UID) *corev1.Pod {
 	claim := corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "data-db-0"}}
 	return &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{
-			Namespace: "shop", Name: "db-0", GenerateName: "db-", UID: uid, Labels: map[string]string{"controller-revision-hash": "db-1"},
-			OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: "db", UID: "db", Controller: new(true)}},
-		},
-		Spec:   corev1.PodSpec{NodeName: "w1", Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim}}, EnableServiceLinks: new(true)},
-		Status: corev1.PodStatus{Phase: corev1.PodRunning},
+		Namespace: "shop", Name: "db-0", GenerateName: "db-", UID: uid, Labels: map[string]string{"controller-revision-hash": "db-1"},
+		OwnerReferences: []metav1.OwnerReference{{APIVersion: "apps/v1", Kind: "StatefulSet", Name: "db", UID: "db", Controller: new(true)}},
+		Spec:            corev1.PodSpec{NodeName: "w1", Volumes: []corev1.Volume{{Name: "data", VolumeSource: claim}}, EnableServiceLinks: new(true)},
+		Status:          corev1.PodStatus{Phase: corev1.PodRunning},
 	}
 }

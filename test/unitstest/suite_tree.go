@@ -31,7 +31,7 @@ func children(t *testing.T, pid int) []int {
 			if err != nil {
 				return err
 			}
-			for _, f := range strings.Fields(string(b)) {
+			for f := range strings.FieldsSeq(string(b)) {
 				if n, err := strconv.Atoi(f); err == nil {
 					pids = append(pids, n)
 				}

@@ -46,7 +46,7 @@ func (a aged) configure(fields string) {
 func (a aged) serves() {
 	a.t.Helper()
 	a.ok(a.Await(a.t.Context()))
-	for _, pod := range strings.Fields(a.kubectl("get", "pods", "-l", "app=client", "-o", "name")) {
+	for pod := range strings.FieldsSeq(a.kubectl("get", "pods", "-l", "app=client", "-o", "name")) {
 		a.says("10.96.0.1", "exec", pod, "--", "nslookup", "-type=a", "kubernetes.default.svc.cluster.local")
 	}
 	a.says("w1", "top", "nodes", "w1")

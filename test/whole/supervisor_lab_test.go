@@ -188,8 +188,8 @@ func (s site) schedules() {
 	cfg := must.Get(s.REST(s.t.Context(), "m1"))(s.t)
 	pods := kubernetes.NewForConfigOrDie(cfg).CoreV1().Pods("default")
 	pod, err := pods.Create(s.t.Context(), &corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "nowhere-"},
-		Spec:       corev1.PodSpec{NodeSelector: map[string]string{"no": "node"}, Containers: []corev1.Container{{Name: "c", Image: kubeimages.Pause}}},
+		GenerateName: "nowhere-",
+		Spec:         corev1.PodSpec{NodeSelector: map[string]string{"no": "node"}, Containers: []corev1.Container{{Name: "c", Image: kubeimages.Pause}}},
 	}, metav1.CreateOptions{})
 	s.ok(err)
 	s.until("a scheduler", func() error {

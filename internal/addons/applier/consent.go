@@ -107,7 +107,7 @@ func (p *pass) lossOf(ctx context.Context, live *unstructured.Unstructured) (l l
 // claimsByOwner returns the claims in a namespace, or in all, for each of their direct and indirect owners. Those
 // of a pod do not count: they are its ephemeral volumes.
 func claimsByOwner(ctx context.Context, kube client.Client, namespace string) (map[types.UID]loss, error) {
-	all := &metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "PersistentVolumeClaimList"}}
+	all := &metav1.PartialObjectMetadataList{APIVersion: "v1", Kind: "PersistentVolumeClaimList"}
 	if err := kube.List(ctx, all, client.InNamespace(namespace)); err != nil {
 		return nil, err
 	}

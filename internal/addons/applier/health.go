@@ -156,7 +156,7 @@ func (p *pass) status(ctx context.Context, items []*item, failed error) (addons.
 			s.Ready++
 		}
 	}
-	nodes := &metav1.PartialObjectMetadataList{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "NodeList"}}
+	nodes := &metav1.PartialObjectMetadataList{APIVersion: "v1", Kind: "NodeList"}
 	needsNodes := failed == nil && slices.ContainsFunc(items, func(it *item) bool { return runsPods(it.Ref) })
 	if needsNodes {
 		if err := p.kube.List(ctx, nodes, client.Limit(1)); err != nil {

@@ -67,7 +67,7 @@ func settle(ctx context.Context, api *apiclient.Client, w view) error {
 
 // moved returns v as its request wants it. It still has the old UID.
 func moved(v *volumes.Volume, host string) *volumes.Volume {
-	next := &volumes.Volume{ObjectMeta: metav1.ObjectMeta{Name: v.Name, UID: v.UID, Labels: v.Labels, Annotations: maps.Clone(v.Annotations)}, Spec: v.Spec}
+	next := &volumes.Volume{Name: v.Name, UID: v.UID, Labels: v.Labels, Annotations: maps.Clone(v.Annotations), Spec: v.Spec}
 	delete(next.Annotations, volumes.RestoreRequest)
 	next.Annotations[volumes.SelectedNode], next.Annotations[volumes.MovedFrom] = v.Request().Node, v.Node()
 	next.Spec.Local = &corev1.LocalVolumeSource{Path: v.Request().Path}
@@ -80,7 +80,7 @@ func moved(v *volumes.Volume, host string) *volumes.Volume {
 func move(ctx context.Context, api *apiclient.Client, next []*volumes.Volume) error {
 	text, err := json.Marshal(next)
 	if err == nil {
-		secret := corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: journalName}, Data: map[string][]byte{journalKey: text}}
+		secret := corev1.Secret{Name: journalName, Data: map[string][]byte{journalKey: text}}
 		err = api.Create(ctx, apiclient.Secrets.System(), secret, nil)
 	}
 	if err != nil {

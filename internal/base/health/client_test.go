@@ -153,6 +153,7 @@ func TestTwoProbesInARow(t *testing.T) {
 			if first != c.first || second != c.second || opened.Load() != c.connections {
 				t.Errorf("%s: %q and %q over %d connections", name, first, second, opened.Load())
 			}
+			time.Sleep(time.Second) // net/http waits a moment for the rest of a body before it closes the connection
 		})
 	}
 }

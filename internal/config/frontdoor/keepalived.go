@@ -41,7 +41,7 @@ func readKeepalived(lines []string) (frontends []frontend, virtual, ignored []st
 			ignored = append(ignored, fmt.Sprintf("line %d: %s, which is no address", i+1, words[0]))
 		}
 		var words []string
-		for _, w := range strings.Fields(braces.Replace(line)) {
+		for w := range strings.FieldsSeq(braces.Replace(line)) {
 			switch w {
 			case "{":
 				if len(words) > 0 {

@@ -29,7 +29,7 @@ import (
 )
 
 func TestEachScriptDefinesItsFunction(t *testing.T) {
-	for _, name := range strings.Fields("survey lock await_survivor take_over put holds workspace unpack resolve install import forget_node tidy") {
+	for name := range strings.FieldsSeq("survey lock await_survivor take_over put holds workspace unpack resolve install import forget_node tidy") {
 		script := strings.TrimSuffix(shell(name)[2], `"$@"`) + "type " + name
 		if out, err := exec.CommandContext(t.Context(), "sh", "-c", script).CombinedOutput(); err != nil || !strings.Contains(string(out), "function") {
 			t.Errorf("%s: %v: %s", name, err, out)

@@ -83,7 +83,7 @@ func (c Client) unmark(id ID) func(context.Context) error {
 
 func (c Client) marked(ctx context.Context) (all []ID, err error) {
 	out, err := c.Kubectl(ctx, nil, "get", "configmaps", inKubeSystem, "--sort-by=.metadata.creationTimestamp", "--output=name")
-	for _, object := range strings.Fields(string(out)) {
+	for object := range strings.FieldsSeq(string(out)) {
 		if id, ok := strings.CutPrefix(object, "configmap/"+markerPrefix); ok {
 			namespace, name, _ := strings.Cut(id, ".")
 			all = append(all, ID{namespace, name})

@@ -87,7 +87,7 @@ func credential(ctx context.Context, path string, getenv func(string) string, st
 		}
 	}
 	return json.NewEncoder(stdout).Encode(clientauth.ExecCredential{
-		TypeMeta: metav1.TypeMeta{APIVersion: credentialVersion, Kind: "ExecCredential"},
+		APIVersion: credentialVersion, Kind: "ExecCredential",
 		Status: &clientauth.ExecCredentialStatus{
 			ClientCertificateData: string(k.Cert), ClientKeyData: string(k.Key), ExpirationTimestamp: &metav1.Time{Time: time.Now().Add(lease)},
 		},

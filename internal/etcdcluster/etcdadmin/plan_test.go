@@ -18,7 +18,7 @@ import (
 // "m3?" a learner, "m4!" a member that is down, and "m5?…" a learner that has not caught up.
 func members(text string) []MemberStatus {
 	var ms []MemberStatus
-	for _, word := range strings.Fields(text) {
+	for word := range strings.FieldsSeq(text) {
 		name := strings.TrimRight(word, "*?!…#")
 		m := MemberStatus{
 			Name: name, IDText: strings.TrimPrefix(name, "m"), Role: Voter, Reachable: true, LeaderID: "1",
@@ -49,7 +49,7 @@ func peerURL(name string) string {
 
 func peersNamed(text string) []etcddata.Peer {
 	var ps []etcddata.Peer
-	for _, name := range strings.Fields(text) {
+	for name := range strings.FieldsSeq(text) {
 		ps = append(ps, etcddata.Peer{Name: name, URL: peerURL(name)})
 	}
 	return ps

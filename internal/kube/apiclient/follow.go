@@ -79,7 +79,7 @@ func (l *listWatch[T, P]) list(ctx context.Context, _ metav1.ListOptions) (runti
 		P(&o).SetManagedFields(nil)
 		return runtime.RawExtension{Object: P(&o)}
 	})
-	return &metav1.List{ListMeta: metav1.ListMeta{ResourceVersion: version}, Items: items}, err
+	return &metav1.List{ResourceVersion: version, Items: items}, err
 }
 
 // watch reports a transient failure as "too many requests", after which a reflector resumes instead of listing again.

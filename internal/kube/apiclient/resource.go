@@ -61,7 +61,7 @@ func (r Resource) With(query string) string { return string(r) + "?" + query }
 
 // Named returns an object that has nothing but a name.
 func Named(name string) metav1.PartialObjectMetadata {
-	return metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: name}}
+	return metav1.PartialObjectMetadata{Name: name}
 }
 
 // Get reads an object into out, which can be nil.
@@ -87,7 +87,7 @@ func (c *Client) Delete(ctx context.Context, r Resource, name string) error {
 
 // DeleteIf is Delete for an object that meets the preconditions. Otherwise the response is http.StatusConflict.
 func (c *Client) DeleteIf(ctx context.Context, r Resource, name string, only metav1.Preconditions) error {
-	options := metav1.DeleteOptions{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "DeleteOptions"}, Preconditions: &only}
+	options := metav1.DeleteOptions{APIVersion: "v1", Kind: "DeleteOptions", Preconditions: &only}
 	return c.Write(ctx, http.MethodDelete, r.Named(name), options, nil)
 }
 

@@ -51,7 +51,10 @@ func openWatch[T any, P Object[T]](ctx context.Context, c *Client, r Resource, q
 	q := url.Values{"watch": {"true"}}
 	maps.Copy(q, query)
 	body, err := c.Open(ctx, r.With(q.Encode()))
-	return decoder[T, P]{body, json.NewDecoder(body)}, err
+	if err != nil {
+		return nil, err
+	}
+	return decoder[T, P]{body, json.NewDecoder(body)}, nil
 }
 
 // errWatchClosed stands for io.EOF, after which a reflector lists again if the watch was short.

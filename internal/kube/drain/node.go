@@ -20,7 +20,7 @@ type Node corev1.Node
 // Nodes lists all nodes, with their names, specs, conditions and addresses. A node's own credentials do not permit that.
 func Nodes(ctx context.Context, api *apiclient.Client) ([]Node, error) {
 	return apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, func(n Node) Node {
-		return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Spec: n.Spec,
+		return Node{Name: n.Name, Spec: n.Spec,
 			Status: corev1.NodeStatus{Conditions: n.Status.Conditions, Addresses: n.Status.Addresses}}
 	})
 }

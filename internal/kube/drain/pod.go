@@ -105,7 +105,7 @@ func (p Pod) Evict(ctx context.Context, api *apiclient.Client, dryRun bool) erro
 		path, options.DryRun = path+"?dryRun=All", []string{metav1.DryRunAll}
 	}
 	return apiclient.Ignore(api.Write(ctx, http.MethodPost, path, policyv1.Eviction{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "policy/v1", Kind: "Eviction"},
-		ObjectMeta: metav1.ObjectMeta{Name: p.Name, Namespace: p.Namespace}, DeleteOptions: options,
+		APIVersion: "policy/v1", Kind: "Eviction",
+		Name: p.Name, Namespace: p.Namespace, DeleteOptions: options,
 	}, nil), http.StatusNotFound, http.StatusConflict)
 }

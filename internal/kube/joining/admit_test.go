@@ -17,7 +17,6 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/hactl/hactl/internal/kube/revoke"
@@ -40,7 +39,7 @@ type gate struct {
 func newGate(t *testing.T) *gate {
 	g := &gate{tokens: map[string]*corev1.Secret{}, revoked: "stolen", before: func(*http.Request) bool { return false }}
 	for _, node := range []string{"w1", "w2", "stolen"} {
-		g.tokens[namePrefix+node] = &corev1.Secret{ObjectMeta: metav1.ObjectMeta{ResourceVersion: "1", Annotations: map[string]string{nodeAnnotation: node}}}
+		g.tokens[namePrefix+node] = &corev1.Secret{ResourceVersion: "1", Annotations: map[string]string{nodeAnnotation: node}}
 	}
 	_, key, _ := ed25519.GenerateKey(nil)
 	for _, r := range []struct{ name, token, node, group string }{
@@ -50,7 +49,7 @@ func newGate(t *testing.T) *gate {
 	} {
 		der := must.Get(x509.CreateCertificateRequest(rand.Reader, &x509.CertificateRequest{Subject: pkix.Name{CommonName: "system:node:" + r.node}}, key))(t)
 		g.requests = append(g.requests, signingRequest{
-			ObjectMeta: metav1.ObjectMeta{Name: r.name, UID: types.UID(r.name)},
+			Name: r.name, UID: types.UID(r.name),
 			Spec: certificatesv1.CertificateSigningRequestSpec{
 				Username: "system:bootstrap:" + r.token, Groups: []string{r.group}, Request: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
 			},

@@ -116,7 +116,7 @@ func publish(ctx context.Context, api *apiclient.Client, name string, data map[s
 }
 
 func publishOnce(ctx context.Context, api *apiclient.Client, name string, data map[string]string, keep bool) error {
-	want := corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{managed: "hactl"}}, Data: data}
+	want := corev1.ConfigMap{Name: name, Labels: map[string]string{managed: "hactl"}, Data: data}
 	var have corev1.ConfigMap
 	err := api.Get(ctx, configMaps, name, &have)
 	if senders, ok := have.Data[KeySenders]; ok {
@@ -222,7 +222,7 @@ func rights() []right {
 	}
 	bind := func(resource apiclient.Resource, name, kind, role string, groups ...string) right {
 		b := rbacv1.RoleBinding{ // a ClusterRoleBinding has the same fields
-			ObjectMeta: metav1.ObjectMeta{Name: name}, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
+			Name: name, RoleRef: rbacv1.RoleRef{APIGroup: rbacv1.GroupName, Kind: kind, Name: role},
 		}
 		for _, g := range groups {
 			b.Subjects = append(b.Subjects, rbacv1.Subject{APIGroup: rbacv1.GroupName, Kind: "Group", Name: g})

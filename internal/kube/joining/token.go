@@ -13,7 +13,6 @@ import (
 
 	authorizationv1 "k8s.io/api/authorization/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 )
@@ -44,7 +43,7 @@ type Token struct {
 func CreateToken(ctx context.Context, api *apiclient.Client, t Token) (string, error) {
 	id, key := strings.ToLower(rand.Text()[:6]), strings.ToLower(rand.Text()[:16])
 	s := corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: namePrefix + id}, Type: corev1.SecretTypeBootstrapToken,
+		Name: namePrefix + id, Type: corev1.SecretTypeBootstrapToken,
 		StringData: map[string]string{
 			"token-id": id, "token-secret": key, "description": t.Note,
 			"usage-bootstrap-authentication": "true", "auth-extra-groups": group,

@@ -16,7 +16,6 @@ import (
 	"time"
 
 	certificatesv1 "k8s.io/api/certificates/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/util/cert"
 
 	"github.com/hactl/hactl/internal/base/atomicfile"
@@ -136,7 +135,7 @@ func (k kind) signed(ctx context.Context, api *apiclient.Client, der []byte) ([]
 	defer cancel()
 	var r certificatesv1.CertificateSigningRequest
 	err := api.Create(ctx, apiclient.SigningRequests, certificatesv1.CertificateSigningRequest{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "csr-"},
+		GenerateName: "csr-",
 		Spec: certificatesv1.CertificateSigningRequestSpec{
 			Request:    pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE REQUEST", Bytes: der}),
 			SignerName: k.signer, Usages: []certificatesv1.KeyUsage{certificatesv1.UsageDigitalSignature, k.usage},

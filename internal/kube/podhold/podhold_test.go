@@ -70,7 +70,7 @@ func TestFieldsOfLaterReleasesStay(t *testing.T) {
 	}
 	p := storedtest.DatabasePod("old")
 	spec := append(must.Get(p.Spec.Marshal())(t), field(999, []byte("later"))...)
-	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Pod"}, Raw: field(2, spec)}
+	envelope := runtime.Unknown{APIVersion: "v1", Kind: "Pod", Raw: field(2, spec)}
 	value := append([]byte("k8s\x00"), must.Get(envelope.Marshal())(t)...)
 	if free, _ := released(Writes(pods, "shop/db-0", value)[dbKey]); !bytes.Equal(free, value) {
 		t.Errorf("got %q, want %q", free, value)
@@ -82,7 +82,7 @@ func runs(pods ...string) Node {
 	n := Node{Answered: true}
 	for _, p := range pods {
 		words := strings.Split(p, "/")
-		n.Running = append(n.Running, corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: words[0], Name: words[1], UID: types.UID(words[2])}})
+		n.Running = append(n.Running, corev1.Pod{Namespace: words[0], Name: words[1], UID: types.UID(words[2])})
 	}
 	return n
 }

@@ -77,7 +77,7 @@ func HasAddresses(ctx context.Context, api *apiclient.Client) (bool, error) {
 // removeNames removes the names that nodes may have given themselves. A cloud controller soon puts its own back.
 func removeNames(ctx context.Context, api *apiclient.Client) error {
 	nodes, err := apiclient.ListTrimmed(ctx, api, apiclient.Nodes, nil, func(n corev1.Node) corev1.Node {
-		return corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Status: corev1.NodeStatus{Addresses: n.Status.Addresses}}
+		return corev1.Node{Name: n.Name, Status: corev1.NodeStatus{Addresses: n.Status.Addresses}}
 	})
 	for _, n := range nodes {
 		kept := slices.DeleteFunc(slices.Clone(n.Status.Addresses), func(a corev1.NodeAddress) bool { return conditions.IsName(a) && a.Address != n.Name })

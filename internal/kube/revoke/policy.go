@@ -69,7 +69,7 @@ func deny(ctx context.Context, api *apiclient.Client, node string) error {
 		Operations: []admissionv1.OperationType{admissionv1.OperationAll},
 		Rule:       admissionv1.Rule{APIGroups: all, APIVersions: all, Resources: []string{"*/*"}},
 	}
-	policy := admissionv1.ValidatingAdmissionPolicy{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: admissionv1.ValidatingAdmissionPolicySpec{
+	policy := admissionv1.ValidatingAdmissionPolicy{Name: name, Spec: admissionv1.ValidatingAdmissionPolicySpec{
 		FailurePolicy:    new(admissionv1.Fail),
 		MatchConstraints: &admissionv1.MatchResources{ResourceRules: []admissionv1.NamedRuleWithOperations{{RuleWithOperations: everything}}},
 		MatchConditions:  []admissionv1.MatchCondition{{Name: "node", Expression: fmt.Sprintf("request.userInfo.username == %q", userPrefix+node)}},
@@ -94,7 +94,7 @@ func deny(ctx context.Context, api *apiclient.Client, node string) error {
 // with a dry run.
 func awaitDenial(ctx context.Context, server *apiclient.Client, node string) error {
 	asNode := server.As(userPrefix+node, "system:nodes")
-	plain := corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: node}} // which the policy for nodes' addresses lets pass
+	plain := corev1.Node{Name: node} // which the policy for nodes' addresses lets pass
 	plain.Status.Addresses = []corev1.NodeAddress{{Type: corev1.NodeHostName, Address: node}}
 	for {
 		err := asNode.Write(ctx, http.MethodPost, apiclient.Nodes.With("dryRun=All"), plain, nil)

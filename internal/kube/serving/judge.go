@@ -12,7 +12,6 @@ import (
 
 	certificatesv1 "k8s.io/api/certificates/v1"
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // signer is Kubernetes' signer for these certificates.
@@ -37,7 +36,7 @@ type Node corev1.Node
 
 // trimmed returns what Judge needs of the node. The agent holds a list of all.
 func (n Node) trimmed() Node {
-	return Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Status: corev1.NodeStatus{Addresses: n.Status.Addresses}}
+	return Node{Name: n.Name, Status: corev1.NodeStatus{Addresses: n.Status.Addresses}}
 }
 
 // has reports whether ip is one of the node's addresses, according to the node.

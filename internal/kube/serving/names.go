@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
 // Service is a Service whose names and addresses no node may claim.
@@ -15,7 +14,7 @@ type Service corev1.Service
 
 // trimmed returns what Judge needs of the service.
 func (s Service) trimmed() Service {
-	return Service{ObjectMeta: metav1.ObjectMeta{Namespace: s.Namespace, Name: s.Name}, Spec: corev1.ServiceSpec{ClusterIPs: s.Spec.ClusterIPs}}
+	return Service{Namespace: s.Namespace, Name: s.Name, Spec: corev1.ServiceSpec{ClusterIPs: s.Spec.ClusterIPs}}
 }
 
 func (s Service) String() string { return s.Namespace + "/" + s.Name }

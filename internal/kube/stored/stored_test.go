@@ -42,7 +42,7 @@ func TestKeysAndTheirNames(t *testing.T) {
 		if !matches(c.word, "shop") || matches(c.word+"x", "shop") || matches(c.word, "other") != (c.namespace == "") {
 			t.Errorf("%s does not select exactly %s", c.word, c.key)
 		}
-		for _, word := range strings.Fields(c.also + " " + c.not) {
+		for word := range strings.FieldsSeq(c.also + " " + c.not) {
 			if want := strings.Contains(" "+c.also+" ", " "+word+" "); matches(word, "") != want {
 				t.Errorf("does %s select %s? Want %v", word, c.key, want)
 			}
@@ -79,7 +79,7 @@ func service(t testing.TB, spec, status []byte) []byte {
 	} {
 		raw = protowire.AppendBytes(protowire.AppendTag(raw, protowire.Number(i+1), protowire.BytesType), part)
 	}
-	return append([]byte(protobufMagic), must.Get((&runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Service"}, Raw: raw}).Marshal())(t)...)
+	return append([]byte(protobufMagic), must.Get((&runtime.Unknown{APIVersion: "v1", Kind: "Service", Raw: raw}).Marshal())(t)...)
 }
 
 const serviceAsJSON = `{"apiVersion": "v1", "kind": "Service", "metadata": {"name": "web", "uid": "u1"}, "spec": {"clusterIP": "10.96.0.9"}}`

@@ -319,7 +319,7 @@ func gates(t *testing.T) []int {
 	var pids []int
 	for _, file := range children {
 		data, _ := os.ReadFile(file)
-		for _, pid := range strings.Fields(string(data)) {
+		for pid := range strings.FieldsSeq(string(data)) {
 			if args, _ := os.ReadFile("/proc/" + pid + "/cmdline"); strings.Contains(string(args), GateArg) {
 				pids = append(pids, atoi(t, pid))
 			}

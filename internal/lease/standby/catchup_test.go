@@ -44,9 +44,9 @@ type mutant struct {
 }
 
 func pageOf(next string, revisions ...uint64) *metav1.PartialObjectMetadataList {
-	page := &metav1.PartialObjectMetadataList{ListMeta: metav1.ListMeta{ResourceVersion: "20", Continue: next}}
+	page := &metav1.PartialObjectMetadataList{ResourceVersion: "20", Continue: next}
 	for _, r := range revisions {
-		page.Items = append(page.Items, metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: "99", ResourceVersion: fmt.Sprint(r)}})
+		page.Items = append(page.Items, metav1.PartialObjectMetadata{Name: "99", ResourceVersion: fmt.Sprint(r)})
 	}
 	return page
 }

@@ -111,7 +111,7 @@ metadata: {name: w1, creationTimestamp: "2027-01-01T00:00:00Z", managedFields: [
 spec: {podCIDRs: [10.244.3.0/24], taints: [{key: a, effect: NoSchedule}]}
 status: {capacity: {memory: 4Gi}, conditions: [{type: Ready, status: "True"}], nodeInfo: {kubeletVersion: v1.99.1}}`), &n))
 	const field15 = "\x7a\x03new"
-	envelope := runtime.Unknown{TypeMeta: runtime.TypeMeta{APIVersion: "v1", Kind: "Node"}, Raw: append(must.Get(n.Marshal())(t), field15...)}
+	envelope := runtime.Unknown{APIVersion: "v1", Kind: "Node", Raw: append(must.Get(n.Marshal())(t), field15...)}
 	return protobufMagic + string(must.Get(envelope.Marshal())(t))
 }
 

@@ -364,8 +364,8 @@ func explain(seed string, err error) error {
 		return fmt.Errorf("the machine at %s responds with another token or cluster name", seed)
 	}
 	text := strings.TrimSpace(err.Error())
-	if i := strings.LastIndex(text, ": "); i >= 0 {
-		text = text[i+2:] // "connection refused", from a list with one element
+	if _, cause, ok := strings.CutLast(text, ": "); ok {
+		text = cause // "connection refused", from a list with one element
 	}
 	return fmt.Errorf("%s is unreachable: %s", seed, text)
 }

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/hactl/hactl/internal/base/exitcode"
@@ -40,7 +39,7 @@ const (
 // trimNode returns what the probes need of a node. Of its images, that is the pause image.
 func trimNode(n corev1.Node) corev1.Node {
 	pause := slices.DeleteFunc(n.Status.Images, func(i corev1.ContainerImage) bool { return !slices.ContainsFunc(i.Names, isPauseImage) })
-	return corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: n.Name}, Status: corev1.NodeStatus{Conditions: n.Status.Conditions, Images: pause}}
+	return corev1.Node{Name: n.Name, Status: corev1.NodeStatus{Conditions: n.Status.Conditions, Images: pause}}
 }
 
 func isPauseImage(name string) bool { return strings.Contains(name, "/pause:") }
@@ -181,7 +180,7 @@ func (s *session) probePod(node, image string) corev1.Pod {
 		}}
 	}
 	return corev1.Pod{
-		ObjectMeta: metav1.ObjectMeta{GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.self.Name}},
+		GenerateName: "hactl-adopt-", Labels: map[string]string{probeLabel: s.self.Name},
 		Spec: corev1.PodSpec{
 			NodeName: node, HostNetwork: true, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 			AutomountServiceAccountToken: new(false), TerminationGracePeriodSeconds: new(int64(1)), ActiveDeadlineSeconds: new(int64(600)),

@@ -12,6 +12,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/url"
 	"os"
 	"path"
 	"path/filepath"
@@ -135,6 +136,41 @@ func TestABundleComesFromTheNextMirror(t *testing.T) {
 	r.bundle.From = config.Images{Mirrors: map[string][]string{"example.test": {empty.URL, r.bundle.From.Mirror}}, NoFallback: true}
 	if size := must(Bundle(t.Context(), r.bundle)); size == 0 {
 		t.Error("the bundle is empty")
+	}
+}
+
+func TestABundleLogsInWhereItIsRedirected(t *testing.T) {
+	r := newRegistry(t)
+	registry := r.bundle.From.Mirror
+	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+		if req.Header.Get("Authorization") != "" {
+			t.Error("the login went to another server")
+		}
+		http.Redirect(w, req, strings.Replace(registry, "/k8s", "/v2/k8s", 1)+strings.TrimPrefix(req.URL.Path, "/v2"), http.StatusTemporaryRedirect)
+	}))
+	defer front.Close()
+	r.bundle.From.Mirror = front.URL
+	if size := must(Bundle(t.Context(), r.bundle)); size == 0 {
+		t.Error("the bundle is empty")
+	}
+}
+
+func TestARedirectSendsNoLoginInTheClear(t *testing.T) {
+	for redirect, want := range map[string]bool{
+		"https://a.test https://b.test":          true,
+		"http://a.test https://b.test":           true,
+		"http://a.test:5000 https://a.test:5000": true,
+		"http://a.test http://a.test:5000":       true,
+		"https://a.test https://a.test/other":    false, // auth.Client has tried that
+		"http://a.test http://a.test/other":      false,
+		"https://a.test http://a.test:5000":      false,
+		"https://a.test http://b.test":           false,
+		"http://a.test http://b.test:5000":       false,
+	} {
+		asked, target, _ := strings.Cut(redirect, " ")
+		if got := mayLogIn(must(url.Parse(asked)), must(url.Parse(target))); got != want {
+			t.Errorf("from %s to %s: %t", asked, target, got)
+		}
 	}
 }
 

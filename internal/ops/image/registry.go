@@ -46,7 +46,7 @@ func fits(p *oci.Platform, arch string) bool {
 }
 
 // newClient returns a client with Docker's credentials and the environment's proxy.
-func newClient() (*auth.Client, error) {
+func newClient() (remote.Client, error) {
 	client := &auth.Client{Cache: auth.NewCache()}
 	client.SetUserAgent("hactl/" + version.Release)
 	dialer := net.Dialer{Timeout: 15 * time.Second}
@@ -66,7 +66,36 @@ func newClient() (*auth.Client, error) {
 		return nil, fmt.Errorf("read Docker's credentials: %w", err)
 	}
 	client.Credential = credentials.Credential(store)
-	return client, nil
+	return following{client}, nil
+}
+
+// following logs in at a registry that another one redirects to, with the credentials for that registry.
+// auth.Client only answers the challenges of the host that it has asked.
+type following struct{ *auth.Client }
+
+// Do sends a request without a body.
+func (f following) Do(req *http.Request) (*http.Response, error) {
+	resp, err := f.Client.Do(req)
+	if err != nil || resp.StatusCode != http.StatusUnauthorized {
+		return resp, err
+	}
+	target := resp.Request.URL
+	if !mayLogIn(req.URL, target) {
+		return resp, nil
+	}
+	resp.Body.Close()
+	again := req.Clone(req.Context())
+	again.URL, again.Host = target, target.Host
+	return f.Client.Do(again)
+}
+
+// mayLogIn reports whether a redirect has led to another server that can be trusted with its login. Without TLS, that
+// is only a machine that the user has chosen to ask without TLS.
+func mayLogIn(asked, target *url.URL) bool {
+	if target.Scheme == "https" {
+		return asked.Scheme != "https" || asked.Host != target.Host
+	}
+	return asked.Scheme == "http" && asked.Hostname() == target.Hostname() && asked.Port() != target.Port()
 }
 
 // idleTimeoutConn fails a read that gets nothing for idleTimeout. A download as a whole may take any time.
@@ -88,7 +117,7 @@ type found struct {
 }
 
 // findAnywhere tries an image's sources in the order in which nodes do.
-func findAnywhere(ctx context.Context, client *auth.Client, from config.Images, ref reference.Named, arch string) (*found, error) {
+func findAnywhere(ctx context.Context, client remote.Client, from config.Images, ref reference.Named, arch string) (*found, error) {
 	sources, itself, err := from.Sources(reference.Domain(ref))
 	if itself {
 		sources = append(sources, nil)
@@ -104,7 +133,7 @@ func findAnywhere(ctx context.Context, client *auth.Client, from config.Images, 
 }
 
 // find looks up what an image consists of on one architecture.
-func find(ctx context.Context, client *auth.Client, mirror *url.URL, ref reference.Named, arch string) (*found, error) {
+func find(ctx context.Context, client remote.Client, mirror *url.URL, ref reference.Named, arch string) (*found, error) {
 	source := ref.String()
 	if mirror != nil {
 		source = mirrored(ref, mirror)

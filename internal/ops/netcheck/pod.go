@@ -31,8 +31,8 @@ type staticPod struct{ file, mark string }
 func startPod(dir, image string) (*staticPod, error) {
 	p := &staticPod{file: filepath.Join(dir, podName+".json"), mark: rand.Text()}
 	text, err := json.Marshal(corev1.Pod{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
-		ObjectMeta: metav1.ObjectMeta{Name: podName, Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": podName}},
+		APIVersion: "v1", Kind: "Pod",
+		Name: podName, Namespace: metav1.NamespaceSystem, Labels: map[string]string{"k8s-app": podName},
 		Spec: corev1.PodSpec{
 			Containers:                    []corev1.Container{{Name: "pause", Image: image, Env: []corev1.EnvVar{{Name: markVar, Value: p.mark}}}},
 			Tolerations:                   []corev1.Toleration{{Operator: corev1.TolerationOpExists}},

@@ -221,12 +221,12 @@ func lookSystemd(ctx context.Context) Systemd {
 		return s
 	}
 	defer conn.Close()
-	if version, err := conn.GetManagerProperty("Version"); err == nil {
+	if version, err := conn.GetManagerPropertyContext(ctx, "Version"); err == nil {
 		s.Version = systemd.MajorVersion(version)
 	} else {
 		s.BusErr = err
 	}
-	if env, err := conn.GetManagerProperty("Environment"); err == nil {
+	if env, err := conn.GetManagerPropertyContext(ctx, "Environment"); err == nil {
 		s.Proxy = httpsProxy.MatchString(env)
 	}
 	if state, err := conn.SystemStateContext(ctx); err == nil {

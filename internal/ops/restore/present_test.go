@@ -52,9 +52,9 @@ func (p *patroni) values(t *testing.T) map[string]string {
 		return metav1.ObjectMeta{Namespace: "shop", Name: name, Annotations: map[string]string{"leader": leader, "renewTime": string(p.when)}}
 	}
 	add("pods", p.pod)
-	add("minions", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w1"}})
-	add("minions", &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "w2"}})
-	add(claims, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "data-db-0", UID: p.claim}})
+	add("minions", &corev1.Node{Name: "w1"})
+	add("minions", &corev1.Node{Name: "w2"})
+	add(claims, &corev1.PersistentVolumeClaim{Namespace: "shop", Name: "data-db-0", UID: p.claim})
 	add("services/endpoints", &endpoints{ObjectMeta: record("db", p.leader)})
 	add("services/endpoints", &endpoints{ObjectMeta: note("db-sync")})
 	add("services/endpoints", &endpoints{ObjectMeta: note("db-external"), Subsets: make([]endpointSubset, 1)})

@@ -170,8 +170,8 @@ func steps(hint string, dev bool) []step {
 	var all []step
 	for part := range strings.SplitSeq(strings.ReplaceAll(hint, ", then hactl ", "; then: hactl "), "; ") {
 		where, text := "", part
-		if i := strings.LastIndex(part, ": "); i >= 0 {
-			where, text = part[:i], part[i+2:]
+		if before, after, ok := strings.CutLast(part, ": "); ok {
+			where, text = before, after
 		}
 		switch {
 		case !commands.MatchString(text):

@@ -49,7 +49,7 @@ func (m *Manager) hardwareWatchdog(ctx context.Context) hardwareWatchdog {
 			if err != nil {
 				return 0, err
 			}
-			text, err := conn.GetManagerProperty(property)
+			text, err := conn.GetManagerPropertyContext(ctx, property)
 			if err != nil {
 				return 0, err
 			}

@@ -29,7 +29,7 @@ func (m *Manager) Version(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	text, err := conn.GetManagerProperty("Version")
+	text, err := conn.GetManagerPropertyContext(ctx, "Version")
 	if err != nil {
 		return 0, fmt.Errorf("ask for systemd's version: %w", err)
 	}

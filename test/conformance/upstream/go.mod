@@ -3,7 +3,7 @@
 // use instead: go list -mod=mod -deps -test k8s.io/kubernetes/test/e2e tool
 module github.com/hactl/hactl/test/conformance/upstream
 
-go 1.26.0
+go 1.27.5
 
 godebug default=go1.26
 

@@ -182,7 +182,7 @@ func TestAFirewallMakesNoSecondHolder(t *testing.T) {
 	l.holder(first)
 	log := l.read("log")[before:]
 	// The removal follows this line at once.
-	if removed := strings.Index(log, "the virtual IP is removed"); removed < 0 || strings.Contains(log[:removed], "the virtual IP is added") {
+	if before, _, ok := strings.Cut(log, "the virtual IP is removed"); !ok || strings.Contains(before, "the virtual IP is added") {
 		t.Error("another master has added the address before the holder removed it")
 	}
 }

@@ -5,7 +5,7 @@
 // their packages only once. The excluded versions are the newer ones that these programs ask for.
 module github.com/cert-manager/cert-manager/lab
 
-go 1.26.8
+go 1.27.5
 
 godebug default=go1.26
 

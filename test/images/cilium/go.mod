@@ -1,7 +1,7 @@
 // Module cilium pins Cilium for the lab: its programs, the source of its BPF programs, and its chart.
 module github.com/hactl/hactl/test/images/cilium
 
-go 1.26.8
+go 1.27.5
 
 tool (
 	github.com/cilium/cilium/cilium-dbg

@@ -2,7 +2,7 @@
 // packages only once.
 module github.com/hactl/hactl/test/images/cloud
 
-go 1.26.0
+go 1.27.5
 
 godebug default=go1.26
 

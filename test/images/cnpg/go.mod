@@ -1,7 +1,7 @@
 // Module cnpg pins CloudNativePG for the lab: its program, and its manifest.
 module github.com/hactl/hactl/test/images/cnpg
 
-go 1.26.8
+go 1.27.5
 
 tool github.com/cloudnative-pg/cloudnative-pg/cmd/manager
 

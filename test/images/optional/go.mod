@@ -4,7 +4,7 @@
 // their packages only once. The excluded versions are the newer ones that these programs ask for.
 module github.com/hactl/hactl/test/images/optional
 
-go 1.26.8
+go 1.27.5
 
 godebug default=go1.26
 

@@ -1,7 +1,7 @@
 // Module otelcol pins the OpenTelemetry Collector for the lab. Its own module keeps its versions apart from Kubernetes'.
 module github.com/hactl/hactl/test/images/otelcol
 
-go 1.26
+go 1.27.5
 
 require (
 	github.com/open-telemetry/opentelemetry-collector-contrib/connector/failoverconnector v0.146.0

@@ -5,7 +5,7 @@
 // Tidy it with -e: only the tests of flannel need packages of those versions.
 module github.com/hactl/hactl/test/images/upstream
 
-go 1.26.8
+go 1.27.5
 
 godebug default=go1.26
 

@@ -1,7 +1,7 @@
 // Module victorialogs pins VictoriaLogs for the lab.
 module github.com/hactl/hactl/test/images/victorialogs
 
-go 1.26.5
+go 1.27.5
 
 tool github.com/VictoriaMetrics/VictoriaLogs/app/victoria-logs
 

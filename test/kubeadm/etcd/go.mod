@@ -1,7 +1,7 @@
 // Module etcd pins the oldest etcd that hactl adopt takes over.
 module github.com/hactl/hactl/test/kubeadm/etcd
 
-go 1.26.0
+go 1.27.5
 
 tool go.etcd.io/etcd/server/v3
 

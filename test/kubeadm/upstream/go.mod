@@ -1,7 +1,7 @@
 // Module upstream builds kubeadm of the release that kube/go.mod pins, and has the same replacements.
 module github.com/hactl/hactl/test/kubeadm/upstream
 
-go 1.26.0
+go 1.27.5
 
 godebug default=go1.26
 

@@ -158,9 +158,9 @@ func TestPlans(t *testing.T) {
 			func(w *Input) { w.Cluster.Workers[1].Sysctls = map[string]string{"vm.swappiness": "0"} }, inTurn + "; join-worker w2",
 		},
 		"a worker has settings that the file has not": {func(w *Input) { w.change(func(f *Facts) { f.Tuning = "other" }, "w1") }, "join-worker w1"},
-		"a worker is down":                            {func(w *Input) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
-		"a worker less":                               {func(w *Input) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
-		"pruned":                                      {func(w *Input) { w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true }, "remove w2; " + inTurn},
+		"a worker is down": {func(w *Input) { w.erase("w2"); w.Machines["w1"] = Facts{Down: true} }, "install w2; join-worker w2"},
+		"a worker less":    {func(w *Input) { w.Cluster.Workers = w.Cluster.Workers[:1] }, ""},
+		"pruned":           {func(w *Input) { w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true }, "remove w2; " + inTurn},
 		"pruned, and the machine is another cluster's now": {func(w *Input) {
 			w.Cluster.Workers, w.Prune = w.Cluster.Workers[:1], true
 			w.change(func(f *Facts) { f.CA = newCA(t) }, "w2")

@@ -30,7 +30,7 @@ func TestNews(t *testing.T) {
 			var all []*metav1.PartialObjectMetadata
 			for o := range strings.SplitSeq(what, ",") {
 				name, at, _ := strings.Cut(o, "@")
-				all = append(all, &metav1.PartialObjectMetadata{ObjectMeta: metav1.ObjectMeta{Name: prefix + name, ResourceVersion: at}})
+				all = append(all, &metav1.PartialObjectMetadata{Name: prefix + name, ResourceVersion: at})
 			}
 			if kind == "LIST" {
 				n.listed("8", all)

@@ -163,8 +163,8 @@ const (
 
 func callKindOf(method string) callKind {
 	service, name := "", method
-	if i := strings.LastIndexByte(method, '/'); i >= 0 {
-		service, name = strings.TrimPrefix(method[:i], "/"), method[i+1:]
+	if before, after, ok := strings.CutLast(method, "/"); ok {
+		service, name = strings.TrimPrefix(before, "/"), after
 	}
 	switch service {
 	case "etcdserverpb.Watch":

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/hactl/hactl/internal/kube/apiclient"
 	"github.com/hactl/hactl/internal/ops/steps"
@@ -53,7 +52,7 @@ func verifyScheduling(ctx context.Context, c *apiclient.Client, master string) e
 		return err
 	}
 	pods, name := apiclient.Pods.System(), probeName(master)
-	probe := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: name}, Spec: corev1.PodSpec{
+	probe := corev1.Pod{Name: name, Spec: corev1.PodSpec{
 		Containers:                   []corev1.Container{{Name: "none", Image: "none.invalid/none", ImagePullPolicy: corev1.PullNever}},
 		Tolerations:                  []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
 		AutomountServiceAccountToken: new(false),
