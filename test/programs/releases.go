@@ -28,6 +28,16 @@ func Releases() []Release {
 	}
 }
 
+// asReleased makes a release, by its name, behave with today's Go as it did with the Go that it was built with.
+var asReleased = map[string]Patch{
+	// Since Go 1.27, json.NewDecoder panics without a reader.
+	"fifth": {
+		File: "internal/kube/apiclient/watch.go",
+		Old:  "return decoder[T, P]{body, json.NewDecoder(body)}, err",
+		New:  "if err != nil { return nil, err }; return decoder[T, P]{body, json.NewDecoder(body)}, nil",
+	},
+}
+
 // Programs returns the directory with the release's hactl and podmaster. It builds them from this
 // repository's history if they are not in the cache.
 func (r Release) Programs(ctx context.Context) (dir string, err error) {
@@ -69,6 +79,9 @@ func (r Release) source(ctx context.Context, dir string) error {
 	}
 	if err := errors.Join(unpack.Start(), archive.Run(), unpack.Wait()); err != nil {
 		return fmt.Errorf("the %s release, commit %.7s, is not in this clone: %w: %s\ntry: git fetch --unshallow, or %s=DIR with its programs", r.Name, r.Commit, err, stderr.String(), r.variable())
+	}
+	if patch, ok := asReleased[r.Name]; ok {
+		return patch.apply(dir)
 	}
 	return nil
 }
