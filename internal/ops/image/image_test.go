@@ -156,6 +156,19 @@ func TestABundleLogsInWhereItIsRedirected(t *testing.T) {
 }
 
 func TestARedirectSendsNoLoginInTheClear(t *testing.T) {
+	manifest := strings.TrimSuffix(newRegistry(t).bundle.From.Mirror, "/k8s") + "/v2/k8s/app/manifests/1"
+	front := httptest.NewTLSServer(http.RedirectHandler(manifest, http.StatusTemporaryRedirect))
+	defer front.Close()
+	client := must(newClient()).(following)
+	client.Client.Client = front.Client()
+	resp := must(client.Do(must(http.NewRequestWithContext(t.Context(), http.MethodGet, front.URL, nil))))
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusUnauthorized {
+		t.Errorf("the registry without TLS says %s, so it got the login", resp.Status)
+	}
+}
+
+func TestWhichRedirectsMayLogIn(t *testing.T) {
 	for redirect, want := range map[string]bool{
 		"https://a.test https://b.test":          true,
 		"http://a.test https://b.test":           true,
