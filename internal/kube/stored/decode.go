@@ -91,6 +91,14 @@ func decodeProtobuf(data []byte) (*unstructured.Unstructured, bool, error) {
 	if envelope.Unmarshal(data) != nil {
 		return nil, false, errMalformed
 	}
+	if removed, ok := removedKinds[envelope.TypeMeta]; ok {
+		content, err := removed.read(envelope.Raw)
+		if err != nil {
+			return nil, false, err
+		}
+		content["apiVersion"], content["kind"] = envelope.APIVersion, envelope.Kind
+		return &unstructured.Unstructured{Object: content}, true, nil
+	}
 	empty, _ := scheme.Scheme.New(envelope.GroupVersionKind())
 	typed, known := empty.(interface {
 		Unmarshal([]byte) error
