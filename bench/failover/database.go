@@ -81,7 +81,7 @@ func (p *appPlane) deployDatabase(ctx context.Context) error {
 		return err
 	}
 	files["kustomization.yaml"] += onWorker
-	database := strings.Replace(files["database.yaml"], "affinity: {", onMasters, 1)
+	database := strings.Replace(postgres.WithShortLease(files["database.yaml"]), "affinity: {", onMasters, 1)
 	if p.workload == defaultTimers {
 		database = postgres.WithDefaultTimers(database)
 	}

@@ -14,8 +14,9 @@ spec:
     synchronous: {method: any, number: 1, failoverQuorum: true}
     # The remaining lines only shorten timers.
     parameters: {wal_receiver_timeout: 2s, wal_retrieve_retry_interval: 500ms}
-  primaryLease: {leaseDurationSeconds: 4, renewDeadlineSeconds: 2, retryPeriodSeconds: 1}
   probes:
-    liveness: {isolationCheck: {requestTimeout: 900, connectionTimeout: 900}} # with the two timers above, less than the lease
     startup: {periodSeconds: 2}
     readiness: {periodSeconds: 2, failureThreshold: 5}
+    # The last two lines shorten the lease from 15 s to 4. Enable both or neither, and only on machines that are never overloaded.
+    # liveness: {isolationCheck: {requestTimeout: 900, connectionTimeout: 900}}
+  # primaryLease: {leaseDurationSeconds: 4, renewDeadlineSeconds: 2, retryPeriodSeconds: 1}

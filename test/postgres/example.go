@@ -58,6 +58,11 @@ func Files(ctx context.Context) (map[string]string, error) {
 	return files, nil
 }
 
+// WithShortLease returns database.yaml with the two lines that it offers as comments.
+func WithShortLease(database string) string {
+	return strings.NewReplacer("# liveness:", "liveness:", "# primaryLease:", "primaryLease:").Replace(database)
+}
+
 // WithDefaultTimers returns database.yaml without the lines that shorten the operator's timers.
 func WithDefaultTimers(database string) string {
 	rest, _, _ := strings.Cut(database, "    # The remaining lines only shorten timers.")
