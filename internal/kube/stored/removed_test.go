@@ -6,8 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/apimachinery/pkg/runtime/schema"
-	"k8s.io/client-go/kubernetes/scheme"
+	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/hactl/hactl/test/must"
 )
@@ -52,24 +51,15 @@ func TestALayoutDropsNothingSilently(t *testing.T) {
 	}
 }
 
-// Kubernetes' libraries drop alpha and beta versions, which backups still have. Add the kinds of such a version to removedKinds.
-func TestNoVersionThatAReleaseReadIsLost(t *testing.T) {
-	for version := range strings.FieldsSeq(`
-		admissionregistration.k8s.io/v1alpha1 admissionregistration.k8s.io/v1beta1 apps/v1beta1 apps/v1beta2
-		authentication.k8s.io/v1alpha1 authentication.k8s.io/v1beta1 authorization.k8s.io/v1beta1 batch/v1beta1
-		certificates.k8s.io/v1alpha1 certificates.k8s.io/v1beta1 coordination.k8s.io/v1alpha2 coordination.k8s.io/v1beta1
-		discovery.k8s.io/v1beta1 events.k8s.io/v1beta1 extensions/v1beta1 flowcontrol.apiserver.k8s.io/v1beta1
-		flowcontrol.apiserver.k8s.io/v1beta2 flowcontrol.apiserver.k8s.io/v1beta3 internal.apiserver.k8s.io/v1alpha1
-		lifecycle.k8s.io/v1alpha1 networking.k8s.io/v1beta1 node.k8s.io/v1alpha1 node.k8s.io/v1beta1 policy/v1beta1
-		rbac.authorization.k8s.io/v1alpha1 rbac.authorization.k8s.io/v1beta1 resource.k8s.io/v1alpha3 resource.k8s.io/v1beta1
-		resource.k8s.io/v1beta2 scheduling.k8s.io/v1alpha2 scheduling.k8s.io/v1alpha3 scheduling.k8s.io/v1beta1 storage.k8s.io/v1alpha1
-		storage.k8s.io/v1beta1 storagemigration.k8s.io/v1beta1`) {
-		known := scheme.Scheme.IsVersionRegistered(must.Get(schema.ParseGroupVersion(version))(t))
-		for kind := range removedKinds {
-			known = known || kind.APIVersion == version
-		}
-		if !known {
-			t.Errorf("objects of %s can no longer be read", version)
+// Kubernetes' libraries drop alpha and beta kinds, which backups still have. Add such a kind to removedKinds.
+func TestNoKindThatAReleaseReadIsLost(t *testing.T) {
+	for line := range strings.Lines(must.ReadFile(t, "testdata/prerelease-kinds.txt")) {
+		version, kinds, _ := strings.Cut(line, " ")
+		for kind := range strings.FieldsSeq(kinds) {
+			empty := must.Get((&runtime.Unknown{APIVersion: version, Kind: kind}).Marshal())(t)
+			if _, _, err := Decode(append([]byte(protobufMagic), empty...)); err != nil {
+				t.Errorf("%s of %s: %v", kind, version, err)
+			}
 		}
 	}
 }

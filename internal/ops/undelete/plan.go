@@ -204,7 +204,7 @@ func (s *session) add(ctx context.Context, o *past.Object) (*Step, error) {
 		step.note("%s", renew(o.Key, content.DeepCopy(), o == s.found.Target))
 	}
 	if !complete {
-		step.note("it loses fields that are newer than this hactl")
+		step.note("it loses fields that this hactl does not know")
 	}
 	return step, nil
 }
