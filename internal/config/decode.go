@@ -184,7 +184,7 @@ func (d *decoder) value(n *yaml.Node, v, def reflect.Value, path string) {
 // fields decodes a mapping into a struct. Fields that are not in it keep their values.
 func (d *decoder) fields(n *yaml.Node, v, def reflect.Value, path string) {
 	if n.Kind != yaml.MappingNode {
-		d.mismatch(n, path, "a mapping of fields")
+		d.mismatch(n, path, wantFields)
 		return
 	}
 	index := map[string][]int{}
@@ -267,7 +267,7 @@ func (d *decoder) list(n *yaml.Node, v reflect.Value, path string) {
 		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
 	}
 	if n.Kind != yaml.SequenceNode {
-		d.mismatch(n, path, "a list")
+		d.mismatch(n, path, wantList)
 		return
 	}
 	for p := range d.at {
@@ -315,7 +315,7 @@ func (d *decoder) stringMap(n *yaml.Node, v reflect.Value, path string) {
 
 // scalar decodes a single value.
 func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
-	want := "a text"
+	want := wantText
 	switch {
 	case v.Type() == reflect.TypeFor[time.Duration]():
 		want = "a duration, as in 3s"
@@ -389,22 +389,29 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
+// The kinds of value for which mismatch has further advice.
+const (
+	wantText   = "a text"
+	wantList   = "a list"
+	wantFields = "a mapping of fields"
+)
+
 // mismatch reports a value of the wrong kind.
 func (d *decoder) mismatch(n *yaml.Node, path, want string) {
 	is, value := "", ""
 	switch {
-	case want == "a text" && strings.HasSuffix(path, "].patch"):
+	case want == wantText && strings.HasSuffix(path, "].patch"):
 		want += " (write patch: | and the patch on the lines below)"
-	case want == "a list" && strings.HasSuffix(path, ".values"):
+	case want == wantList && strings.HasSuffix(path, ".values"):
 		want = valuesFiles
-	case want == "a text" && strings.HasSuffix(path, "CIDR"):
+	case want == wantText && strings.HasSuffix(path, "CIDR"):
 		want += " (two ranges have a comma between them)"
-	case want == "a text" && strings.Contains(path, ".taints["):
+	case want == wantText && strings.Contains(path, ".taints["):
 		want += " (KEY[=VALUE]:EFFECT)"
-	case want == "a mapping of fields" && strings.HasPrefix(path, "addons.") && strings.Count(path, ".") == 1:
+	case want == wantFields && strings.HasPrefix(path, "addons.") && strings.Count(path, ".") == 1:
 		want += fmt.Sprintf(", such as {enabled: %t}", n.Value == "true")
 	}
-	if n.Kind == yaml.SequenceNode && len(n.Content) == 1 && want == "a text" {
+	if n.Kind == yaml.SequenceNode && len(n.Content) == 1 && want == wantText {
 		if _, err := netip.ParseAddr(n.Content[0].Value); err == nil {
 			d.fault(n, path, "["+n.Content[0].Value+"]", errors.New("leave the brackets out"))
 			return

@@ -4,7 +4,8 @@
 # Lines that begin with #- are examples of what is off by default.
 
 # hactl/v1alpha1 is only a control plane. Write hactl/v1 for a whole cluster: then
-# mastersAsNodes, addons and kubernetes.version have other defaults.
+# mastersAsNodes, addons, nodeFailover and a few other fields have other defaults,
+# which docs/compatibility.md lists. hactl config init writes such a file.
 apiVersion: hactl/v1alpha1
 kind: Cluster
 

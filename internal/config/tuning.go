@@ -150,7 +150,7 @@ func isOff(name string, value any) bool { return name == "readOnlyPort" && value
 func (d *decoder) freeForm(n *yaml.Node, v reflect.Value, path string) {
 	settings, isMapping := d.asJSON(n, path).(kubeletconf.Settings)
 	if !isMapping {
-		d.mismatch(n, path, "a mapping of fields")
+		d.mismatch(n, path, wantFields)
 		return
 	}
 	before, _ := v.Interface().(kubeletconf.Settings)

@@ -213,7 +213,7 @@ func (s *addonSync) prune(ctx context.Context) error {
 	return nil
 }
 
-// departed returns the add-ons that prune would remove, and adds the note for each, unless it is empty.
+// departed returns the add-ons that prune would remove, and adds a note about each to the result, unless note is empty.
 func (s *addonSync) departed(ctx context.Context, note string) (names []string) {
 	if s.result.Health == status.Down {
 		return nil

@@ -44,7 +44,7 @@ type ownAddon struct {
 	warnings  []string       // helm's, about that rendering
 	defines   []string       // the APIs of its CRDs
 	first     []string       // those in a chart's crds, which Helm would install before it renders the rest
-	creations []addon.Change // what it does in a new cluster
+	creations []addon.Change // what the add-on creates in a new cluster
 }
 
 // ReadAddons reads and checks the manifests of c's add-ons, and finds their charts. Relative paths begin at dir.

@@ -119,7 +119,7 @@ func (b *board) flush() {
 	}
 }
 
-// finished ends a machine's task. If it was only interrupted, its lines would explain nothing.
+// finished ends a machine's task. The lines of an interrupted task are not printed, because they would explain nothing.
 func (b *board) finished(t plan.Task, err error, interrupted bool) {
 	b.update(func(s *summary) { s.finish(t.Machine, t.About, err, interrupted) })
 }

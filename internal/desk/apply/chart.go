@@ -59,12 +59,12 @@ func looksRemote(chart, version string) bool {
 	return version != "" && chartInRepo.MatchString(chart) && !chartPath.MatchString(chart)
 }
 
-// isMereNamesake reports whether a path has the name of a repository's chart, but is no chart: it may have its values.
+// isMereNamesake reports whether a path has the name of a repository's chart, but is no chart, such as a directory of values.
 func isMereNamesake(chart, version, path string) bool {
 	return looksRemote(chart, version) && !ondisk.Exists(filepath.Join(path, "Chart.yaml"))
 }
 
-// doubtOfChart returns why an entry may not get the same chart each time, or on each machine; empty: it does.
+// doubtOfChart returns why an entry may not get the same chart each time, or on each machine; empty: there is no doubt.
 func doubtOfChart(chart, version, dir string) string {
 	found, err := findChart("", chart, version, dir)
 	oci := chartInRegistry.FindStringSubmatch(chart)

@@ -27,8 +27,8 @@ func (l *lock) goal() string {
 	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(file, " %s %s %t", backup, l.Adopt, l.Prune)))
 }
 
-// succeed waits for the survivors. It ends those that go on only if this run continues their work, since they may
-// have stopped the cluster.
+// succeed waits for the survivors. A survivor that still runs may have stopped the cluster, so succeed only ends
+// that survivor if this run continues the same work.
 func (l *lock) succeed(ctx context.Context, survivors []survivor) error {
 	running := make(chan string, len(survivors))
 	err := each(l.Parallel, survivors, func(s survivor) error {

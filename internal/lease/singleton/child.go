@@ -40,9 +40,9 @@ type ChildConfig struct {
 	// and SIGKILL after a quarter of StopTime; the supervisor kills after half of it.
 	StopTime time.Duration
 	// Suspend makes the supervisor suspend the command (SIGSTOP) when no renewal was answered in
-	// time, instead of killing it. It continues after the next renewal. If podmaster hangs, the
-	// supervisor kills it after Suspend. Set lease.Config.Suspends, too. Default 0: the command is
-	// killed.
+	// time, instead of killing it. The command continues after the next renewal. If podmaster
+	// hangs, the supervisor kills the command after Suspend. Set lease.Config.Suspends, too.
+	// Default 0: the command is killed.
 	Suspend time.Duration
 	// StopGrace is the time between SIGTERM and SIGKILL if the lease is not lost, because
 	// renewals go on meanwhile. Default 10s.

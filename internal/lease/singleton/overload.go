@@ -12,7 +12,7 @@ import (
 
 // The machine is too slow for the lease if the work was killed overloadKills times within overloadWindow
 // while the machine was overloaded. The status line then says so for overloadShown after the last kill,
-// and no lease becomes a short one for overloadTTL.
+// and no short lease is used for overloadTTL.
 const (
 	overloadKills  = 3
 	overloadWindow = time.Hour

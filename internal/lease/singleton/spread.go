@@ -20,8 +20,8 @@ const (
 )
 
 // Spread distributes the singletons over the candidates. Before a candidate takes a lock that
-// any may take, it reads who holds what and finds out whose turn it is. The lock's safety does
-// not depend on it. Its Delay is for lease.Config.Delay.
+// any candidate may take, Spread reads who holds what, and finds out whose turn has come. The
+// lock's safety does not depend on Spread. The method Delay is for lease.Config.Delay.
 type Spread struct {
 	client  *etcdlock.Client
 	key, me string

@@ -85,7 +85,7 @@ func (c supervisedCommand) start(clock lease.Clock, deadline time.Duration) (*ru
 }
 
 // arm sets the kill timer, and then reports whether the deadline is still ahead. If this process is stopped
-// after that, the kernel kills it, and the command with it.
+// after that, the kernel kills both this process and the command.
 func (r *runningCommand) arm(clock lease.Clock, deadline time.Duration) bool {
 	r.moveKillTimer(deadline)
 	return clock.Now() < deadline

@@ -55,8 +55,8 @@ func takeTerminal(tty *os.File) error {
 // undoSuspend alone would miss a descendant that is suspended while the child is not: in vfork, say.
 func refuseSuspend() { signal.Ignore(syscall.SIGTSTP) }
 
-// undoSuspend continues the child whenever its terminal has suspended it all the same, as editors and
-// pagers let it. It does not undo a SIGSTOP. It returns when the child has ended.
+// undoSuspend continues the child whenever the terminal has suspended the child anyway, which editors and
+// pagers allow. A SIGSTOP is not undone. undoSuspend returns when the child has ended.
 func undoSuspend(child *process.Process) {
 	for explained := false; ; {
 		var info unix.Siginfo

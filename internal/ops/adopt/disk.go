@@ -17,7 +17,7 @@ import (
 // path becomes a link. Unlike a mount, a link needs no entry in fstab, and the units' sandboxes hide its target.
 
 // placeData refuses unless a rename can move the member's data from kubeadm's directory to hactl's, and hactl's
-// member can use the data. It sets p.Disk if that takes a link.
+// member can use the data. If the move needs a link, placeData sets p.Disk.
 func placeData(p *plan.Plan, l layout.Layout, theirs string) {
 	if resolved, err := filepath.EvalSymlinks(theirs); err == nil {
 		theirs = resolved

@@ -150,7 +150,8 @@ func containerOf(pod corev1.Pod, name string) corev1.ContainerStatus {
 	return corev1.ContainerStatus{}
 }
 
-// sample returns the ready nodes. Of too many it takes some at even distances, since the nodes of a pool have similar names.
+// sample returns the ready nodes. If there are too many, sample picks nodes at even distances in the list,
+// since the nodes of a pool have similar names.
 func sample(nodes []corev1.Node) (some []corev1.Node) {
 	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n corev1.Node) bool { return !conditions.NodeReady(&n) })
 	count := min(len(nodes), maxProbed)

@@ -85,7 +85,7 @@ func bind(address string) (*listener, error) {
 // queue is how many connections may wait to be accepted. The kernel has a limit, too.
 const queue = 4096
 
-// listener is like net.TCPListener, whose socket always has a low number.
+// listener replaces net.TCPListener, whose file descriptor cannot be chosen. EndFirst explains why the descriptor matters.
 type listener struct {
 	file    *os.File
 	raw     syscall.RawConn
