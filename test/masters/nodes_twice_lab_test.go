@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hactl/hactl/internal/status"
 	"github.com/hactl/hactl/test/node"
@@ -54,6 +55,7 @@ func (m *masters) hangUp(t *testing.T, hosts []string, words string, args ...str
 // wrote waits until n processes of a StatefulSet have written, and fails if two have done so at the same time.
 func (m *masters) wrote(t *testing.T, when, set string, n int) {
 	t.Helper()
+	asked := time.Now()
 	testwait.For(t, fmt.Sprintf("process %d of %s, %s", n, set, when), patience, func() error {
 		ends := map[int64]int64{} // by when each began
 		for _, host := range []string{"m1", "w1"} {
@@ -78,13 +80,20 @@ func (m *masters) wrote(t *testing.T, when, set string, n int) {
 		}
 		return nil
 	})
+	if time.Since(asked) > slowStart {
+		t.Logf("%s, %s was slow to start:\n%s", when, set, m.podHistory(t, set+"-0"))
+	}
 }
 
-// podHistory returns what Kubernetes and the container runtimes have said of a pod.
+// slowStart is the wait for a pod after which its history is logged, because a test that passes keeps no journals.
+const slowStart = 90 * time.Second
+
+// podHistory returns what Kubernetes and the container runtimes have said of a pod, and what its nodes' balancers did last.
 func (m *masters) podHistory(t *testing.T, pod string) (all string) {
 	all = m.kubectlOn(t, "m1", "get", "pod", pod, "-o", "yaml") + m.kubectlOn(t, "m1", "events", "--for", "pod/"+pod)
 	for _, host := range []string{"m1", "w1"} {
 		all += m.command(t.Context(), host, "sh", "-c", `hostname; journalctl -o short-unix | grep -E "[/ :]$0|Started.*(kubelet|containerd)" | cut -c-330 | tail -70`, pod).stdout
+		all += m.command(t.Context(), host, "journalctl", "-o", "short-unix", "-u", "hactl-lb", "-n", "40").stdout
 	}
 	return all
 }
