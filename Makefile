@@ -237,7 +237,7 @@ due: kube ## list what make lab would run, with the time that each test took las
 
 .PHONY: vm
 vm: kube ## a master and a worker with a kernel of their own, SELinux, watchdog devices, and arm64, all emulated by QEMU; goes on where it stopped (hours; root, Debian packages); LAB='-run Worker'
-	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils
+	@deploy/vagrant/lxc/packages apt-utils e2fsprogs openssh-client qemu-system-x86 qemu-utils restic
 	@for set in node cni addons containerd; do $(KUBEBIN) $$set >/dev/null; done
 	$(GO) run ./test/suite -tag lab,vm -run '^Test(VM|ARM64)' $(LAB) ./test/packages ./internal/failover/fencer
 
