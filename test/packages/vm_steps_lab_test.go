@@ -66,9 +66,9 @@ spec:
 
 func (v *vmSite) memoryLimit(s site) {
 	v.desk(s, fmt.Sprintf("kubectl apply -f - <<'END'\n"+greedy+"END\n", v.node, images.BusyboxName))
-	if got := v.desk(s, eventually("kubectl get pod greedy -o 'jsonpath={..state.terminated.reason}' | grep .")); got != "OOMKilled" {
-		s.t.Errorf("the pod ended as %s, want OOMKilled", got)
-	}
+	container := v.desk(s, eventually("kubectl get pod greedy -o 'jsonpath={..state.terminated.containerID}' | grep -oE '[0-9a-f]{64}'"))
+	// Ask the kernel: containerd reports "Error" instead of "OOMKilled" if systemd removes the container's control group first.
+	v.run(s, fmt.Sprintf("dmesg | grep 'oom-kill:constraint=CONSTRAINT_MEMCG.*task_memcg=.*%s'", container))
 	said := v.desk(s, "kubectl logs greedy; kubectl delete pod greedy")
 	if !strings.Contains(said, fmt.Sprint(64<<20)) || v.system == vm.Cloud && !strings.Contains(said, "apparmor.d (enforce)") {
 		s.t.Errorf("the pod had no limit, or no AppArmor profile:\n%s", said)
