@@ -44,8 +44,6 @@ func (s System) kernelArgs() string {
 	args := "root=/dev/vda console=ttyS0 quiet systemd.show_status=false tsc=reliable mitigations=off init_on_alloc=0"
 	args += " systemd.mask=systemd-timesyncd.service" // it would look for a server all the time, and the lab has none
 	args += " norandmaps"                             // at random addresses, QEMU translates each new process again, until its buffer overflows
-	// Timers fire only at ticks, and Go's services use one processor and collect garbage less often.
-	args += " highres=off systemd.setenv=GOMAXPROCS=1 systemd.setenv=GOGC=300"
 	if s == Enterprise {
 		args += " security=selinux"
 	}
