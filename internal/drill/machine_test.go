@@ -33,7 +33,7 @@ func TestTheNetworkHealsByItself(t *testing.T) {
 	}
 	for _, a := range []Action{CutNetwork, SlowNetwork} {
 		must.Do(t, m.Harm(t.Context(), a, time.Minute))
-		before := strings.Join(p.got.Before, " ")
+		before := strings.ReplaceAll(strings.Join(p.got.Before, " "), dir, "") // its random digits may look like a port
 		if p.got.AtMost != time.Minute || !strings.HasSuffix(strings.Join(p.got.After, " "), "nft delete table "+table) {
 			t.Errorf("%s: %+v", a, p.got)
 		}
