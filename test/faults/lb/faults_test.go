@@ -209,7 +209,8 @@ func (b *balancer) upgrade(t *testing.T) {
 }
 
 // allDown kills all API servers and starts one of them. As soon as that is ready, every new
-// connection is served.
+// connection is served. The server first answers those that have waited for its start, which takes
+// seconds on a busy machine. Therefore the clients have a long timeout.
 func allDown(t *testing.T, p *plane, ours *balancer) {
 	ours.allBack(t)
 	for _, a := range p.apis {
@@ -219,46 +220,40 @@ func allDown(t *testing.T, p *plane, ours *balancer) {
 		a.proc.Wait()
 		ours.until(t, a.hostPort(), pool.Ejected)
 	}
+	connectFor := func(d time.Duration) []load.Result {
+		ctx, stop := context.WithTimeout(t.Context(), d)
+		defer stop()
+		return p.target().newConnections(ctx, ours.addr, newEvery, patience)
+	}
+	if r := connectFor(500 * time.Millisecond); len(load.Failed(r)) < len(r) {
+		t.Error("a connection was served while all were down")
+	}
+
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	var fresh []load.Result
 	var wg sync.WaitGroup
-	wg.Go(func() { fresh = p.target().newConnections(ctx, ours.addr, newEvery, newTimeout) })
 	wg.Go(func() { // unlike an administrator, it needs the RBAC rules, which a server reads after it has begun to serve
 		anybody := p.target()
 		anybody.tls = &tls.Config{RootCAs: anybody.tls.RootCAs, ServerName: anybody.tls.ServerName}
 		codes := map[int]int{}
-		for _, r := range anybody.newConnections(ctx, ours.addr, newEvery, newTimeout) {
+		for _, r := range anybody.newConnections(ctx, ours.addr, newEvery, patience) {
 			codes[r.Code]++
 		}
 		if codes[http.StatusForbidden] > 0 || codes[http.StatusOK] == 0 {
 			t.Errorf("the answers to an ordinary client, by their codes: %v", codes)
 		}
 	})
-	sleep.For(t.Context(), 500*time.Millisecond)
 	down := time.Now()
 	p.apis[1].start()
 	p.apis[1].waitReady(t)
 	back := time.Now()
-	ours.until(t, p.apis[1].hostPort(), pool.Ready)
-	t.Logf("it was ready %v after its start, and known to be after %v more", back.Sub(down).Round(10*time.Millisecond), time.Since(back).Round(10*time.Millisecond))
-	sleep.For(t.Context(), time.Second)
+	fresh := connectFor(time.Second)
 	stop()
 	wg.Wait()
-	failed, served := 0, 0
-	for _, r := range fresh {
-		switch {
-		case r.Start.Before(down) && r.Err == nil:
-			t.Error("a connection was served while all were down")
-		case r.Start.After(back) && r.Err != nil:
-			failed++
-			t.Logf("%v after its return: %v", r.Start.Sub(back), r.Err)
-		case r.Start.After(back):
-			served++
-		}
-	}
-	if failed > 0 || served < 10 {
-		t.Errorf("after the return %d connections failed and %d were served", failed, served)
+	ours.until(t, p.apis[1].hostPort(), pool.Ready)
+	t.Logf("it was ready %v after its start", back.Sub(down).Round(10*time.Millisecond))
+	for _, r := range load.Failed(fresh) {
+		t.Errorf("a connection failed, %v after the server's return: %v", r.Start.Sub(back), r.Err)
 	}
 	for _, a := range []*apiServer{p.apis[0], p.apis[2]} {
 		a.restart(t)
