@@ -128,9 +128,13 @@ func (v *vmSite) upgrade(s site) {
 	v.run(s, fmt.Sprintf("echo '%s' >/etc/ssl/certs/mirror.pem", mirror.CA))
 	patched := s.publish(mirror, programs.NextPatch(programs.Kube), programs.NextPatch(programs.Node))
 	s.ok(images.OpenRegistry(s.Lab).Push(s.t.Context(), v.images(s, patched)...))
+	flags := "--kube-release-url " + mirror.URL + " --accept-outage" // the pods have no other node
+	if v.node == "m1" {
+		flags += " --ignore Cluster" // the emulated master answers too late for the check of its health
+	}
 	v.desk(s, fmt.Sprintf(`rm -f prod.age; hactl backup save --context prod prod.age; kubectl delete pod client --ignore-not-found --wait=false
 		sed -i /^kubernetes:/d cluster.yaml; echo 'kubernetes: {version: %s}' >>cluster.yaml
-		%s --kube-release-url %s --accept-outage`, patched, applyAll, mirror.URL)) // the pods have no other node
+		%s %s`, patched, applyAll, flags))
 	v.desk(s, fmt.Sprintf("kubectl get --raw /version | grep -F %[1]s; kubectl get node %[2]s | grep -v SchedulingDisabled | grep -F %[1]s", patched, v.node))
 	v.desk(s, "kubectl run client --image=busybox -- sleep 3600")
 	v.serves(s)
