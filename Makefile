@@ -15,7 +15,8 @@ TAGS     := e2e,upgrade,alerts,lab,matrix,vm,cilium,faults,systemd,browser,prome
 # target has compiled, the others find in the cache.
 export CGO_ENABLED := 0
 # The compiler is about a quarter faster if it collects garbage less often; the tests run with Go's default.
-export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath '-toolexec=env GOGC=400'
+# It also leaves out the debug information, which the linker would drop. test/programs and deploy/packages do the same.
+export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -gcflags=all=-dwarf=false '-toolexec=env GOGC=400'
 
 # The commit, also where go may not look for it (-buildvcs=false).
 STAMP = -s -w -X github.com/hactl/hactl/internal/base/version.commit=$(shell git rev-parse HEAD 2>/dev/null)
@@ -61,6 +62,9 @@ $(LINT):
 	@mkdir -p $(TOOLS)/new
 	@GOBIN=$(TOOLS)/new GOFLAGS="$(GOFLAGS) -mod=mod" $(GO) install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI)
 	@mv $(TOOLS)/new/golangci-lint $@
+
+.PHONY: linter
+linter: $(LINT)
 
 .PHONY: check
 check: RACE = 1
@@ -211,7 +215,7 @@ journey-full: ## the same with mistakes, a changed file, MetalLB, a worker, netw
 journey-full journey: journey-programs
 	@deploy/vagrant/lxc/packages restic
 	@mkdir -p bin
-	$(GO) test -tags lab -count=1 -timeout 60m -v -run '^$(JOURNEY)$$' ./test/packages | tee bin/journey.log || \
+	$(GO) test -vet=off -tags lab -count=1 -timeout 60m -v -run '^$(JOURNEY)$$' ./test/packages | tee bin/journey.log || \
 		{ echo "Before the hosts' logs, the step that failed said:"; grep -m1 -B20 ': === m1 (' bin/journey.log; exit 1; } >&2
 
 LAB_TESTS := ./test/hosts/... ./test/faults/... ./test/masters/... ./test/telemetry/... ./test/whole/... ./test/kubeadm/...

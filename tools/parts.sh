@@ -81,6 +81,6 @@ stop_group() {
 gotest() { go test -vet=off -count=1 -timeout "$((limit * 57))s" -v "$@"; }
 
 # Go compiles as in the Makefile.
-GOFLAGS="$(go env GOFLAGS) -trimpath"
+GOFLAGS="$(go env GOFLAGS) -trimpath -gcflags=all=-dwarf=false"
 export CGO_ENABLED=0 GOFLAGS
 export -f gotest

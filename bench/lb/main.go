@@ -126,7 +126,7 @@ func (o *options) build(ctx context.Context) error {
 		return nil
 	}
 	o.hactl = filepath.Join(o.dir, "hactl-program") // because the balancer called hactl has a folder of that name here
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-ldflags", "-s -w", "-o", o.hactl, "github.com/hactl/hactl/cmd/hactl")
+	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-gcflags=all=-dwarf=false", "-ldflags", "-s -w", "-o", o.hactl, "github.com/hactl/hactl/cmd/hactl")
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("build hactl: %w\n%s", err, out)

@@ -59,8 +59,8 @@ func TestAnOfficialBuild(t *testing.T) {
 	} {
 		put(t, path, []byte(text))
 	}
-	for _, args := range [][]string{{"work", "vendor"}, {"build", "-trimpath", "-buildvcs=false", "-o", dir + "/kubelet", "./cmd/kubelet"}} {
-		if _, err := b.output(t.Context(), []string{"GOWORK=", "GOFLAGS="}, append([]string{"go", "-C", source}, args...)...); err != nil {
+	for _, args := range [][]string{{"work", "vendor"}, {"build", "-buildvcs=false", "-o", dir + "/kubelet", "./cmd/kubelet"}} {
+		if _, err := b.output(t.Context(), []string{"GOWORK=", goFlags}, append([]string{"go", "-C", source}, args...)...); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -133,9 +133,12 @@ func (b *build) compile(ctx context.Context, arch string) error {
 	return nil
 }
 
+// goFlags compile as the Makefile does, whatever the caller's environment says.
+const goFlags = "GOFLAGS=-trimpath -gcflags=all=-dwarf=false"
+
 // goBuild builds the program of cmd/ that has the name of the file to.
 func (b *build) goBuild(ctx context.Context, system, arch, tags, to string) error {
-	env := []string{"GOOS=" + system, "GOARCH=" + arch, "CGO_ENABLED=0", "GOFLAGS=-trimpath", "GOAMD64=", "GOARM64="}
+	env := []string{"GOOS=" + system, "GOARCH=" + arch, "CGO_ENABLED=0", goFlags, "GOAMD64=", "GOARM64="}
 	stamp := "-s -w -X github.com/hactl/hactl/internal/base/version.commit=" + b.commit
 	if system == "linux" { // macOS wants the UUID that the linker derives from the build ID
 		stamp += " -buildid="

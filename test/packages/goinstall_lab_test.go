@@ -42,7 +42,7 @@ func TestGoInstall(t *testing.T) {
 		// go finds hactl's commits in this clone, and all other modules in its cache.
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + root + ".insteadOf", "GIT_CONFIG_VALUE_0=https://github.com/hactl/hactl",
 		"GOPROXY=file://" + modules + "/cache/download,direct", "GOSUMDB=off", "GOWORK=off",
-		"GOMODCACHE=" + t.TempDir(), "GOFLAGS=-trimpath -modcacherw", "GOBIN=" + bin, "CGO_ENABLED=0",
+		"GOMODCACHE=" + t.TempDir(), "GOFLAGS=-trimpath -gcflags=all=-dwarf=false -modcacherw", "GOBIN=" + bin, "CGO_ENABLED=0",
 	}, "go", "install", "github.com/hactl/hactl/cmd/...@"+commit)
 	var is struct{ Version, Commit string }
 	must.Do(t, json.Unmarshal([]byte(output(t, bin, nil, filepath.Join(bin, "hactl"), "version", "-o", "json")), &is))

@@ -65,6 +65,13 @@ func (s *Store) key(ctx context.Context, set Set) (string, error) {
 	return hex.EncodeToString(h.Sum(nil)[:6]), nil
 }
 
+// Flags of the compiler. Of several -gcflags that match a package, the last one counts.
+const (
+	// noDebugInfo is also in the Makefile and in deploy/packages, so that all three share compiled packages.
+	noDebugInfo = "-dwarf=false"
+	unoptimized = "-N -l " + noDebugInfo
+)
+
 func (s *Store) buildArgs(set Set, p Program, out string) []string {
 	command := p.Command
 	if command == nil {
@@ -72,7 +79,7 @@ func (s *Store) buildArgs(set Set, p Program, out string) []string {
 	}
 	return slices.Concat(command, []string{
 		"-v", "-trimpath", "-buildvcs=false", "-tags=" + set.Tags,
-		"-ldflags=" + strings.TrimSpace("-s -w -buildid= "+set.LDFlags),
+		"-gcflags=all=" + noDebugInfo, "-ldflags=" + strings.TrimSpace("-s -w -buildid= "+set.LDFlags),
 	}, set.Flags, []string{"-o", out, p.Package})
 }
 

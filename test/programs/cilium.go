@@ -17,7 +17,7 @@ func Cilium(root string) (Set, error) {
 		Tags:    "osusergo,ipam_provider_operator,grpcnotrace",
 		LDFlags: "-X '" + cilium + "/pkg/version.ciliumVersion=" + strings.TrimPrefix(version, "v") + " lab undated'", // with commit and date
 		// Like Collector, it is not optimized, which saves minutes.
-		Flags: []string{"-gcflags=all=-N -l -dwarf=false", "-gcflags=std="},
+		Flags: []string{"-gcflags=all=" + unoptimized, "-gcflags=std=" + noDebugInfo},
 		Programs: []Program{
 			{Name: "cilium-agent", Package: cilium + "/daemon"},
 			{Name: "cilium-operator-generic", Package: cilium + "/operator"},

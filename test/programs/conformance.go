@@ -7,9 +7,9 @@ func Conformance(root string) (Set, error) {
 	const tests = "k8s.io/kubernetes/test/"
 	set, err := kubernetes(filepath.Join(root, "test", "conformance", "upstream"), "conformance")
 	set.Released = false
+	set.Flags = []string{"-gcflags=" + tests + "e2e/...=" + unoptimized} // so the specs compile sooner
 	set.Programs = []Program{
-		// Without optimization, the specs compile sooner.
-		{Name: "e2e.test", Package: tests + "e2e", Command: []string{"test", "-c", "-vet=off", "-gcflags=" + tests + "e2e/...=-N -l -dwarf=false"}},
+		{Name: "e2e.test", Package: tests + "e2e", Command: []string{"test", "-c", "-vet=off"}},
 		{Name: "agnhost", Package: tests + "images/agnhost"},
 		{Name: "nnp", Package: tests + "images/nonewprivs"},
 		{Name: "sample-apiserver", Package: "k8s.io/sample-apiserver"},

@@ -9,7 +9,7 @@ func Collector(root string) (Set, error) {
 	return Set{
 		Name: "collector", Module: module, Version: version, Programs: []Program{{Name: "otelcol-contrib", Package: "."}},
 		// It has 600 packages and little to do, so it is not optimized. The standard library is compiled already.
-		Flags: []string{"-gcflags=all=-N -l -dwarf=false", "-gcflags=std="},
+		Flags: []string{"-gcflags=all=" + unoptimized, "-gcflags=std=" + noDebugInfo},
 	}, err
 }
 
