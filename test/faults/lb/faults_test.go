@@ -208,9 +208,9 @@ func (b *balancer) upgrade(t *testing.T) {
 	t.Logf("%d has handed over to %d", old, b.heir)
 }
 
-// allDown kills all API servers and starts one of them. As soon as that is ready, every new
-// connection is served. The server first answers those that have waited for its start, which takes
-// seconds on a busy machine. Therefore the clients have a long timeout.
+// allDown kills all API servers and starts one of them. Once that is ready, no new connection
+// fails. The server first answers those that have waited for its start, which takes seconds on a busy
+// machine. Therefore only the balancer's own limits end a client's wait.
 func allDown(t *testing.T, p *plane, ours *balancer) {
 	ours.allBack(t)
 	for _, a := range p.apis {
@@ -251,7 +251,7 @@ func allDown(t *testing.T, p *plane, ours *balancer) {
 	stop()
 	wg.Wait()
 	ours.until(t, p.apis[1].hostPort(), pool.Ready)
-	t.Logf("it was ready %v after its start", back.Sub(down).Round(10*time.Millisecond))
+	t.Logf("it was ready %v after its start, and the next connection took %v", back.Sub(down).Round(10*time.Millisecond), fresh[0].End.Sub(fresh[0].Start).Round(time.Millisecond))
 	for _, r := range load.Failed(fresh) {
 		t.Errorf("a connection failed, %v after the server's return: %v", r.Start.Sub(back), r.Err)
 	}
